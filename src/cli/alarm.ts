@@ -91,8 +91,8 @@ jangada sub '$alarms/#', or forward them to a webhook (see jangada consumer add 
 });
 
 /**
- * Formats a rule as the arguments that follow `jangada alarm set NAME`, so that the user can restore a
- * replaced rule.
+ * Formats an alarm rule as the arguments of `jangada alarm set NAME`, so that the user can recreate the rule
+ * after it was replaced.
  */
 function ruleWords({ filter, silent, when, for: lasting, until, where }: AlarmRule): string {
   const flags = [

@@ -36,8 +36,8 @@ const options = {
 const DEFAULTS = { clients: 50, time: 5_000, size: 100 } as const;
 const TAG_LENGTH = 8;
 /**
- * Options for the requests that follow the measurement. The timeout is short, so that an unresponsive node
- * does not delay the exit.
+ * Options for the HTTP requests that `jangada bench` sends after it has finished measuring. The timeout is
+ * short, so that an unresponsive node does not delay the exit.
  */
 const CLOSING = { responseMsMax: 5_000 } as const;
 /** How long a rate-limited publisher waits before retrying. Rate limits are counted per second. */

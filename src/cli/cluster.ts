@@ -85,8 +85,8 @@ export function memberTable(
   const hasWorkers = members.some(({ workers }) => workers > 0);
   const rows = members.map(({ id, role, peer, alive, matchIndex, catchUp, workers }) => {
     const lag = String(Math.max(0, commitIndex - matchIndex));
-    // Show the index as unknown if it is 0 and the member is down. A new leader reports 0 for such a member,
-    // which would look like an empty disk.
+    // Show a member's match index as unknown if it is 0 and the member is down. A new leader reports 0 for a
+    // member that it has not reached, which would look as if that member had lost its log.
     const isKnown = knowsAll && (alive || matchIndex !== 0);
     const places = isKnown ? [textOf(matchIndex), lag] : ["-", "-"];
     if (hasWorkers) places.push(alive ? textOf(workers) : "-");

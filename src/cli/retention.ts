@@ -94,7 +94,10 @@ terminal, they ask before removing most of the messages; in a script, try --dry-
   target: selectNode,
 });
 
-/** Formats a rule as arguments for `jangada retention set`, so that the user can restore a replaced rule. */
+/**
+ * Formats a retention rule as the arguments of `jangada retention set`, so that the user can recreate the
+ * rule after it was replaced.
+ */
 function ruleWords({ filter, age, bytes, last, whenFull }: RetentionRule): string {
   const flags = [
     age && `--age ${age}`,
@@ -145,8 +148,8 @@ async function carryOut(
   change: (options: { readonly dryRun: boolean | undefined }) => Promise<RuleChange & { messages?: number }>,
 ): Promise<void> {
   if (mayAsk(given)) {
-    // An older node does not report the total number of messages. The default of 0 then makes any removal
-    // need confirmation.
+    // Preview the retention change, and ask for confirmation if it removes more than half of the messages. An
+    // older node reports no total, so any removal then needs confirmation.
     const { removes, messages = 0 } = await change({ dryRun: true });
     if (2 * removes.messages > messages)
       await confirm(`This removes ${lostWords(removes)} for good. Go ahead?`);

@@ -69,7 +69,7 @@ async function askAbout(
     call(base, `${method} sessions/${encodeURIComponent(id)}`, {}, { query });
   if (!UNFIT_FOR_PATHS.test(id)) return byPath();
   return call(base, `${method} session`, {}, { query: { id, ...query } }).catch((error: unknown) => {
-    // Fall back to the id in the path, because an older node lacks the route that takes it in the query.
+    // An older node has no `/session?id=ID` route, so retry with `/sessions/ID`.
     if (hasCode(error, "not_found") && !/^\.+$/.test(id)) return byPath();
     throw error;
   });

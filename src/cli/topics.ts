@@ -108,7 +108,7 @@ async function show(base: URL, [name = ""]: readonly string[], given: TopicOptio
   const topic = await call<Topic>(base, `GET ${topicPath(name)}`, TOPIC, { query: consistencyOf(given) });
   if (given.json === true) return print(`${JSON.stringify(topic)}\n`);
   const { retentionInForce, ...fields } = topic;
-  // An older node does not report `retentionInForce`.
+  // List the retention limits that apply to the topic. A node with an older release does not report them.
   const lines = retentionInForce ? inForceLines(retentionInForce) : [];
   await print(formatFields(fields) + lines.map((line) => `retentionInForce.${oneLine(line)}\n`).join(""));
 }

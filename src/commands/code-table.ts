@@ -13,8 +13,9 @@ type Coded = Pick<CommandCodec<unknown>, "code" | "flagBits">;
 export type CodeTable<Codec> = readonly (Codec | (Codec | undefined)[] | undefined)[];
 
 /**
- * Builds the table that maps type codes to codecs. Throws if two commands share a code or use a reserved one,
- * such as an actor marker, because the log would then be misread.
+ * Builds the lookup table from the type code that begins each command in a Raft log entry to that command's
+ * codec. Throws if two commands share a code or one uses a reserved code, because the log would then be
+ * misread.
  */
 export function codeTable<Codec extends Coded>(codecs: readonly Codec[]): CodeTable<Codec> {
   return Array.from({ length: 256 }, (_, first) => {

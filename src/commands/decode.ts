@@ -1,6 +1,6 @@
 /**
- * Decodes envelopes of commands. The input is treated as untrusted even though a member wrote it: any input
- * yields either an envelope or a clear error, in linear time.
+ * Decodes the batch of commands (the envelope) in a Raft log entry. The bytes are treated as untrusted even
+ * though a cluster member wrote them: any input yields either a batch or a clear error, in linear time.
  */
 
 import { ByteReader } from "../base/codec/byte-reader.js";

@@ -1,6 +1,7 @@
 /**
- * Encodes commands into envelopes. Each command is encoded when it is added, so the caller can reuse its
- * payload buffer immediately. The sequence number and time are filled in at the end.
+ * Encodes a batch of commands (an envelope) as the payload of one Raft log entry. Each command is encoded
+ * when it is added, so the caller can reuse its payload buffer immediately. The batch's sequence number and
+ * timestamp are filled in at the end.
  */
 
 import { ByteWriter } from "../base/codec/byte-writer.js";
@@ -21,7 +22,10 @@ export class EnvelopeEncoder {
   readonly #writer: ByteWriter;
   #count = 0;
   #begun = false;
-  /** The lowest cluster version that supports everything added to the envelope so far. */
+  /**
+   * The lowest cluster version that supports every command in the current batch. The batch is written in that
+   * version's format, so that older nodes can read it.
+   */
   #clusterVersion = FIRST_CLUSTER_VERSION;
   readonly #soFar: { lastTopic: string | null; hasDeadline: boolean } = {
     lastTopic: null,
@@ -29,24 +33,28 @@ export class EnvelopeEncoder {
   };
   #lastActor: CommandActor | null = null;
 
-  /** `capacityHint` is the initial buffer size in bytes. The buffer grows for larger envelopes. */
+  /**
+   * Creates an encoder for batches of commands. Its buffer starts at `capacityHint` bytes, and grows as
+   * needed.
+   */
   constructor(capacityHint: number = DEFAULT_CAPACITY_HINT) {
     this.#writer = new ByteWriter(capacityHint);
   }
 
-  /** Commands added since `begin`. */
+  /** The number of commands in the batch that is being encoded. */
   get count(): number {
     return this.#count;
   }
 
-  /** Bytes of the envelope so far, header included. */
+  /** The encoded size of the current batch of commands so far, including its header. */
   get bytes(): number {
     return this.#writer.length;
   }
 
   /**
-   * Starts a new envelope, discarding any unfinished one. `origin` identifies the proposer, and has at most
-   * 128 characters.
+   * Starts encoding a new batch of commands, discarding any unfinished one. `origin` identifies the proposing
+   * node, in at most 128 characters, and `incarnation` identifies that node's current run. The commands are
+   * rejected if they miss `deadline`.
    */
   begin(origin: string, incarnation: number, deadline?: Deadline): void {
     if (origin.length > format.ORIGIN_LENGTH_MAX) throw new FatalError("invalid_command", "origin too long");
@@ -72,9 +80,10 @@ export class EnvelopeEncoder {
   }
 
   /**
-   * Appends a command, copying its payloads, and returns the envelope's size so far. Throws `FatalError` with
-   * code `invalid_command` for a publish without messages or a number out of range (by default, not a
-   * non-negative safe integer). The envelope is then left unchanged.
+   * Appends a command to the current batch, copying its payloads, and returns the batch's size in bytes.
+   *
+   * Throws `FatalError` `invalid_command`, leaving the batch unchanged, for a publish without messages or a
+   * number out of range. By default, numbers must be non-negative safe integers.
    */
   add(command: Command): number {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
@@ -93,8 +102,8 @@ export class EnvelopeEncoder {
   }
 
   /**
-   * Completes the envelope and returns it in an exact-size buffer that the caller owns. Call `begin` before
-   * the next `add`.
+   * Completes the batch of commands by writing its sequence number and timestamp into the header. Returns the
+   * encoded batch in an exact-size buffer that the caller owns. Call `begin` to start the next batch.
    */
   finish(sequence: number, timeMs: number): Uint8Array {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");

@@ -1,17 +1,18 @@
 /**
- * Maintains log time, the cluster-wide clock in which all durations are measured.
+ * Maintains the cluster's replicated clock, called log time, on which all durations are measured.
  *
- * 1. Log time advances with the leader's monotonic clock. The leader writes it into every entry.
- * 2. Followers and edges copy it from the leader. Their copies never change a leader's time.
+ * 1. The clock advances with the leader's monotonic clock. The leader writes it into every log entry.
+ * 2. The other nodes copy it from the leader. Their copies never change the leader's time.
  * 3. A new leader continues from its own copy, if it received that from the previous leader.
  * 4. Otherwise, and after a system suspend, the leader timestamps nothing until it has polled the voters'
- *    wall clocks. Log time then jumps over the downtime that a majority confirms. There is no other jump, and
- *    no slewing.
- * 5. Downtime that is possible but unconfirmed is called the lag. Entries carry it, and later jumps exclude
- *    it.
- * 6. The date is log time plus an offset, which the leader corrects to match a majority's wall clocks.
- * 7. A correction changes no duration, unless it reveals downtime that the clocks missed at startup. That
- *    downtime counts against durations that began before the shutdown
+ *    wall clocks. The clock then jumps over the downtime that a majority confirms. There is no other jump,
+ *    and no slewing.
+ * 5. The downtime may have been longer than a majority confirms. That possible excess is called the lag. Log
+ *    entries record it, and later jumps exclude it.
+ * 6. The calendar date is this clock plus an offset. The leader corrects the offset to match a majority's
+ *    wall clocks.
+ * 7. Such a correction changes no duration, unless it shows that the wall clocks were behind at startup and
+ *    hid some downtime. That downtime counts against durations that began before the shutdown
  *    (state-machine/stream/missed-downtime.ts).
  */
 
@@ -34,34 +35,46 @@ export interface LogClockOptions {
    * Returns the milliseconds since the system booted, including time suspended. The resolution may be coarse.
    */
   readonly uptimeMs: () => number;
-  /** Returns the state as of the last entry that this node applied. Its time is 0 before the first entry. */
+  /**
+   * Returns the replicated state as of the last log entry that this node has applied. Its `timeMs` is that
+   * entry's timestamp, or 0 before the first entry.
+   */
   readonly applied: () => AppliedState;
   readonly isReadyLeader: () => boolean;
-  /** Returns whether the cluster version supports correcting the offset between log time and the date. */
+  /**
+   * Returns whether the cluster version is new enough for the leader to correct the cluster's calendar date
+   * when it differs from the voters' wall clocks.
+   */
   readonly hasCalendar: () => boolean;
   /**
-   * Returns how far the last correction set the date back, or 0 once the date has caught up (see
-   * `Calendar.setBackMs`).
+   * Returns how far the leader's last clock correction moved the cluster's calendar date backwards. Returns 0
+   * once the date has again reached its value from before that correction.
    */
   readonly setBackMs: () => number;
   /** Called when the wall clock jumps. `jumpMs` is positive for a jump forward. */
   readonly onJump: (jumpMs: number) => void;
 }
 
-/** The log time and the bounds on the true date that a member sends to its edges. */
+/**
+ * The time information that a Raft member sends to the edge nodes that replicate from it. It has the reading
+ * of the cluster's replicated clock, and the earliest and latest that the real date can be.
+ */
 export interface ClockReport extends LogTime, TimeBounds {
   /**
-   * A lower bound on when the report was created, on the edge's monotonic clock. Release 1.0.0 does not send
-   * it.
+   * The earliest time at which the member can have taken this clock reading, on the receiving edge node's
+   * monotonic clock. The edge uses it to bound the reading's age. Release 1.0.0 does not send it.
    */
   readonly notBeforeMs?: number;
 }
 
-/** Describes the cluster outage after which this leader resumed log time. */
+/**
+ * What a leader remembers about the whole cluster's last shutdown and restart. It is needed if a later clock
+ * correction shows that the cluster was down for longer than it first seemed.
+ */
 interface ClusterOutage extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
   /**
-   * The largest offset between the date and log time that is consistent with the state before the outage. Any
-   * excess is missed downtime.
+   * How far the calendar date could at most be ahead of the cluster's replicated clock before the outage. If
+   * a later clock correction finds a larger gap, the excess is downtime that was not counted at the restart.
    */
   readonly offsetMs: number;
   readonly resumedMs: number;
@@ -69,7 +82,9 @@ interface ClusterOutage extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> 
 
 /** The tolerance within which two clocks are considered to agree. */
 const SLACK_MS = 1_000;
-/** Time differences below this are treated as measurement error. */
+/**
+ * When the clocks of different nodes are compared, a difference below this is treated as measurement error.
+ */
 const PRECISION_MS = 40;
 /**
  * How often the node compares its wall clock, monotonic clock and uptime, to detect clock jumps and system
@@ -77,8 +92,9 @@ const PRECISION_MS = 40;
  */
 const CHECK_PERIOD_MS = 1_000;
 /**
- * A date correction counts as missed downtime if it is at least `msMin`, and happens within `withinMs` of the
- * cluster's restart.
+ * The conditions under which a forward correction of the cluster's date means that its last outage was longer
+ * than measured, as when NTP sets the clocks only after boot. The correction must be at least `msMin`, and
+ * come within `withinMs` of the restart.
  */
 const MISSED_DOWNTIME = { msMin: 60_000, withinMs: 3_600_000 } as const;
 /**
@@ -87,33 +103,44 @@ const MISSED_DOWNTIME = { msMin: 60_000, withinMs: 3_600_000 } as const;
 const PLAUSIBLE_MS = 1_735_689_600_000;
 
 export class LogClock implements Clock {
-  /** Called when `needsPoll` is set. It must not read this clock. */
+  /**
+   * Called when the voters' wall clocks need to be polled again, after a leader change or a local clock jump.
+   * The callback must not read this `LogClock`.
+   */
   onNeedsPoll: (() => void) | null = null;
   readonly #options: LogClockOptions;
-  /** The log time at the monotonic time `#monotonicMs`. It is 0 until an entry has been applied. */
+  /**
+   * The value that the cluster's replicated clock had when the local monotonic clock read `#monotonicMs`. It
+   * is 0 until a log entry has been applied.
+   */
   #timeMs = 0;
   #monotonicMs: number;
   /**
-   * The Raft term in which the log time was last confirmed (see `TermTime`), or `null` until the clock is
-   * set.
+   * The Raft term in which this node last synchronized its copy of the cluster's replicated clock, or `null`
+   * if it has not done so since startup.
    */
   #term: number | null = null;
   #needsPoll = true;
   /**
-   * How long the system has been suspended since log time was last confirmed, according to its own clocks.
+   * How long this machine has been suspended since the node last synchronized with the cluster's replicated
+   * clock, as measured by the machine's own clocks.
    */
   #suspendedMs = 0;
-  /** The time of the last applied entry, and the monotonic time at which it was applied. */
+  /**
+   * The timestamp of the last applied log entry. `#entrySeenMs` is the local monotonic time at which this
+   * clock first saw that timestamp.
+   */
   #entryMs = 0;
   #entrySeenMs = 0;
   /**
-   * The offset from log time to the date, plus the unconfirmed downtime (lag). A date correction leaves this
-   * sum unchanged. It is `null` if there is no lag.
+   * An upper bound on how far the real date is ahead of the cluster's replicated clock. It is the known
+   * offset between them, plus any downtime that a majority of voters could not confirm. Correcting the date
+   * does not change it. It is `null` if no downtime is unconfirmed.
    */
   #offsetMaxMs: number | null = null;
   /**
-   * The bounds on the true date, stored as offsets from the monotonic clock, so that they stay usable after
-   * the quorum is lost.
+   * The earliest and latest that the real date can be, according to the voters' wall clocks. Both are stored
+   * relative to the local monotonic clock, so that they keep advancing even when no quorum can be polled.
    */
   #wallOffsets: TimeBounds | null = null;
   #isAlone = false;
@@ -133,8 +160,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns the current log time, which is never before the last applied entry's time. Before the first
-   * entry, it returns the wall clock time.
+   * Returns the current time on the cluster's replicated clock, which is never earlier than the timestamp of
+   * the last applied log entry. Before the first entry, returns the local wall clock time.
    */
   nowMs(): number {
     this.#advance();
@@ -162,34 +189,37 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Whether the clock has been synchronized since startup. Until then, the node knows only the time of an old
-   * entry.
+   * Whether this node has synchronized with the cluster's replicated clock since startup. Until then, it can
+   * only count on from the timestamp of an old log entry.
    */
   get isSet(): boolean {
     return this.#term !== null;
   }
 
   /**
-   * Whether the voters' clocks must be polled to confirm the time, as after startup, an election or a jump of
-   * this node's clocks.
+   * Whether the cluster's replicated clock needs to be checked against the voters' wall clocks. This becomes
+   * true at startup, after an election, and when this machine's clock jumps.
    */
   get needsPoll(): boolean {
     return this.#needsPoll;
   }
 
-  /** How far this node's wall clock is ahead of the cluster's date, in milliseconds. */
+  /**
+   * How many milliseconds this machine's wall clock is ahead of the date and time that the cluster has agreed
+   * on.
+   */
   get wallOffsetMs(): number {
     return this.#options.clock.nowMs() - this.nowMs() - this.#offsetMs;
   }
 
   /**
-   * Returns the timestamp for a new log entry, or `null` while the time is unconfirmed after startup or a
-   * system suspend.
+   * Returns the timestamp that the leader writes into a new Raft log entry. Returns `null` after startup or a
+   * system suspend, until this node has synchronized its clock with the cluster again.
    */
   logTime(): TermTime | null {
     const timeMs = this.nowMs();
-    // Check for a system suspend now. A duration that started between a suspend and the next periodic check
-    // would expire early.
+    // Check now whether the machine was suspended, instead of waiting for the periodic check. Otherwise this
+    // timestamp would be too old, and a timeout counted from it would expire early.
     if (this.#wallGainMs() > SLACK_MS) this.#checkClocks();
     if (this.#term === null || this.#suspendedMs > 0) return null;
     return { timeMs, lagMs: this.#lagMs, offsetMs: this.#offsetMs, term: this.#term };
@@ -209,13 +239,15 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Adjusts this node's log time by the smallest amount that makes it consistent with the leader's. Returns
-   * whether the adjustment exceeded the measurement error.
+   * Synchronizes this node's copy of the cluster's replicated clock with the leader's reading `timeMs`, which
+   * is at most `ageMs` old. The copy moves as little as possible to agree with that reading. Returns whether
+   * it moved by more than `PRECISION_MS`.
    */
   heard({ timeMs, ageMs, term, lagMs, offsetMs = 0 }: LeaderTime): boolean {
     this.#advance();
     const beforeMs = this.#timeMs;
-    // Allow one extra millisecond, because the leader rounds its time down.
+    // Clamp the local time to the range in which the leader's clock must now be. Allow one extra millisecond,
+    // because the leader rounds its time down.
     this.#confirm(Math.min(Math.max(beforeMs, timeMs), timeMs + ageMs + 1), term);
     this.#offsetMaxMs = lagMs > 0 ? offsetMs + lagMs : null;
     this.#stop = null;
@@ -223,8 +255,9 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Applies the result of polling the voters' wall clocks. Returns how far log time jumped, which is 0 unless
-   * this node is the leader.
+   * Records the result of polling the voters' wall clocks. After downtime, a leader uses it to move the
+   * cluster's replicated clock forward. Returns the size of that jump in milliseconds, which is always 0 on
+   * other nodes.
    */
   polled(poll: ClockPoll): number {
     const hasTime = (this.logTime()?.term ?? -1) >= poll.term;
@@ -233,8 +266,8 @@ export class LogClock implements Clock {
     this.#isAlone = poll.isAlone;
     if (!this.#options.isReadyLeader()) return 0;
     if (!hasTime) this.resume(poll);
-    // A new leader's copy of log time is behind by the network delay. Record that as lag, so that the error
-    // does not accumulate over many elections.
+    // A new leader's copy of the replicated clock is behind the old leader's by the network delay. Record how
+    // far it trails the voters' wall clocks, so that this error does not accumulate over many elections.
     else if (this.#needsPoll) this.#offsetMaxMs ??= poll.earliestMs - this.#timeMs;
     this.#needsPoll = false;
     const lagMs = Math.min(this.#lagMs, poll.latestMs - this.#timeMs - this.#offsetMs);
@@ -243,8 +276,9 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Sets a leader's log time from the voters' wall clocks, jumping over the downtime. If log clocks kept
-   * running meanwhile, they can shorten the jump but never lengthen it.
+   * Restarts the cluster's replicated clock on the leader, moving it forward by the downtime. The downtime is
+   * measured with the voters' wall clocks, which put the date between `earliestMs` and `latestMs`. If voters
+   * kept their copies of the replicated clock running, their reading (`runningMs`) caps the jump.
    */
   resume({ earliestMs, latestMs, runningMs = null, term = 0 }: TimeBounds & Partial<ClockPoll>): void {
     this.#advance();
@@ -253,8 +287,8 @@ export class LogClock implements Clock {
     const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
     const continuedMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
     const confirmedMs = Math.min(earliestMs - offsetMs, continuedMs ?? Number.POSITIVE_INFINITY);
-    // If wall clocks that had been set back were corrected during the outage, the downtime cannot be
-    // measured.
+    // Check whether the wall clocks were set back before the outage and put right during it. That forward
+    // step cannot be told apart from downtime, so no downtime is counted in that case.
     const backMs = continuedMs === null ? this.#options.setBackMs() : 0;
     const isCorrected = backMs > 0 && confirmedMs - leastMs >= UNDO_JUMP_RATIO * backMs - 2 * SLACK_MS;
     this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
@@ -266,14 +300,15 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns the command that corrects the cluster's date to match a fresh poll of the voters' clocks, or
-   * `null` if none is needed.
+   * Compares the cluster's calendar date with a fresh poll of the voters' wall clocks. If they disagree,
+   * returns the `correct-dates` command for the leader to propose, and otherwise `null`.
    */
   correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
     if (!this.#options.isReadyLeader() || !this.#options.hasCalendar()) return null;
     const dateMs = this.nowMs() + this.#offsetMs;
     const isBehind = earliestMs - dateMs > (this.#lagMs > 0 ? PRECISION_MS : SLACK_MS);
-    // Do not move a plausible date back to match wall clocks that were never set.
+    // Do not move the cluster's date back to before 2025. Voters that report such a date have wall clocks
+    // that were never set.
     const isUnset = latestMs < PLAUSIBLE_MS && dateMs >= PLAUSIBLE_MS;
     const isAhead = dateMs - latestMs > SLACK_MS + ageMs && !isUnset;
     if (!isBehind && !isAhead) return null;
@@ -282,8 +317,9 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns a command that accounts for downtime revealed by a date correction, as when NTP sets the clock
-   * after boot. Returns `null` if there is none.
+   * Checks whether a correction of the cluster's date shows that its last outage was longer than measured, as
+   * when NTP sets the clocks only after boot. If so, returns the command that counts the extra downtime
+   * against running timeouts. Otherwise returns `null`.
    */
   missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
     if (this.#stop === null || this.#options.applied().clusterVersion < MAJORITY_TIME_SINCE) return null;
@@ -303,8 +339,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Synchronizes an edge's clock with a report from its member. The term is irrelevant, because an edge is
-   * never the leader.
+   * Synchronizes an edge node's clock with the time sent by the Raft member that it replicates from. No Raft
+   * term is tracked, because an edge never becomes the leader.
    */
   follow(report: ClockReport): void {
     const { notBeforeMs } = report;
@@ -322,8 +358,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns the bounds on the true date. Until a majority of voters has responded, they are derived from log
-   * time.
+   * Returns the earliest and latest that the real date can be now, according to the voters' wall clocks.
+   * Until a majority of voters has been polled, the range is estimated from the cluster's replicated clock.
    */
   #dates(): TimeBounds {
     if (this.#wallOffsets !== null) return shifted(this.#wallOffsets, this.#monotonicMs);
@@ -354,8 +390,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns how much further the wall clock has advanced than the monotonic clock since the last
-   * `#checkClocks`.
+   * Returns how much the wall clock has gained on the monotonic clock since `#checkClocks` last compared
+   * them. A large value means that the wall clock was changed or the machine was suspended.
    */
   #wallGainMs(): number {
     return this.#options.clock.nowMs() - this.#lookedWallMs - (this.#monotonicMs - this.#lookedMonotonicMs);

@@ -7,8 +7,8 @@ import { ADMISSION_SINCE } from "../state-machine/cluster-version.js";
 import * as format from "./format.js";
 
 /**
- * Returns the encoded envelope with the leader's time instead of the proposer's. Changes are made to a copy,
- * because the original bytes may already be in the log.
+ * Returns an encoded batch of commands with the leader's timestamp in its header, in place of the proposing
+ * node's. Any change is made to a copy, because the original bytes may already be in the Raft log.
  */
 export function withLeaderTime(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Array {
   const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
@@ -24,8 +24,9 @@ export function withLeaderTime(payload: Uint8Array, { timeMs, lagMs }: LogTime):
 }
 
 /**
- * Returns a copy of the encoded envelope with the `Envelope.lacksRoom` flag set, by which the leader reports
- * a lack of capacity. Requires cluster version 8.
+ * Returns a copy of an encoded batch of commands with its `lacksCapacity` flag set. The leader sets it when
+ * disk space is short, so that delayed messages that are due wait for a later log entry. Requires cluster
+ * version 8.
  */
 export function markLacksCapacity(payload: Uint8Array): Uint8Array {
   const copy = new Uint8Array(payload);
@@ -35,8 +36,8 @@ export function markLacksCapacity(payload: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a copy of the encoded envelope whose deadline is zero, and so has always expired. An envelope
- * without a deadline is returned unchanged.
+ * Returns a copy of an encoded batch of commands with its deadline set to zero, so that the state machine
+ * rejects the commands as too late. A batch without a deadline is returned unchanged.
  */
 export function markOverdue(payload: Uint8Array): Uint8Array {
   if (((payload[format.FLAGS_AT] ?? 0) & format.HAS_DEADLINE) === 0) return payload;
@@ -44,8 +45,8 @@ export function markOverdue(payload: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a copy of the encoded envelope with the `Deadline.hasOutlivedLeader` flag set. An envelope without
- * a deadline is returned unchanged.
+ * Returns a copy of an encoded batch of commands, flagged as created before its node learned of the current
+ * leader (`Deadline.hasOutlivedLeader`). A batch without a deadline is returned unchanged.
  */
 export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
   const flags = payload[format.FLAGS_AT] ?? 0;

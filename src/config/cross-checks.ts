@@ -77,7 +77,8 @@ function checkListeners(checker: Checker): void {
 function checkTls(checker: Checker): void {
   const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = checker.config;
   for (const key of ["tlsKey", "tlsClientCa", "mqttsPort", "httpsPort"] as const) {
-    // A default value does not count as requesting TLS, so that a configuration file may list every default.
+    // A TLS setting requires `--tls-cert` only if it was changed from its default. A configuration file
+    // without TLS can then still list every setting with its default value.
     const isAsked = ![SETTINGS[key].defaultValue, 0, "off"].includes(checker.config[key]);
     checker.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
   }
@@ -215,7 +216,10 @@ function checkPeers(checker: Checker): void {
   );
 }
 
-/** Returns the setting that exposes the peer listener to other machines. */
+/**
+ * Returns the setting that makes the Raft peer port reachable from other machines, for the error about a
+ * missing cluster secret. `reachable` is a configured peer address that is not loopback, if there is one.
+ */
 function openKey(checker: Checker, reachable: string | undefined): SettingKey {
   if (reachable === undefined) return "peerHost";
   return checker.config.initialCluster.some(({ peer }) => peer === reachable)

@@ -59,7 +59,8 @@ export function parseFlags(
     const shape = token.rawName.startsWith("--") ? shapes.get(token.name) : undefined;
     if (shape !== undefined) flags.push(givenFlag(token, shape));
     else {
-      // Report `-retain` as a long flag with a missing dash, not as six short flags.
+      // If the user typed a long flag with one dash, such as `-retain`, name the whole word in the error.
+      // `parseArgs` has split it into the short flags `-r`, `-e` and so on.
       const typed = /^-[a-z-]{3,}(?==|$)/.exec(argv[token.index] ?? "")?.[0] ?? token.rawName;
       throw unknownFlag(typed, [...shapes.keys()], advice);
     }

@@ -28,8 +28,8 @@ export interface SettingKind<Value> {
   readonly schema: z.ZodType<Value>;
   format(value: Value): string;
   /**
-   * Returns a warning if the value is valid but probably a mistake. The text follows the value in a sentence:
-   * "is read as ...".
+   * Returns a warning if a setting's value is valid but probably a mistake. The warning is printed right
+   * after the value, so it is worded like "is read as 30 milliseconds".
    */
   readonly warning?: (written: string) => string | undefined;
 }
@@ -98,8 +98,9 @@ export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Set
 }
 
 /**
- * Returns a duration parser whose `read` gives multiples of `unitMs`. `warning` is a separate function,
- * because only its caller, `warningOf`, knows where the value was given.
+ * Returns two functions for a duration setting such as `90s`. `read` parses it to a number in units of
+ * `unitMs`. `warning` describes a likely mistake in it. They are separate because only the caller of
+ * `warning` knows which flag or file the value came from.
  */
 function timeReader(
   rule: DurationRule,
@@ -128,7 +129,10 @@ export function switchOf(raw: unknown): unknown {
   return ON.test(word) || (OFF.test(word) ? false : raw);
 }
 
-/** Negates a switch's raw value. */
+/**
+ * Inverts an unvalidated boolean value such as "yes" or "off", for the `no-` form of a setting. Any other
+ * value is returned unchanged.
+ */
 export function opposite(raw: unknown): unknown {
   const value = switchOf(raw);
   return typeof value === "boolean" ? !value : raw;
@@ -234,7 +238,7 @@ function listOf(
   placeholder: string,
   expected: string,
   isGood: (text: string) => boolean,
-  /** Normalises a valid item. */
+  /** Converts each valid list item to its canonical form. By default, items stay as written. */
   normalize: (text: string) => string = (text) => text,
 ): SettingKind<readonly string[]> {
   const schema = z.preprocess(
@@ -363,7 +367,10 @@ export function quoteValue(value: unknown): string {
   return text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text;
 }
 
-/** Returns the checked value, or throws a `ConfigError` that begins with `place` (`flag --mqtt-port`). */
+/**
+ * Validates a setting's `raw` value against its type `kind`, and returns the parsed value. If it is invalid,
+ * throws a `ConfigError` that names where it was given (`place`, such as `flag --mqtt-port`).
+ */
 export function checkValue<Value>(kind: SettingKind<Value>, raw: unknown, place: string): Value {
   const checked = kind.schema.safeParse(raw);
   if (checked.success) return checked.data;

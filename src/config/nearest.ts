@@ -14,7 +14,10 @@ const WORD_LENGTH_MAX = 64;
 /** The shortest input that is completed as a prefix of a known word. A shorter one is too ambiguous. */
 const BEGINNING_LENGTH_MIN = 3;
 
-/** The nearest of `words` if `word` could be a typo of it; otherwise the first that begins with `word`. */
+/**
+ * Returns the entry of `words` that the user probably meant by `word`. That is the closest one by edit
+ * distance, if it is close enough for a typo. Otherwise it is the first one that begins with `word`, if any.
+ */
 export function nearestWord(word: string, words: readonly string[]): string | undefined {
   if (word.length > WORD_LENGTH_MAX) return undefined;
   let best: string | undefined;

@@ -12,8 +12,9 @@ const HOME = /^~(?=$|[\\/])/;
 const FOR_A_SHELL = /^~[^/]+|\$\{?[A-Za-z_]\w*\}?|%[A-Za-z_]\w*%/;
 
 /**
- * Returns whether the literal path is a file or a non-empty directory. Earlier releases treated `~` as a
- * directory name, and a node with data there must not start empty elsewhere.
+ * Returns whether `path`, with its `~` left unexpanded, is an existing file or a non-empty directory. Earlier
+ * releases did not expand `~`, so a node may have its data in a directory of that name, and must keep using
+ * it.
  */
 function isInUse(path: string): boolean {
   try {

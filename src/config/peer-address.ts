@@ -54,7 +54,10 @@ export interface PeerSettings {
   readonly host: string;
   /** The port to listen on, or 0 to pick a free port. */
   readonly port: number;
-  /** The address that peers dial; `null` if it is the listening address. */
+  /**
+   * The `host:port` at which other cluster members connect to this node, or `null` to use the address that it
+   * listens on.
+   */
   readonly advertise: string | null;
 }
 

@@ -91,8 +91,9 @@ function hiddenPartOf(secret: Buffer): string | null {
 }
 
 /**
- * Returns whether other accounts can read a secret file. Group access is ignored if the node's user does not
- * own the file, because the node then depends on it: Kubernetes mounts secrets that way.
+ * Returns whether a secret file's permission bits (`mode`) let other accounts read it. `isOwn` says whether
+ * the node's account owns the file. If it does not, group access is accepted, because that is how the node
+ * reads a secret mounted by Kubernetes.
  */
 export function isReadableByOthers(mode: number, isOwn: boolean): boolean {
   return (mode & (isOwn ? READABLE_BY_OTHERS : WORLD_READABLE)) !== 0;

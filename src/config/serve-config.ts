@@ -31,8 +31,8 @@ export interface ServeConfig {
   /** The HTTP URL of an existing member through which this node joins the cluster. */
   readonly joinUrl: string | null;
   /**
-   * The HTTP URLs of the members from which this edge can replicate, one at a time, as a frozen array. It is
-   * empty if this node is a member.
+   * The HTTP URLs of cluster members, from `--edge-of`, as a frozen array. If there are any, this node runs
+   * as an edge: it has no Raft log, and copies the state from one of these members at a time.
    */
   readonly edgeOf: readonly string[];
   /**
@@ -71,15 +71,15 @@ export interface ServeConfig {
   readonly proxyProtocolFrom: readonly string[];
   readonly allowAnonymous: boolean;
   /**
-   * The URL of the external login service. The next two fields are the paths of its secret and CA files,
-   * which security/service/login-url.ts reads.
+   * The URL of an external HTTP service that authenticates clients. `loginSecretFile` and `loginCa` are the
+   * paths of the secret and the CA certificate for calling it, which security/service/login-url.ts reads.
    */
   readonly loginUrl: string | null;
   readonly loginSecretFile: string | null;
   readonly loginCa: string | null;
   /**
-   * The timeout of the login service. Like the next two settings, it also applies to an embedded broker's
-   * `authenticate` callback.
+   * How long the node waits for the external service that authenticates clients. This timeout, `loginCacheMs`
+   * and `loginConcurrency` also apply to an embedded broker's `authenticate` callback.
    */
   readonly loginTimeoutMs: number;
   readonly loginCacheMs: number;

@@ -34,7 +34,10 @@ const OF_MOSQUITTO: Readonly<Record<string, string>> = {
   password_file: "jangada access import --passwords FILE",
   acl_file: "jangada access import --acl FILE",
 };
-/** Matches further options that identify a file as a mosquitto configuration. */
+/**
+ * Matches mosquitto options that are not in the `OF_MOSQUITTO` table, but also show that the user has passed
+ * a mosquitto.conf as the settings file.
+ */
 const MOSQUITTO_ONLY = /^(persistence|pid_file|log_dest|include_dir|per_listener_settings|connection)$/;
 
 const FORM = 'must be a list of "name: value" lines';

@@ -50,7 +50,10 @@ export interface Setting<Value> {
 /** The setting definition for every field of the configuration. */
 export type Settings = { readonly [Key in SettingKey]: Setting<ServeConfig[Key]> };
 
-/** The minimum size of a segment file: twice the largest batch (see limits.ts), plus space for a header. */
+/**
+ * The smallest size that can be configured for the segment files that store data on disk. It is twice the
+ * largest batch of messages (`limits.batchBytesMax`), plus space for a header.
+ */
 const SEGMENT_BYTES_MIN = 2 * limits.batchBytesMax + 1024 * 1024;
 /**
  * The maximum size of a segment file. Retention and compaction remove whole segments, so larger ones would be
@@ -490,5 +493,8 @@ export function settingKeys(): readonly SettingKey[] {
   return Object.keys(SETTINGS) as SettingKey[];
 }
 
-/** Every name that flags, variables and files may use. */
+/**
+ * All settings, keyed by the name used in flags and configuration files, such as `mqtt-port`. Boolean
+ * settings are also listed under their `no-` name.
+ */
 export const NAMED_SETTINGS: ReadonlyMap<string, NamedSetting> = namedSettings();

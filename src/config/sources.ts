@@ -43,8 +43,9 @@ export class Layer {
   }
 
   /**
-   * Returns where the setting was given, such as `"flag --mqtt-port"`, or `undefined` if this source does not
-   * set it.
+   * Returns where the setting `key` was given, such as `"flag --mqtt-port"`, for use in error messages.
+   * Returns `undefined` if this set of values (from the flags, the environment or the file) does not include
+   * it.
    */
   placeOf(key: SettingKey): string | undefined {
     return this.#places.get(key);
@@ -97,9 +98,9 @@ const SERVICE_VARIABLE = /_SERVICE_(HOST|PORT)(_.*)?$|_PORT_\d+_(TCP|UDP|SCTP)(_
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//;
 
 /**
- * Returns whether Kubernetes set this environment variable to describe a Service. A Service named `jangada`
- * gives them our prefix. For `jangada-mqtt`, one even has a setting's name, and only its value distinguishes
- * it.
+ * Returns whether Kubernetes injected this environment variable to describe a Service. Such variables can
+ * look like Jangada settings. For example, a Service named `jangada-mqtt` produces
+ * `JANGADA_MQTT_PORT=tcp://...`, which only its value distinguishes from the real setting.
  */
 function isOfService(variable: string, value: string): boolean {
   return SERVICE_VARIABLE.test(variable) || (variable.endsWith("_PORT") && SERVICE_ADDRESS.test(value));

@@ -81,7 +81,10 @@ export function parseBytes(text: string): number | undefined {
 export type Warn = (warning: string) => void;
 
 export interface DurationRule {
-  /** The unit of a number that is written without one. If omitted, a unit is required. */
+  /**
+   * The unit to assume for a duration written as a bare number, such as `30`. If this is omitted, bare
+   * numbers are invalid.
+   */
   readonly plain?: "ms" | "s";
   readonly mostMs?: number;
 }
@@ -90,11 +93,11 @@ const MONTH_MS = 30 * DAY_MS;
 
 /**
  * Parses a duration such as `1500ms`, `90s`, `1h30m`, `7d`, `1w`, `1y` or `30 days` into milliseconds.
- * Returns `undefined` if it is invalid or exceeds the rule's limit.
+ * Returns `undefined` if it is invalid or exceeds `rule.mostMs`.
  *
- * If other programs would read a valid duration differently, `onWarning` receives a phrase ("is read as ...")
- * and should warn or throw. It is mandatory and all durations are parsed here, so no caller can miss a
- * warning.
+ * Calls `onWarning` for an ambiguous duration such as `6M`, which is minutes here but months in other
+ * programs. The callback gets a phrase ("is read as ..."), and should warn or throw. It is mandatory so that
+ * no caller can miss a warning.
  */
 export function readDuration(written: string, rule: DurationRule, onWarning: Warn): number | undefined {
   const { plain, mostMs = Number.POSITIVE_INFINITY } = rule;
@@ -109,8 +112,8 @@ export function readDuration(written: string, rule: DurationRule, onWarning: War
 }
 
 /**
- * Returns a warning for a unitless number that is read as milliseconds, because mosquitto and MQTT would read
- * it as seconds.
+ * Returns a warning that a duration without a unit, such as `60`, is read as milliseconds. The user may mean
+ * seconds, as in mosquitto and MQTT. There is no warning if that many seconds would exceed `mostMs`.
  */
 function warningOfNumber(text: string, mostMs: number): string | undefined {
   const number = Number(text);
@@ -124,7 +127,8 @@ function warningOfNumber(text: string, mostMs: number): string | undefined {
  * There is no warning if the setting's maximum is below a month.
  */
 function warningOfMinutes(text: string, mostMs: number): string | undefined {
-  // Match `M` only at the start or after years. After hours or days, as in `1H30M`, it clearly means minutes.
+  // Look for an `M` that the user may have meant as months: at the start of the duration (`6M`) or after
+  // years (`1y6M`). After hours or days, as in `1H30M`, it clearly means minutes.
   const months = Number(/^(?:[\d.]+\s*[yY][a-zA-Z]*\s*)?([\d.]+)\s*M(?![A-Za-z])/.exec(text)?.[1]);
   if (!(months > 0 && MONTH_MS <= mostMs)) return undefined;
   const meant = months === 1 ? "a month" : `${months} months`;

@@ -28,10 +28,11 @@ export class DirectFetch {
     const all = { accept: "*/*", "user-agent": "node", ...type, ...headers };
     let response: IncomingMessage | undefined;
     const send = (request: ClientRequest): void => {
-      // The client eventually aborts every request, even a finished one. If the response is complete, drain
-      // it so that the connection can be reused.
+      // The Jangada client aborts the signal of every request in the end, even a finished one. Drain a
+      // complete response instead of destroying the request, so that its connection can be reused.
       signal.addEventListener("abort", () => (response?.complete ? response.resume() : request.destroy()));
-      // Convert a string body to bytes. Otherwise Node would encode the headers as UTF-8 too.
+      // Send a string body as bytes. Given a string, Node would write the headers in the body's encoding,
+      // UTF-8, instead of one byte per character.
       request.end(typeof body === "string" ? Buffer.from(body) : body);
     };
     response = await roundTrip(url.href, { agent: this.#agent, method, headers: all, send }).catch(

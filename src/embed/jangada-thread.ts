@@ -112,8 +112,9 @@ function failureOf(thrown: unknown): ThreadFailure {
 }
 
 /**
- * Waits until a joining node is promoted to voter. Tests often close a member right after the last one has
- * started, and the cluster would not survive that if the others were still learners.
+ * Waits up to `VOTE_MS_MAX` until a node that has just joined is promoted from learner to voter. Tests often
+ * start several nodes and stop one right away. If the others were still learners, the cluster could lose its
+ * only voter.
  */
 async function untilVoter({ role }: RunningNode): Promise<void> {
   const deadlineMs = performance.now() + VOTE_MS_MAX;

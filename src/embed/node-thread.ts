@@ -21,8 +21,9 @@ export type Ready = Extract<FromThread, { readonly kind: "ready" }>;
 
 const MIB = 1024 * 1024;
 /**
- * The worker thread's script, which build/publish.js places next to this file. The name is distinctive, so
- * that no file next to an application's bundle is mistaken for it.
+ * The file name of the script that runs the broker's worker thread. build/publish.js places it next to this
+ * module. The name is distinctive, so that if an application bundles this module, none of its own files is
+ * mistaken for the script.
  */
 const SCRIPT = "jangada-thread.js";
 
@@ -31,7 +32,8 @@ const SCRIPT = "jangada-thread.js";
  * missing. The path is built in steps, so that bundlers do not try to bundle the worker.
  */
 export function threadScript(): string {
-  // The URL can be missing, because `import.meta` is an empty object in a CommonJS bundle.
+  // This module's URL is undefined if an application has bundled it as CommonJS, where `import.meta` is an
+  // empty object.
   const url: string | undefined = import.meta.url;
   if (url?.startsWith("file:")) {
     // Keep this a plain statement. Next.js file tracing finds the script by this line, and some of its
@@ -121,8 +123,9 @@ export class NodeThread {
   stop(): void {
     if (this.#hasEnded || this.#deadline !== undefined) return;
     this.#tell({ kind: "stop" });
-    // Handle pending messages before giving up. After the application's event loop was blocked, timers fire
-    // before a queued message that the node has stopped.
+    // Terminate the broker's thread if it does not stop in time. `setImmediate` lets its queued messages be
+    // handled first: if the application's event loop was blocked, this timer can fire before the message that
+    // says that the broker has stopped.
     this.#deadline = setTimeout(() => setImmediate(() => this.#giveUp()), limits.shutdownMs);
   }
 
@@ -168,7 +171,8 @@ function threadEnv(script: string): NodeJS.ProcessEnv {
     const binary = createRequire(script).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`);
     return { LMDB_PREBUILD: dirname(binary), ...env };
   } catch {
-    // Ignore the failure, because the node reports the missing package when it starts.
+    // LMDB's native package was not found. Continue without it, because the broker reports the missing
+    // package when it starts.
     return env;
   }
 }

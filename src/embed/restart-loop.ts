@@ -6,8 +6,8 @@ import { statSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 
 /**
- * A previous startup within this time suggests a nodemon restart loop, in which each restart takes a second
- * or two.
+ * If the broker's previous startup was less than this long ago, nodemon may be restarting the program in a
+ * loop. Each such restart takes a second or two.
  */
 const RECENT_MS = 5_000;
 
@@ -24,7 +24,8 @@ export function warnOfRestartLoop(dataDir: unknown): void {
     if (names.some((name) => name.startsWith(".") || name === "node_modules")) return;
     if (Date.now() - statSync(join(dataDir, "node.json")).mtimeMs > RECENT_MS) return;
   } catch {
-    // Either this is the first startup, or the node will report the problem with the data directory itself.
+    // Do not warn if node.json is missing or inaccessible. Either this is the first startup, or the data
+    // directory is unusable, which the broker reports itself.
     return;
   }
   process.emitWarning(

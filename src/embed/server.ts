@@ -79,8 +79,9 @@ class RunningBroker extends EventEmitter {
   readonly client: Jangada;
   readonly #thread: NodeThread;
   /**
-   * Resolves after the `error` and `close` events, with any failure that was not already reported as an
-   * event.
+   * Resolves when the broker has shut down and emitted its final events. The value is the error that
+   * `close()` should reject with. It is `null` if there was no error, or if it was already reported through
+   * the `error` event.
    */
   readonly #closed: Promise<BrokerError | null>;
   #isCloseAsked = false;

@@ -27,8 +27,8 @@ import { ownBounds, workerCount, workerMemory } from "./workers/sizing.js";
 import { workerFailed } from "./workers/workers.js";
 
 /**
- * The number of attempts that must find corruption before it is reported, if a running node is using the data
- * directory. A file that was written while it was being read can look corrupt.
+ * How many times `serve --check` examines the data directory of a running node before it reports corruption.
+ * A file can look corrupt merely because the node wrote to it while it was being read.
  */
 const ATTEMPTS_MAX = 3;
 
@@ -54,7 +54,8 @@ export async function dryRunNode(
   try {
     front = new Front(config, { logger }, tls, "");
     if (!isEdge) return await keptAlive(checkDirectory(front, tell));
-    // Assume that users exist: only the members know, and the check of an edge does not contact them.
+    // Assume that the cluster requires authentication. An edge node stores no users, and `serve --check` does
+    // not contact the cluster to find out.
     front.warnAboutAuthentication({ isClosed: true });
     tell("an edge has no data directory, and its members were not asked");
     return { isInUse: false };
@@ -107,7 +108,8 @@ async function dryRunStartup(
   const { config } = front.parts;
   const opened = await openDataDirectory(shadow.root, config.nodeId, GROUP, systemClock.nowMs());
   try {
-    // Drop the file system warnings: they describe the temporary copy, not the real data directory.
+    // Drop the warnings about the file system. `serve --check` has opened a temporary copy of the data
+    // directory, so they say nothing about the real one.
     const directory = { ...opened, warnings: [] };
     const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
     const parts = { ...front.parts, logger: attempt.logger, directory, lifecycle };

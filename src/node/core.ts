@@ -1,7 +1,8 @@
 /**
- * Creates, starts and stops a node's core, which is everything behind the protocol servers. A core has a
- * replication half (member.ts) and a serving half (serving.ts), and gets its external dependencies from
- * ports.ts. Real nodes and the simulator both run this code. This file contains only wiring.
+ * Creates, starts and stops a node's core, which is everything except its MQTT and HTTP servers. The core
+ * consists of Raft and storage (member.ts), and the services that clients use (serving.ts). Its external
+ * dependencies are injected (ports.ts), so real nodes and the test simulator both run this code. This file
+ * contains only wiring.
  */
 
 import { everyStep } from "../base/runtime/every-step.js";
@@ -21,19 +22,25 @@ export interface Core extends AnyCore {
 }
 
 /**
- * The part of a node that supplies the replicated state to the part that serves clients: either a Raft member
- * or an edge's copy of the state.
+ * The part of a node that keeps its copy of the replicated state up to date. On a cluster member, it runs
+ * Raft. On an edge node, which has no log, it receives the state from a member.
  */
 export interface ReplicationHalf {
   start(): Promise<void>;
   /** Transfers leadership, if this node has it, to another node before shutdown. */
   handOver(): Promise<void>;
-  /** Returns the shutdown steps that stop replication. No log entry is applied after they have run. */
+  /**
+   * Returns the functions to call, in order, to stop replication during shutdown. No log entry is applied
+   * after they have run. `hasFailed` is true if the node is stopping because of an error.
+   */
   stoppingSteps(hasFailed: boolean): readonly (() => unknown)[];
   closingSteps(hasFailed: boolean): readonly (() => unknown)[];
 }
 
-/** The parts of a member's or an edge's core that startup and shutdown need. */
+/**
+ * The components that the functions for starting and stopping a node work on. Both Raft members and edge
+ * nodes provide them.
+ */
 interface AnyCore {
   readonly ports: Pick<CorePorts, "clock" | "lifecycle"> & {
     readonly limits: Pick<MemberLimits, "stopTimeoutMs" | "stopDeadlineMs">;
@@ -42,15 +49,18 @@ interface AnyCore {
   readonly serving: Serving;
 }
 
-/** Creates a member's core. No file or socket is opened and no timer is set until `startCore`. */
+/**
+ * Creates all components of a Raft member except its MQTT and HTTP servers. No file or socket is opened and
+ * no timer is set until `startCore`.
+ */
 export function createCore(ports: CorePorts): Core {
   const member = new LocalMember(ports, (upstream) => createServing(ports, upstream));
   return { ports, member, half: member, serving: member.serving };
 }
 
 /**
- * Starts the core, and resolves when the protocol servers can use it. If startup fails, everything that was
- * opened is closed again.
+ * Starts a node's replication and internal services, and resolves when the MQTT and HTTP servers can use
+ * them. If startup fails, everything that was opened is closed again.
  */
 export async function startCore(core: AnyCore): Promise<void> {
   try {
@@ -66,8 +76,8 @@ export async function startCore(core: AnyCore): Promise<void> {
 }
 
 /**
- * Shuts down gracefully: transfers leadership, waits for pending commands, stops the protocol servers and
- * closes the core. Resolves with the errors that occurred while closing the core.
+ * Shuts a node down gracefully. It transfers Raft leadership, waits for pending commands, stops the MQTT and
+ * HTTP servers, and finally closes replication and storage. Resolves with any errors from that last step.
  */
 export async function stopCore(
   core: AnyCore,
@@ -80,11 +90,13 @@ export async function stopCore(
   core.serving.contact.stop();
   for (const server of servers) server.stopAccepting();
   if (!hasFailed) await core.half.handOver();
-  // Do not wait for pending commands if there is no leader, because nothing can commit.
+  // During shutdown, wait for this node's pending commands only if the cluster has a leader. Without one,
+  // they cannot commit.
   const timeoutMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
   if (!hasFailed) await waitForPendingCommands(core, timeoutMs(limits.stopTimeoutMs));
   core.serving.brokers.flushNow();
-  // Commands are still accepted here, so the servers can commit their clients' progress and disconnects.
+  // Stop the MQTT and HTTP servers while the node still accepts commands, so that they can commit their
+  // clients' delivery progress and disconnections.
   for (const server of servers) await server.stop();
   const lastTimeoutMs = timeoutMs(closingAtMs - clock.monotonicMs());
   lifecycle.phase = "stopping";
@@ -92,7 +104,10 @@ export async function stopCore(
   return closeCore(core, hasFailed);
 }
 
-/** Waits until no command is pending, with a deadline because a busy node always has some. */
+/**
+ * Waits until all commands that this node has submitted to Raft have completed. Gives up after `timeoutMs`,
+ * because a busy node always has some in flight.
+ */
 async function waitForPendingCommands(
   { ports: { clock }, serving }: AnyCore,
   timeoutMs: number,
@@ -102,7 +117,10 @@ async function waitForPendingCommands(
     await sleep(clock, STOP_POLL_MS);
 }
 
-/** Runs all of the core's shutdown steps, even if some fail, and resolves with their errors. */
+/**
+ * Stops a node's replication, ends its subscriptions and closes its stores. Every step runs even if an
+ * earlier one fails. Resolves with the errors of the failed steps.
+ */
 export function closeCore({ half, serving }: AnyCore, hasFailed: boolean): Promise<readonly unknown[]> {
   return everyStep([
     ...half.stoppingSteps(hasFailed),

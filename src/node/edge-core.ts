@@ -20,8 +20,8 @@ import type { MemberLimits, ServingPorts } from "./ports.js";
 import { createServing, type Serving, type Upstream } from "./serving.js";
 
 /**
- * The external dependencies of an edge's core. `config.nodeId` holds the edge's name (see `isEdge`), which no
- * other process may ever have used.
+ * The injected dependencies of an edge node, which serves clients from a copy of a Raft member's state.
+ * `config.nodeId` is the edge's name (see `isEdge`), and must never have been used by another process.
  */
 export interface EdgePorts
   extends Omit<ServingPorts, "incarnation">,
@@ -40,24 +40,27 @@ const START_POLL_MS = 5;
  */
 const PROPOSE_AGAIN_MS = 50;
 /**
- * The timeout of a read barrier, in heartbeat intervals. It covers an election and a switch to another
- * member, but expires if the cluster has lost its quorum.
+ * How long an edge node waits for confirmation that its state is current, before a linearizable read fails.
+ * It is counted in heartbeats of the edge's connection to a Raft member. It is enough for an election and a
+ * switch to another member, but expires if the quorum is lost.
  */
 const BARRIER_BEATS = 10;
 /**
- * How long an edge's commands wait for a leader, in heartbeat intervals. This is enough to give up on a
- * leaderless member, fail to reach a second member, and connect to a third.
+ * How long an edge node lets commands wait for a Raft leader, in heartbeats of its connection to a member.
+ * This is enough time to give up on a member that has no leader, fail to reach a second member, and connect
+ * to a third.
  */
 const LEADERLESS_BEATS = 12;
 /**
- * The number of status messages after which the edge clears the state machine's list of changed records.
- * Clearing it rarely saves work, because a record that changes many times in between is listed only once.
+ * An edge node clears the state machine's list of changed records once per this many status messages from its
+ * Raft member. Doing so only occasionally is cheaper, because a record that changes many times in between is
+ * listed only once.
  */
 const STATUSES_PER_DROP = 6;
 
 /**
- * Serves clients from a copy of the replicated state that a member streams to this edge. Start and stop it
- * with `startCore` and `stopCore`.
+ * The internals of an edge node, which serves clients without taking part in Raft. It keeps a copy of the
+ * replicated state, which a cluster member streams to it. Start and stop it with `startCore` and `stopCore`.
  */
 export class EdgeCore implements ReplicationHalf {
   readonly half: ReplicationHalf = this;
@@ -66,16 +69,22 @@ export class EdgeCore implements ReplicationHalf {
   readonly store: MirrorStore;
   readonly uplink: Uplink;
   readonly serving: Serving;
-  /** The latest status received from a member. It is kept while the edge is disconnected. */
+  /**
+   * The latest report on the cluster's leader, members and disk space that this edge node has received from a
+   * Raft member. It is kept while the edge is disconnected.
+   */
   #status: MemberStatus | null = null;
   #leaderId = "";
-  /** The number that the cluster assigned when it admitted this edge, or 0 while the edge is not admitted. */
+  /**
+   * The number that identifies this edge node's current registration with the cluster. It is 0 while the edge
+   * is not registered, and so cannot submit commands.
+   */
   #incarnation = 0;
   #isAsking = false;
   #statuses = 0;
   #cancelAgain: Cancel | null = null;
 
-  /** Creates the core. No connection is opened and no timer is set until `start`. */
+  /** Creates the components of an edge node. No connection is opened and no timer is set until `start`. */
   constructor(ports: EdgePorts) {
     const { limits, memory, lifecycle, config } = ports;
     this.ports = ports;
@@ -120,8 +129,8 @@ export class EdgeCore implements ReplicationHalf {
   }
 
   /**
-   * Connects to a member, and waits until it has sent the state and the cluster has admitted this edge. There
-   * is no timeout.
+   * Starts this edge node by connecting to a Raft member. Resolves once it has received the replicated state
+   * and the cluster has registered it. There is no timeout.
    */
   async start(): Promise<void> {
     const { lifecycle, clock, random } = this.ports;
@@ -180,8 +189,9 @@ export class EdgeCore implements ReplicationHalf {
       disk: () => this.#diskStatus(),
       diskFreeSpace: () => this.#status?.diskRoom,
       memories: () => new Map(this.#status?.memories),
-      // Only workers redirect clients to another node. An edge's clients connect through a load balancer, and
-      // must not be sent to the members behind it.
+      // Offer another node's address for redirecting MQTT clients only in a worker process. The clients of a
+      // standalone edge node connect through a load balancer, and must not be sent to the Raft members behind
+      // it.
       liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
       status: () => this.#nodeStatus(),
     };
@@ -236,13 +246,14 @@ export class EdgeCore implements ReplicationHalf {
   }
 
   /**
-   * Updates this edge's incarnation from the replicated state, and requests admission if it has none. If the
-   * edge is unreachable for too long, the leader closes its connections and removes it from the state. The
-   * edge is then admitted again under a new incarnation.
+   * Checks in the replicated state whether this edge node is registered with the cluster, and asks to be
+   * registered if it is not. The leader unregisters an edge that is unreachable for too long, and ends its
+   * MQTT connections. Each new registration gets a new `#incarnation` number.
    */
   #followState(): void {
     const { submitter, listener, clock } = this.serving;
-    // Read the log clock for its side effect: it picks up the time of the latest applied entry.
+    // Read the cluster's replicated clock only for the side effect: it catches up with the timestamp of the
+    // log entry that was just applied.
     clock.nowMs();
     const { incarnation } = this.mirror.machine.origins.lastOf(this.ports.config.nodeId);
     if (incarnation !== this.#incarnation) {

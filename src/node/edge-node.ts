@@ -31,26 +31,38 @@ import { edgeSources } from "./monitoring.js";
 import { feedLimits, systemServingPorts } from "./ports.js";
 import { passwordsOfNode, reportUsageToNode, verdictsOfNode } from "./shared-limits.js";
 
-/** How an edge or a worker reaches its members. */
+/**
+ * How an edge node or a worker process identifies itself and connects to the Raft members from which it
+ * copies the state.
+ */
 export interface Attachment {
-  /** The name of this edge or worker (see `isEdge`). No other process may ever have used it. */
+  /**
+   * The name that this edge node or worker process uses as its node id (see `isEdge`). It must never have
+   * been used by another process.
+   */
   readonly name: string;
   readonly isWorker: boolean;
   readonly members: readonly string[];
   readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
   /**
-   * The secret that authenticates the local administrator. An edge does not write it to a file, so no other
-   * program can know an edge's secret.
+   * The secret that gives administrator access to this process. Unlike a Raft member, an edge node does not
+   * write its secret to a file, so no other program can use it.
    */
   readonly localSecret: string;
-  /** Handles incoming connections from edges. Only set in a worker, which relays them to its main process. */
+  /**
+   * Handles edge nodes that connect to this process to replicate from it. It is set only in a worker process,
+   * which relays those connections to its node's main process.
+   */
   readonly edgeGate?: EdgeGate;
 }
 
 const HOST_LENGTH_MAX = 63;
 const START_NOTICE_MS = 5_000;
 
-/** Returns a unique name and the connection settings for an edge started with `--edge-of`. */
+/**
+ * Generates a unique name for an edge node, and returns it with the means to connect to the cluster members
+ * listed in `--edge-of`.
+ */
 function attachmentOf(config: ServeConfig): Attachment {
   const secret = clusterSecretOf(config);
   const host = hostname()
@@ -68,8 +80,9 @@ function attachmentOf(config: ServeConfig): Attachment {
 }
 
 /**
- * Starts an edge, and resolves when it serves clients. It waits for a member indefinitely. Rejects with the
- * same errors as `startNode`, and also when a member rejects the edge.
+ * Starts an edge node, which serves clients from a copy of a Raft member's state. Resolves when it accepts
+ * clients, waiting indefinitely for a member to be reachable. Rejects with the same errors as `startNode`,
+ * and also if a member rejects the edge.
  */
 export async function startEdge(
   given: ServeConfig,
@@ -172,8 +185,9 @@ function clusterOf(core: EdgeCore): ClusterControl {
 }
 
 /**
- * A stub for management operations, which an edge must never run itself. It forwards those HTTP requests to
- * its member (protocols/http/server/forwarding.ts).
+ * A stub that throws, used on an edge node for cluster management such as adding a member. It is never
+ * called, because the edge's HTTP server forwards those requests to a Raft member
+ * (protocols/http/server/forwarding.ts).
  */
 function forwardedToMember(): never {
   assertInvariant(false, "an edge passes management on");

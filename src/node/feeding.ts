@@ -1,6 +1,6 @@
 /**
- * Creates the feeds that stream a member's state to its edges, and connects them to the member's log, stores
- * and peers. This file contains only wiring.
+ * Sets up the part of a Raft member that streams its state and committed log entries to edge nodes, which
+ * serve clients without a log of their own. This file contains only wiring.
  */
 import type { RaftNode } from "../../cluster/node.js";
 import { EdgeList } from "../replica/feed/edge-list.js";
@@ -35,7 +35,8 @@ export function createFeeding(
     logger,
     limits: limits.feed,
     selection: (filters) => serving.brokers.selection(filters),
-    // The leader applies the same free space check to an edge's proposal as to a follower's.
+    // Pass an edge node's proposal to Raft. A leader first checks that there is enough disk space, as it does
+    // for a proposal forwarded by a follower.
     propose: (payload) => (!raft.isLeader || diskPressure.admitsProposal(payload)) && raft.propose(payload),
     submit: (command, done) => serving.submitter.submit(command, done),
     barrier: () => cluster.readBarrier(),
@@ -46,8 +47,8 @@ export function createFeeding(
       isPaused: diskPressure.isPaused,
       isInDoubt: serving.contact.isInDoubt,
       refuses: refuses(),
-      // Divide the free space among the member and the edges. Cap it, because JSON cannot represent
-      // `Infinity`.
+      // Give this member and each edge node an equal share of the free disk space. Cap the total first,
+      // because it may be `Infinity`, which JSON cannot represent.
       spareBytes:
         Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.nodes.edgeCount + 1),
       diskRoom: serving.diskQuotas.freeSpace,

@@ -90,8 +90,8 @@ export interface NodeStartOptions {
    */
   readonly onCertificate?: (certificate: ServedCertificate | null) => void;
   /**
-   * The certificate to use instead of reading the TLS files. A worker receives it and `clusterSecret` from
-   * the main process, because the files may have changed since that process read them.
+   * A TLS certificate to use instead of reading the certificate files. A node's main process passes it, and
+   * `clusterSecret`, to its worker processes, because the files may have changed since it read them.
    */
   readonly certificate?: ServedCertificate;
   readonly clusterSecret?: Uint8Array | null;
@@ -101,11 +101,17 @@ export interface NodeStartOptions {
    * `ConfigError`. The node validates each result, and handles timeouts and caching.
    */
   readonly authenticate?: Authenticate | undefined;
-  /** Whether this worker forwards credentials to its main process, which has an authentication service. */
+  /**
+   * Whether this worker process forwards clients' credentials to its node's main process, which checks them
+   * with an external authentication service.
+   */
   readonly asksNode?: boolean;
 }
 
-/** The services that the protocol servers get from the core of a member or an edge. */
+/**
+ * The node's internal services on which its MQTT and HTTP servers depend, such as the broker, cluster
+ * management and monitoring data.
+ */
 export interface Backing extends Pick<NodeServices, "cluster" | "ofMember" | "member" | "edgeGate"> {
   readonly serving: Serving;
   readonly sources: MonitoredSources;
@@ -136,7 +142,8 @@ export class Front {
   /** The `host:port` of each non-TLS listener, or "" until `start` is called. */
   readonly addresses = { mqtt: "", http: "" };
   /**
-   * The external authentication service, if one is configured. Always `null` before `wire`, and in a worker.
+   * The client of the external service that authenticates users, or `null` if none is configured. It is
+   * created by `wire()`. It stays `null` in a worker process, which asks its main process instead.
    */
   authenticationService: LoginService | null = null;
   readonly #authenticationSource: ServiceSource | null;
@@ -194,7 +201,10 @@ export class Front {
     return this.#wired;
   }
 
-  /** Creates the MQTT and HTTP servers. Call this after the core has started. */
+  /**
+   * Creates the node's MQTT and HTTP servers on top of the services in `backing`. Call this after `startCore`
+   * has resolved.
+   */
   wire(backing: Backing): Wired {
     const { parts, tls, servers } = this;
     const { config, metrics } = parts;
@@ -262,8 +272,8 @@ export class Front {
 
   /**
    * Logs warnings about the authentication setup, such as a public address that needs no credentials.
-   * `hasService` is a parameter because a worker has no authentication service of its own, but may use that
-   * of its main process.
+   * `isClosed` is true if the cluster requires authentication. `hasService` is true if an external service
+   * authenticates clients, which a worker process reaches only through its main process.
    */
   warnAboutAuthentication(
     { isClosed }: { readonly isClosed: boolean },
@@ -296,8 +306,9 @@ export class Front {
   }
 
   /**
-   * Sets up authentication through the external service, if one is configured. In a worker, `verdicts`
-   * forwards the requests to the main process.
+   * Creates the authenticator that checks clients' credentials with an external service, or returns
+   * `undefined` if none is configured. A worker process does not call the service itself, but passes
+   * `verdicts`, which asks the node's main process.
    */
   #openAuthentication(
     broker: NodeBroker,
@@ -319,8 +330,8 @@ export class Front {
     const { parts, tls, servers } = this;
     const { config, logger, metrics, sockets, clientEvents } = parts;
     const { broker } = serving;
-    // Use the cluster's date instead of the local clock, so that all nodes agree on whether a ticket, a
-    // cookie or a token has expired.
+    // Check the expiry of tokens, cookies and signed URLs against the time that the cluster has agreed on.
+    // With their local clocks, nodes could disagree on what has expired.
     const calendar = { ...systemClock, nowMs: () => serving.clock.calendarMs() };
     const authenticator = createAuthenticator({
       rules: () => broker.state.access,
@@ -435,8 +446,9 @@ function tlsFacts(tls: TlsService | null, mqtts: string | null, https: string | 
 }
 
 /**
- * Creates the socket budget from the open file limit. Logs if that limit allows fewer connections than
- * configured, at warning level only if the operator changed the default.
+ * Creates the limit on the number of open sockets, based on the process's open file limit. Logs a message if
+ * that allows fewer connections than `--max-connections`. The message is a warning only if the operator has
+ * changed that setting.
  */
 function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
   const filesMax = openFilesMax();

@@ -24,9 +24,10 @@ const ATTEMPT_MS = 15_000;
 const JOIN_TIMEOUT_MS = 120_000;
 
 /**
- * Asks the cluster at `url` to add `member`, with a proof of the cluster secret, and resolves with the join
- * ticket. Rejects with `FatalError` `join_refused` if the cluster rejects the node (for example because its
- * id was used before), or `join_failed` if no member responds for two minutes.
+ * Asks the cluster at `url` to add this node as `member`, proving that it knows the cluster `secret`.
+ * Resolves with the cluster's id and member list. Rejects with `FatalError` `join_refused` if the cluster
+ * rejects the node (for example because its id was used before), or `join_failed` if no member responds for
+ * two minutes.
  */
 export async function joinCluster(
   url: string,
@@ -83,7 +84,8 @@ async function ask(
   const code = problem.success ? problem.data.code : `http_${status}`;
   const detail = problem.success ? problem.data.detail : "the response is not from a Jangada node";
   if (status >= 500) return { reason: `${code}: ${detail}` };
-  // Another membership change is under way: retry.
+  // The cluster is busy with another membership change. Return instead of throwing, so that the join request
+  // is retried.
   if (code === "change_pending") return { reason: detail };
   const reason = code === "login_required" || code === "login_failed" ? secretRemedy(secret) : detail;
   throw new FatalError("join_refused", `${target.origin} refuses node ${id}: ${code}: ${reason}`);

@@ -23,17 +23,18 @@ export class Lifecycle {
   /**
    * The node's current phase.
    *
-   * - "starting": until the message stream has its identifying tag and the node has caught up.
+   * - "starting": until the cluster is initialized and this node has caught up with its log.
    * - "serving": normal operation.
    * - "leaving": shutdown has begun, and the clients' open operations are finishing.
-   * - "stopping": no more commands are accepted. A failure leads here immediately.
+   * - "stopping": no more commands are accepted. A fatal error leads here immediately.
    */
   phase: "starting" | "serving" | "leaving" | "stopping" = "starting";
   /** Describes what startup is currently waiting for. The text completes the sentence "waiting for ...". */
   awaited: () => string = () => "its data directory to be read, then for a majority of its cluster";
   /**
-   * Returns a local reason why no leader is known, such as an edge having no connection to a member. Returns
-   * `null` if there is no such reason.
+   * Explains why this node knows no leader, if the cause is local. For example, an edge node may have no
+   * connection to any Raft member. If it returns `null`, the readiness check says that the cluster has no
+   * leader.
    */
   leaderless: () => string | null = () => null;
   /** Called when the member pauses replication because its disk is full. */
@@ -53,7 +54,8 @@ export class Lifecycle {
 
   constructor(clock: Clock, electionTimeoutMs: number = limits.electionTimeoutMs) {
     this.#clock = clock;
-    // Wait at least two election timeouts: after a split vote, the next election starts within that time.
+    // Let commands wait at least two election timeouts for a leader before rejecting them. After a split
+    // vote, the next election starts within that time.
     this.leaderlessMsMax = Math.max(limits.leaderlessMsMax, 2 * electionTimeoutMs);
     this.#since = new Date(clock.nowMs()).toISOString();
     this.#startedMs = clock.monotonicMs();
@@ -124,7 +126,8 @@ export class Lifecycle {
   /** Returns the error code with which commands are currently rejected, or `null` if they are accepted. */
   refusal(command?: Command): ErrorCode | null {
     if (this.phase === "stopping") return "shutting_down";
-    // Allow `tick` commands while the node is cut off: a tick that commits shows that contact is restored.
+    // Reject commands while this node has lost contact with the cluster, except `tick`. The node uses `tick`
+    // as a probe: if one commits, contact is restored.
     if (this.#isCutOff && command?.kind !== "tick") return "no_leader";
     return this.#isLeaderless() ? "no_leader" : null;
   }

@@ -11,13 +11,16 @@ import type { EdgeCore } from "./edge-core.js";
 
 const TIMEOUT_MS = 2_000;
 /**
- * The timeout of a request that another member relays to its edge. It is longer than the direct timeout,
- * because the relaying member may itself wait that long.
+ * The timeout of a monitoring request that reaches an edge node through another Raft member. It exceeds
+ * `TIMEOUT_MS`, because that member may itself wait that long for the edge.
  */
 const RELAY_TIMEOUT_MS = 2_500;
 /** The name of the RPC that asks a peer to relay a request to one of its edges or workers. */
 const RELAY = "ask-edge";
-/** The maximum size of a response. A frame of twice this size would close the connection that carries it. */
+/**
+ * The maximum size of a node's response to a monitoring request from another node. It leaves a safe margin,
+ * because a message of twice this size would close the connection between them.
+ */
 const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 
 function handlerOf(respond: (question: unknown) => Promise<unknown>) {
@@ -33,8 +36,9 @@ function parsed({ bytes }: LinkResponse): unknown {
 }
 
 /**
- * Creates a member's transport for monitoring requests. The member contacts its peers and its own edges
- * directly, and reaches other edges through its peers.
+ * Creates the transport over which a Raft member exchanges monitoring requests with other nodes. It contacts
+ * other members, and the edge nodes connected to it, directly. Requests for any other edge are relayed by
+ * that edge's member.
  */
 export function memberLinks({ member: { raft, feeds, replica }, serving: { broker } }: Core): NodeLinks {
   const askOwn = (edge: string, name: string, question: unknown): Promise<LinkResponse> =>
@@ -48,8 +52,9 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
       if (!peers.includes(node)) throw new Error(`node ${node} is down`);
       return raft.calls.call(node, name, { question }, { timeoutMs: TIMEOUT_MS, isBulk: true });
     }
-    // Relay through all peers, because an edge can switch members at any time. Peers that are not connected
-    // to the edge fail immediately. A worker is reached only through its own node.
+    // Ask every live member to relay the request, because an edge node can switch members at any time. Those
+    // that are not connected to the edge fail immediately. For a worker process, ask only the node that runs
+    // it.
     const relays = peers.filter((peer) => peer === (nodeOfWorker(node) ?? peer));
     const options = { timeoutMs: RELAY_TIMEOUT_MS, isBulk: true };
     return Promise.any(
@@ -59,7 +64,8 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
   return {
     self: () => broker.status().nodeId,
     nodes: () => {
-      // Include this node explicitly: while it is joining, it is not yet in its own member list.
+      // List this node's own id as well as the members, because a node that is still joining is not yet in
+      // its member list.
       const { nodeId, members } = broker.status();
       const edges = [...replica.machine.nodes.up()].map(({ node }) => node).filter(isEdge);
       return [...new Set([nodeId, ...members.map(({ id }) => id), ...edges])];
@@ -74,8 +80,9 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
 }
 
 /**
- * Creates an edge's or a worker's transport for monitoring requests. It only needs to reach its own member,
- * because HTTP requests about the whole cluster are forwarded to that member.
+ * Creates the transport over which an edge node or worker process exchanges monitoring requests. It can query
+ * only the Raft member that it is connected to. That is enough, because HTTP requests about the whole cluster
+ * are forwarded to that member.
  */
 export function edgeLinks({ uplink, ports }: EdgeCore): NodeLinks {
   const { nodeId } = ports.config;

@@ -1,7 +1,7 @@
 /**
- * Assembles a member's background maintenance tasks: log time, node liveness, checkpoints and retention,
- * cluster version upgrades, removal of empty topics, erasure of deleted data, schedules, catch-up reporting
- * and file repair.
+ * Creates a Raft member's background tasks. They keep the cluster's clock, detect failed nodes, take
+ * checkpoints, enforce retention and upgrade the cluster version. They also remove empty topics, erase
+ * deleted data, run recurring publishes, report catch-up progress and repair damaged files.
  */
 
 import type { RaftNode } from "../../cluster/node.js";
@@ -47,8 +47,8 @@ export interface MaintenanceParts {
 
 export interface MemberMaintenance {
   /**
-   * Reports this node's progress in catching up with the leader. Like `timekeeper` and `liveness`, it is
-   * started individually during startup.
+   * Reports this node's progress in catching up with the leader's log. Like `timekeeper` and `liveness`, it
+   * is needed during startup, and so is started before the tasks in `services`.
    */
   readonly catchUp: CatchUpWatch;
   readonly timekeeper: Timekeeper;
@@ -89,8 +89,9 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   const versionUpgrader = createClusterVersionUpgrader(ports, group);
   const topics = new EmptyTopicRemover({
     ...shared,
-    // Never remove empty topics if auto-creation is off. All topics were then created explicitly and must
-    // stay, even if the first release did not record how they were created.
+    // Disable the removal of empty topics if topics are not created automatically. Every topic was then
+    // created on purpose and must stay. That includes topics from Jangada's first release, which did not
+    // record how a topic was created.
     isLeader: () => config.autoCreate && raft.isLeader,
     machine: () => replica.machine,
     store: storage.store,

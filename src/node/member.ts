@@ -1,6 +1,7 @@
 /**
- * The replication half of a member: its stores, state machine, Raft node, peers, snapshots and maintenance
- * tasks. Clients and subscribers are handled in serving.ts. This file contains only wiring.
+ * Assembles the replication and storage of a cluster member: its Raft node, peer connections, state machine,
+ * stores, snapshots and background tasks. Clients and subscribers are handled in serving.ts. This file
+ * contains only wiring.
  */
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
@@ -25,16 +26,17 @@ import type { MemberPorts } from "./ports.js";
 import type { Serving, StateListener, Upstream } from "./serving.js";
 
 /**
- * The interval at which a starting node checks whether it can proceed. The next two constants set when it
- * logs that it is still waiting.
+ * How often a starting node checks whether the cluster is ready for it to continue. If it has to wait, it
+ * logs that after `FIRST_NOTICE_MS`, and then every `START_NOTICE_MS`.
  */
 const START_POLL_MS = 2;
 const FIRST_NOTICE_MS = 1_000;
 const START_NOTICE_MS = 5_000;
 
 /**
- * A Raft member with its stores and maintenance tasks. It submits its own commands through the same submitter
- * as its clients, because all batches of a node must form a single sequence.
+ * This node as a Raft member, with its stores and background tasks. Those tasks propose commands through the
+ * same `Submitter` as client requests, because the state machine accepts a node's proposals only in one
+ * numbered sequence.
  */
 export class LocalMember {
   readonly replica: Replica;
@@ -49,8 +51,8 @@ export class LocalMember {
   readonly #dueMessageGate: DueMessageGate;
 
   /**
-   * Creates the member without opening anything. The member and `Serving` depend on each other, so `serve` is
-   * a factory that is called as soon as the parts it needs exist.
+   * Creates the Raft member without opening any file or socket. `serve` creates the part of the node that
+   * serves clients. It is a factory because that part and the member each need the other.
    */
   constructor(ports: MemberPorts, serve: (upstream: Upstream) => Serving) {
     this.#ports = ports;
@@ -98,13 +100,14 @@ export class LocalMember {
   }
 
   /**
-   * Runs the part of startup that needs no other member, for `serve --check`. It then sets log time from the
-   * local wall clock alone.
+   * Runs the startup steps that need no other member, for `serve --check`. No voters can be asked for the
+   * time, so it then sets the cluster's replicated clock from this machine's wall clock.
    */
   async dryRun(): Promise<void> {
     const { clock, config, lifecycle } = this.#ports;
     await this.#open();
-    // A sole voter waits until its log is applied, because its last entries may only be committed now.
+    // If this node is the only voter, wait until it has applied its whole log. Its last entries may not have
+    // been committed before it stopped, and are committed now.
     if (this.raft.status().voters.join() === config.nodeId) await lifecycle.unlessFailed(this.#caughtUp());
     this.serving.clock.resume({ earliestMs: clock.nowMs(), latestMs: clock.nowMs() });
   }
@@ -223,7 +226,8 @@ export class LocalMember {
       log: storage.log,
       snapshots: storage.snapshots,
       space,
-      // Keep log entries for lagging edges, unless disk space is low. Such edges then reload the whole state.
+      // Do not compact log entries that a lagging edge node has yet to receive, unless disk space is low. An
+      // edge that misses entries has to reload the whole state.
       readersNeedFrom: () => (space.tightLogBytes() === null ? this.feeds.neededFrom() : null),
       machine: this.replica,
       dating: {
@@ -276,7 +280,8 @@ export class LocalMember {
     if (peers.mustListenFirst) await raft.listen();
     await raft.start(await peers.origin());
     peers.assertReaches(raft.status());
-    // Record that Raft has run in this directory. This must be on disk before the node can vote.
+    // Record in the data directory that Raft has been started there. That record must be on disk before the
+    // node can vote in an election.
     await this.#ports.directory.keepHasRun();
     if (!peers.mustListenFirst) await raft.listen();
   }
@@ -306,10 +311,10 @@ export class LocalMember {
   }
 
   /**
-   * Waits until the message stream has its identifying tag and this node has applied everything committed
-   * before startup. By then, the connections from this node's previous runs are recorded as closed.
+   * Waits until the cluster is initialized and this node has applied everything committed before its startup.
+   * By then, the client connections from its previous runs are recorded as closed.
    *
-   * The first leader assigns the tag only after all initial members have connected, so a disk that is lost
+   * A new cluster is initialized only after all its initial members have connected, so a disk that is lost
    * before then held no acknowledged data.
    */
   async #untilCurrent(): Promise<void> {
@@ -319,7 +324,8 @@ export class LocalMember {
     const isStarting = (): boolean => lifecycle.phase === "starting";
     const mayWrite = (): boolean => isStarting() && !raft.diskPressure.isPaused;
     while (replica.machine.streamTag === "" && isStarting()) {
-      // A full disk refuses the command at once, so the wait below must yield to the event loop.
+      // Submit the command that initializes a new cluster, once all initial members have connected. With a
+      // full disk it fails at once, so this retry loop must always sleep, or it would block the event loop.
       if (raft.changes.isFounded) {
         await timekeeper.start(mayWrite);
         await this.#submitGenesis();

@@ -61,7 +61,10 @@ export interface MonitoredSources extends Pick<OverviewSources, "store" | "machi
   readonly links: NodeLinks;
   /** The member's background services. Empty on an edge. */
   readonly services: readonly MemberService[];
-  /** Returns the member's durability setting and disk health. Not set on an edge, which asks its member. */
+  /**
+   * Returns this node's `--durability` setting and disk health. It is not set on an edge node, which has no
+   * disk and asks the Raft member that it is connected to.
+   */
   readonly memberFacts?: () => MemberFacts;
 }
 
@@ -151,8 +154,9 @@ function createOverview(
 }
 
 /**
- * Returns a function that gets the member's durability setting and disk health. An edge asks its member, and
- * uses the previous response if the member is slow, because a health probe must not wait.
+ * Returns a function that gets the `--durability` setting and disk health for health probes. An edge node has
+ * no disk, so it asks the Raft member that it is connected to. If that member is slow, the edge uses its
+ * previous response, because a probe must not wait.
  */
 function memberFactsOf({ links, memberFacts }: MonitoredSources): Monitoring["memberFacts"] {
   const own = async (): Promise<MemberFacts | null> => memberFacts?.() ?? null;
@@ -224,11 +228,13 @@ function* ownProblems(
   const { connectionsMax } = config;
   const nodeId = nodeOfProcess(config.nodeId);
   const [mqtt, http] = front.servers;
-  // Report being cut off only if a leader is known. The overview already reports a missing leader.
+  // Report that this node has lost contact with the cluster only if it knows a leader. A missing leader is
+  // already listed as a problem of its own in the cluster overview.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   for (const service of services) yield* service.problems?.({ lost }) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
-  // Only edges and workers report memory problems here. Members already exchange their memory usage.
+  // Report a memory shortage here only for an edge node or worker process. Raft members already send their
+  // memory usage to each other.
   if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* limitProblems(config.nodeId, [
     ...stateLimitUsage(machine(), config.topicsMax),

@@ -47,8 +47,9 @@ export type { NodeStartOptions as StartOptions, RunningNode } from "./front.js";
  */
 const WORKER = new URL("./worker.js", import.meta.url);
 /**
- * How long startup waits for a new cluster to adopt the newest cluster version. It covers several of the
- * leader's version checks, because a member on a busy host may not respond to the first in time.
+ * How long the startup of a new cluster waits for the leader to raise the cluster version to the newest one.
+ * The leader periodically asks the members which versions they support. This allows for several attempts,
+ * because a member on a busy host may not respond to the first in time.
  */
 const FIRST_UPGRADE_TIMEOUT_MS = 5 * limits.clusterVersionCheckPeriodMs;
 const FIRST_UPGRADE_POLL_MS = 2;
@@ -72,7 +73,8 @@ export async function startNode(given: ServeConfig, options: NodeStartOptions): 
     const local = new LocalSecretFile(directory.root, options.logger);
     unlock = once(() => {
       tls?.close();
-      // Remove the secret file before releasing the lock, because afterwards it may belong to another node.
+      // Delete the administrator secret file before unlocking the data directory. After that, another node
+      // could start there and write its own secret to the same file.
       return local.remove().then(directory.unlock);
     });
     if (config.workers > 0)
@@ -134,7 +136,8 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
   const { config, metrics } = front.parts;
   const { member, serving } = core;
   const edgeGate = createEdgeGate(front, core);
-  // Mark the workers of this node's previous run as down. They exited together with that process.
+  // Mark as down any worker processes that the replicated state still lists from this node's previous run.
+  // They exited together with their parent process.
   for (const { node } of member.replica.machine.nodes.up())
     if (nodeOfWorker(node) === config.nodeId) member.feeds.end(node);
   const { retention, repair, eraser } = member.maintenance;
@@ -209,8 +212,8 @@ function workersNode(core: Core, front: Front): WorkersNode {
 }
 
 /**
- * Opens the HTTP port before the core, which may wait for other nodes, so that health checks are answered
- * meanwhile.
+ * Opens the HTTP port, and then starts storage and Raft. Starting Raft may have to wait for other nodes, and
+ * health checks must get a response meanwhile.
  */
 async function listenThenStartCore(
   front: Front,
@@ -223,8 +226,8 @@ async function listenThenStartCore(
     parts.lifecycle.awaited = () => `the member at ${new URL(joinUrl).origin} to let this node join`;
   }
   const http = await front.listener.open();
-  // Write the local administrator's secret file early, because a CLI command may be waiting for the node to
-  // become ready.
+  // Write the node's addresses and administrator secret to the data directory before Raft starts. A CLI
+  // command that is waiting for the node to become ready reads them from there.
   await local.write(http, http.replace(/\d+$/, String(mqttPort)));
   try {
     const storage = await createStorage(parts, GROUP, ownBounds(parts.config));

@@ -36,7 +36,10 @@ export interface PeerNetwork {
   readonly address: () => string | null;
   /** Returns the `host:port` that peers use to connect to this node. */
   readonly advertised: () => string;
-  /** Whether the advertised address is only known once the transport is listening. */
+  /**
+   * Whether the node must start listening before it knows the address to give to its Raft peers. That is the
+   * case when the operating system chooses the port.
+   */
   readonly mustListenFirst: boolean;
   /** Asks the member at `url` to let this node join; see `joinCluster`. */
   readonly join: (url: string, member: NewMember) => Promise<JoinTicket>;
@@ -67,8 +70,9 @@ export interface PeerSide extends Pick<PeerNetwork, "transport" | "address" | "m
 }
 
 /**
- * Creates the peer transport and the bootstrap logic. `raft` is a getter because the Raft node is created
- * later, from this transport.
+ * Creates the transport to the Raft peers, and the function that decides whether this node starts a new
+ * cluster or joins one. `raft` is a getter because the Raft node needs this transport, and so is created
+ * later.
  */
 export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide {
   const { config, directory, logger } = ports;
@@ -81,7 +85,8 @@ export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide
     tagOf: (member) => raft().status().roster.members[member]?.tag ?? "",
     onMet: (peer) => raft().meet(peer),
     onRefused: (peer, code, text) => {
-      // Stop the node if the rejection is permanent.
+      // Stop this node if a peer rejects it for good, because it was removed from the cluster or has lost its
+      // data. Only log any other rejection.
       if (code === "member_removed" || code === "member_wiped") raft().expelled(code, text);
       else logger[code === "member_unknown" ? "info" : "warn"]({ peer, code }, text);
     },
@@ -106,8 +111,8 @@ export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logge
   const settings = peerSettings(config);
   if (settings === null) return null;
   const secret = config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile);
-  // Advertise the same address in the member list and in handshakes. Otherwise the peers conclude that the
-  // node has moved.
+  // Compute this node's advertised address once, for both the cluster's member list and the handshakes with
+  // peers. If the two differed, the peers would conclude that the node has moved.
   const advertise = settings.advertise ?? (settings.port === 0 ? null : joinPeer(settings));
   const transport = new TcpTransport({
     ...gate,
@@ -131,8 +136,8 @@ export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logge
 }
 
 /**
- * Returns the transport for a node without a peer port. The node's log may still list learners, which this
- * transport reports as unreachable.
+ * Returns a stub Raft transport for a node that has no port for peer connections. Its stored membership may
+ * still include learners, which the stub reports as unreachable.
  */
 function isolatedTransport(ownId: NodeId): Transport {
   let peers: readonly PeerView[] = [];
@@ -155,16 +160,17 @@ function isolatedTransport(ownId: NodeId): Transport {
 }
 
 /**
- * Returns the transport for `serve --check`. It sends nothing and reports no peers, so the result depends
- * only on the member's own clock and log.
+ * Returns a stub Raft transport for `serve --check`, the dry run of startup. It sends nothing and reports no
+ * peers, so that the check depends only on this node's own clock and log.
  */
 export function silentTransport(): Transport {
   return { ...isolatedTransport(""), send: () => undefined, setPeers: () => undefined };
 }
 
 /**
- * Throws `peer_port_missing` unless this node is the only voter, since no other node can run without peers.
- * The error lists the members, taken from the join ticket if the log is still empty.
+ * Checks that a node started without a port for Raft peers is its cluster's only voter, and otherwise throws
+ * `peer_port_missing`. The error lists the cluster's members. If the log is still empty, they come from the
+ * saved response to the node's join request (`ticket`).
  */
 function assertAlone(
   nodeId: NodeId,
@@ -211,8 +217,8 @@ async function join(
 async function originOf({ config, directory }: PeerPorts, network: PeerNetwork): Promise<Origin> {
   const peer = network.advertised();
   const { nodeId, initialCluster, joinUrl, isLearner } = config;
-  // A stored join ticket overrides the settings. Otherwise a node whose log is still empty would bootstrap a
-  // second cluster.
+  // If this node has joined a cluster before, use the member list that it saved then, whatever the settings
+  // say. Otherwise a node whose log is still empty would bootstrap a second cluster.
   if (directory.ticket !== null) return joined(peer, directory.ticket, initialCluster);
   if (joinUrl !== null) {
     const member = { id: nodeId, peer, tag: directory.tag, wantsVote: !isLearner };
@@ -220,13 +226,13 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
   }
   if (initialCluster.length === 0) return lone(nodeId, directory.tag, peer);
   const members: Record<NodeId, RosterMember> = {};
-  // Leave the data directory tags empty for now, because all initial members must start from an identical log
-  // entry. The tags are recorded later.
+  // Leave each member's `tag`, which identifies its data directory, empty until it is recorded later. All
+  // initial members must start from an identical log entry, and none knows the others' tags yet.
   for (const founder of initialCluster)
     members[founder.id] = { peer: founder.peer, tag: "", wantsVote: true };
   const ids = Object.keys(members).sort();
-  // Include the restored backup in the cluster id. Initial members that restored different backups, or none,
-  // then get different ids and reject each other.
+  // Derive the cluster id from the initial members and from the backup, if any, that this data directory was
+  // restored from. Members that start from different data then get different ids and reject each other.
   const clusterId = clusterIdOf(
     ids.map((id) => `${id}=${members[id]?.peer}`).join(",") + directory.restoredFrom,
   );
@@ -234,15 +240,16 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
   return {
     peer,
     founding: { ...EMPTY_CONF_STATE, voters: ids, roster },
-    // Always pass the configured addresses. An existing log determines the membership, but its addresses may
-    // be stale.
+    // Pass the peer addresses from `--initial-cluster` even on a restart. The existing log then decides who
+    // the members are, but the addresses in it may be out of date.
     contacts: contactsOf(initialCluster),
   };
 }
 
 /**
- * Returns the Raft startup parameters for a node that joined an existing cluster. Addresses in the current
- * settings override those in the join ticket.
+ * Returns the Raft startup parameters for a node that joined an existing cluster. `peer` is its own address,
+ * and `members` is the list that it received on joining. Addresses from `--initial-cluster` (`told`) override
+ * those in that list.
  */
 function joined(peer: string, { members }: JoinTicket, told: readonly Founder[] = []): Origin {
   return { peer, founding: null, contacts: contactsOf([...members, ...told]) };
@@ -270,8 +277,9 @@ function clusterIdOf(text: string): string {
 }
 
 /**
- * Describes which members a starting node is waiting for, and why. The text completes the sentence "waiting
- * for ...". `unmet` lists the initial members whose first contact has not been recorded yet.
+ * Describes which cluster members a starting node is waiting for, and why. The text completes the sentence
+ * "waiting for ...". `unmet` lists the nodes of `--initial-cluster` that are not yet known to have connected
+ * to the cluster.
  */
 export function awaitedMembers(
   { leaderId, voters }: Pick<NodeView, "leaderId" | "voters">,

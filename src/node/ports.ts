@@ -1,7 +1,7 @@
 /**
- * The external dependencies ("ports") of a node's core: settings, limits, time, randomness, storage and the
- * network. `systemPorts` provides them for a real node. The simulator provides its own, and runs the same
- * code on them.
+ * Defines the dependencies ("ports") that are injected into a node: settings, limits, time, randomness,
+ * storage and the network. `systemPorts` provides the real ones. The test simulator provides its own, and
+ * runs the same node code on them.
  */
 
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
@@ -58,7 +58,10 @@ export interface ServingPorts {
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
   readonly sender: PushSender;
   readonly dialer: Dialer;
-  /** Detects stalls of this process. It is started when the node begins to serve clients. */
+  /**
+   * Detects periods in which this process did not run, as when its event loop is blocked. It is started when
+   * the node begins to serve clients.
+   */
   readonly stalls: StallSensor;
   readonly lifecycle: Lifecycle;
 }
@@ -130,7 +133,10 @@ export interface MemberLimits
 
 export type CorePorts = MemberPorts & ServingPorts;
 
-/** The process-wide objects that a real member or edge creates first, before replication starts. */
+/**
+ * The objects that the whole node shares, such as its configuration, logger and metrics. They are created
+ * first at startup, before storage and replication.
+ */
 export interface FrontParts {
   readonly config: ServeConfig;
   readonly logger: Logger;
@@ -149,8 +155,9 @@ const STOP_TIMEOUT_MS = 1_000;
 /** The part of `limits.shutdownMs` that is reserved for closing files and peer links. */
 const CLOSING_MS = 4_000;
 /**
- * The heap size required per byte of log entries applied in one round. Until they are written, small messages
- * take about 20 times their log size in memory, and one round may use a tenth of the heap.
+ * The heap size is divided by this to get how many bytes of log entries may be applied at once. Until they
+ * are written to disk, small messages take about 20 times their log size in memory, and they may use a tenth
+ * of the heap.
  */
 const HEAP_PER_APPLIED_BYTE = 200;
 /**
@@ -176,7 +183,10 @@ export function feedLimits(config: Pick<ServeConfig, "electionTimeoutMs" | "work
   };
 }
 
-/** Returns the real (not simulated) dependencies that members and edges have in common. */
+/**
+ * Returns the production clock, randomness, limits and outgoing network access that every kind of node needs
+ * to serve clients. The test simulator supplies its own instead.
+ */
 export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config" | "sockets">) {
   const feed = feedLimits(config);
   const outward = { ...systemAddresses(config.pushNetworks), dial: systemDial, sockets };

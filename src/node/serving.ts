@@ -1,7 +1,7 @@
 /**
- * The half of a node that serves clients: the topic brokers, the submitter and the `Broker` that the protocol
- * servers use. It reads the replicated state and forwards proposals, but does not depend on Raft, the log or
- * the disk. This file contains only wiring.
+ * Assembles the part of a node that serves clients: message delivery to subscribers, command submission, and
+ * the `Broker` interface that the MQTT and HTTP servers use. It reads the replicated state and forwards
+ * proposals, but does not depend on Raft, the log or the disk. This file contains only wiring.
  */
 
 import { memoryLimitOf } from "../base/limits/limits.js";
@@ -31,14 +31,14 @@ import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
 
 /**
- * The interface through which the client-serving part of a node reaches the cluster. `Member` and `EdgeCore`
- * each provide an implementation.
+ * The interface through which the client-serving part of a node reads the replicated state and proposes
+ * commands. `LocalMember` implements it with Raft, and `EdgeCore` with a connection to a Raft member.
  */
 export interface Upstream
   extends Pick<LocalBrokerOptions, "liveness" | "status">,
     Pick<ContactWatchOptions, "barrier" | "isAlone">,
     Pick<SubmitterOptions, "propose" | "isLeader"> {
-  /** The number of the Raft group, which event ids carry. */
+  /** The number that identifies the Raft group. It is part of the message ids that clients receive. */
   readonly group: number;
   /**
    * Returns whether this node is the leader and has applied the entries of previous leaders. Only then does
@@ -48,8 +48,8 @@ export interface Upstream
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
   /**
-   * Returns false while the cluster has not admitted this edge and would ignore its proposals. Always true on
-   * a member.
+   * Returns whether the cluster accepts this node's proposals. That is always true for a Raft member. An edge
+   * node must first be registered in the replicated state.
    */
   readonly isAdmitted: () => boolean;
   readonly disk: () => DiskStatus;
@@ -66,15 +66,16 @@ export interface StateListener
   /** Called when the leader changes. `leaderId` is "" if there is no leader. */
   readonly onLeader: (leaderId: string) => void;
   /**
-   * Called when the replicated state may have lost this process's presences and waiting consumer pulls, so
-   * that they can be registered again.
+   * Called when the cluster may have dropped what this process registered for its connected clients: their
+   * online status, and their waiting requests for jobs. The callback registers these again.
    */
   readonly onForgotten: () => void;
 }
 
 export interface Serving {
   /**
-   * The interface for the protocol servers. It is usable once startup has assigned the message stream's tag.
+   * The interface through which the MQTT and HTTP servers publish and subscribe. It can be used only once
+   * startup has initialized the cluster's state.
    */
   readonly broker: LocalBroker;
   readonly brokers: TopicBrokers;
@@ -87,10 +88,16 @@ export interface Serving {
   readonly presences: PresenceService;
   readonly requests: Requests;
   readonly contact: ContactWatch;
-  /** The clock whose `nowMs` returns log time, the cluster-wide time recorded in log entries. */
+  /**
+   * The cluster's replicated clock. Its `nowMs` follows the timestamps that the leader writes into log
+   * entries, not this machine's wall clock.
+   */
   readonly clock: LogClock;
   readonly listener: StateListener;
-  /** The shutdown steps, which fail all pending commands and close the subscriptions. */
+  /**
+   * The functions to call, in order, when the node shuts down. They fail all pending commands and close the
+   * subscriptions.
+   */
   readonly closingSteps: readonly (() => unknown)[];
 }
 
@@ -229,7 +236,8 @@ function createBroker(
     store,
     liveness,
     status,
-    // Create `EventIds` lazily: it needs the stream tag, which is only assigned during startup.
+    // Create the formatter of message ids on first use. Each id contains a tag that identifies the cluster's
+    // message history, and that tag only becomes known during startup.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);
       return eventIds;
@@ -278,8 +286,8 @@ function listenerOf(
   { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
 ): StateListener {
   const onForgotten = (): void => {
-    // Do nothing while this edge is not admitted, because it cannot submit commands. This callback runs again
-    // after admission.
+    // Do nothing on an edge node that is not registered with the cluster, because it cannot submit commands.
+    // This callback runs again once the edge is registered.
     if (isEdge(config.nodeId) && replica.machine.origins.lastOf(config.nodeId).incarnation === 0) return;
     presences.holdAgain();
     consumers.pulls.askAgain();

@@ -1,7 +1,8 @@
 /**
- * Finds all filters that match a name, in time proportional to the name's depth. Exact filters are in a map;
- * wildcard filters form a tree by level, which branches only where two filters differ, so it has no more
- * branches than filters. A test compares it with `filterMatches`.
+ * An index of MQTT topic filters that finds all filters matching a topic name, in time proportional to the
+ * name's number of levels. Filters without wildcards are kept in a map. The others form a trie of topic
+ * levels. The trie branches only where two filters differ, so it has no more branches than filters. A test
+ * checks its results against `filterMatches`.
  */
 import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
 import { filterMatches, isWildcard } from "./topic-name.js";
@@ -21,16 +22,20 @@ type Slot<Value> = Branch<Value> | Leaf<Value>;
 
 class Branch<Value> {
   /**
-   * The compressed path: the levels that all filters in this branch have in common after the level that leads
-   * to it. Each level ends with a slash.
+   * The topic levels that the trie skips between the parent and this branch, because all filters here share
+   * them. Each ends with a slash. With the filters `a/b/+/x` and `a/b/+/y`, the branch under the key `a` has
+   * the stem `b/+/`.
    */
   stem = "";
-  /** The children for literal levels, keyed by level name. */
+  /** This trie node's children for topic levels that are not wildcards, keyed by the level's text. */
   #named: Map<string, Slot<Value>> | null = null;
   #any: Slot<Value> | undefined;
-  /** Values of the filters that end here. */
+  /** The values stored under the topic filter that the path to this trie node spells, such as `a/+`. */
   here: Held<Value>;
-  /** Values of the filters that end with `#`, which matches this level too (MQTT 3.1.1, 4.7.1.2). */
+  /**
+   * The values stored under the topic filter made of this trie node's path and `#`, such as `a/#`. That
+   * filter also matches the topic `a` itself (MQTT 3.1.1, 4.7.1.2).
+   */
   below: Held<Value>;
 
   get isEmpty(): boolean {
@@ -39,8 +44,8 @@ class Branch<Value> {
   }
 
   /**
-   * Returns the node that should replace this branch: its only child, with the stems merged, if the branch
-   * holds nothing else. Otherwise returns the branch itself.
+   * Compacts the trie after a removal, and returns the node to store in this branch's place. A branch with
+   * one child and no values of its own is merged into that child. Any other branch is returned as it is.
    */
   collapsed(): Slot<Value> {
     const children = (this.#named?.size ?? 0) + Number(this.#any !== undefined);
@@ -51,12 +56,14 @@ class Branch<Value> {
     return child;
   }
 
-  /** The child for `+`. */
+  /** The child trie node for the topic filters whose next level is the `+` wildcard. */
   get any(): Slot<Value> | undefined {
     return this.#any;
   }
 
-  /** The child for a literal level. */
+  /**
+   * Returns the child trie node for the topic filters whose next level is exactly `level`, not a wildcard.
+   */
   named(level: string): Slot<Value> | undefined {
     return this.#named?.get(level);
   }
@@ -85,7 +92,10 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
   readonly #exact = new Map<string, Held<Value>>();
   readonly #root = new Branch<Value>();
 
-  /** Adds a value under a valid filter. Adding the same pair again has no effect. */
+  /**
+   * Stores `value` under the topic filter `filter`, which must be valid. Adding the same filter and value
+   * again has no effect.
+   */
   add(filter: string, value: Value): void {
     if (isWildcard(filter)) insertFilter(this.#root, filter, value);
     else {
@@ -95,7 +105,10 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
     }
   }
 
-  /** Removes the value from the filter and prunes empty branches. */
+  /**
+   * Removes `value` from the values stored under the topic filter `filter`, and deletes trie nodes that
+   * become empty.
+   */
   remove(filter: string, value: Value): void {
     if (isWildcard(filter)) {
       removeFilter(this.#root, filter, 0, value);
@@ -107,7 +120,7 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
     else if (left !== held) this.#exact.set(filter, left);
   }
 
-  /** The values of all filters that match the name, each once. */
+  /** Returns the values stored under all topic filters that match the topic `name`, without duplicates. */
   match(name: string): Set<Value> {
     const found = new Set<Value>();
     collect(this.#exact.get(name), found);
@@ -125,8 +138,8 @@ function collect<Value>(held: Held<Value>, found: Set<Value>): void {
 }
 
 /**
- * Returns the end index of the topic level that starts at `at`. Callers pass `text.length + 1` when they are
- * past the last level.
+ * Returns the index of the first slash in `text` at or after `at`, or the length of `text` if there is none.
+ * That is where the current topic level ends. Past the last level, `at` is `text.length + 1`.
  */
 function levelEnd(text: string, at: number): number {
   const end = text.indexOf("/", at);
@@ -162,7 +175,10 @@ function insertFilter<Value>(root: Branch<Value>, filter: string, value: Value):
   branch.here = withValue(branch.here, value);
 }
 
-/** Returns the leading whole levels of `stem` that equal the levels of `filter` starting at index `at`. */
+/**
+ * Returns the common prefix of `stem` and `filter.slice(at)`, in whole topic levels. For `a/b/c/` and
+ * `a/b/x`, that is `a/b/`.
+ */
 function sharedLevels(stem: string, filter: string, at: number): string {
   let length = 0;
   for (let nth = 0; nth < stem.length && at + nth <= filter.length; nth += 1) {
@@ -173,8 +189,8 @@ function sharedLevels(stem: string, filter: string, at: number): string {
 }
 
 /**
- * Splits a branch after `length` characters of its stem, and returns the new parent branch. Returns `branch`
- * itself if the stem ends there.
+ * Splits a trie branch's compressed path (`stem`) after `length` characters, so that a new filter can diverge
+ * there. Returns the new parent branch, or `branch` itself if `length` covers the whole path.
  */
 function splitAt<Value>(branch: Branch<Value>, length: number): Branch<Value> {
   const { stem } = branch;
@@ -187,8 +203,8 @@ function splitAt<Value>(branch: Branch<Value>, length: number): Branch<Value> {
 }
 
 /**
- * Creates a branch that contains the leaf's filter. `at` is the index in the filter of the first level below
- * the new branch.
+ * Creates a trie branch to take the place of `leaf`, so that a second topic filter can be added beside it.
+ * The leaf's filter moves into the new branch. `at` is the character index at which the two filters diverge.
  */
 function forkAt<Value>(leaf: Leaf<Value>, at: number): Branch<Value> {
   const { filter, held } = leaf;
@@ -201,8 +217,8 @@ function forkAt<Value>(leaf: Leaf<Value>, at: number): Branch<Value> {
 }
 
 /**
- * Removes a filter's value from the subtree, and prunes empty nodes. `at` is the index in `filter` of the
- * first level below `branch`.
+ * Removes `value` from the topic filter `filter` in the subtree of `branch`, and deletes trie nodes that
+ * become empty. The first `at` characters of `filter` were already matched on the way to `branch`.
  */
 function removeFilter<Value>(branch: Branch<Value>, filter: string, at: number, value: Value): void {
   if (at > filter.length) {
@@ -242,8 +258,8 @@ function visit<Value>(branch: Branch<Value>, name: string, at: number, found: Se
 }
 
 /**
- * Matches `stem` against the levels of `name` from index `at`. Returns the index after the matched levels, or
- * -1 on a mismatch.
+ * Matches a part of a topic filter (`stem`, such as `b/+/`) against the topic `name`, starting at character
+ * `at`. Returns the index at which the rest of `name` begins, or -1 on a mismatch.
  */
 function afterStem(stem: string, name: string, at: number): number {
   let next = at;

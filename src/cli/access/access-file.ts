@@ -86,8 +86,8 @@ const JSON_SCHEMA = SCHEMA.extend({
 const NONE = Symbol("null");
 
 /**
- * Throws a `ClientFailure` for a problem in the file. `at` is the line number to report, or the parsed list
- * or entry whose first line to report.
+ * Rejects an access rules file by throwing a `ClientFailure` with the message `problem`. `at` gives the line
+ * to cite: either a line number, or a parsed YAML list or entry, whose first line is used.
  */
 type Refuse = (problem: string, at?: object | number) => never;
 
@@ -105,9 +105,10 @@ function typedText(key: string, text: string): unknown {
 }
 
 /**
- * Returns a deep copy of the parsed document, with strings converted to their fields' types. Copying expands
- * YAML aliases, and nested aliases can grow without bound, so the size and depth are limited. The first entry
- * that has a value in curly quotes is appended to `curly`.
+ * Returns a deep copy of a parsed access rules file, with each string converted to its field's type. The
+ * copy's size and depth are limited, because copying expands YAML aliases, which can grow without bound. The
+ * first entry with a value in typographic quotes is appended to `curly`, so that the caller can warn about
+ * it.
  */
 function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[]): object {
   let values = 0;
@@ -136,9 +137,9 @@ function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[])
 }
 
 /**
- * Patterns whose match counts bound the YAML parser's memory use. The first matches the punctuation that
- * precedes a value or follows a key. The second matches the places where the parser concatenates fragments of
- * a string.
+ * Patterns that are counted in a YAML file to estimate how much memory parsing it would take. The first
+ * counts values, by the punctuation around them. The second counts line breaks and escapes, at each of which
+ * the parser concatenates string fragments.
  */
 const MARKS = [/[,:[{]|[-?](?=\s)/g, /[\n\\]|''/g] as const;
 
@@ -194,7 +195,8 @@ function causeOf(reason: string, text: string, position: number): string {
     return "it is indented with a tab; use spaces";
   // Search backwards for a C-style comment, because the parser usually fails only on the line after it.
   if (/(^|\s)\/[/*]/.test(text.slice(Math.max(0, start - 200), position + 2))) return "comments begin with #";
-  // Remove the alias or tag name from the parser's message, because it may be an unquoted secret.
+  // Remove any alias or tag name that the YAML parser's error quotes. An unquoted secret that starts with `*`
+  // or `!` is parsed as such a name, and must not be printed.
   const said = reason.replace(/ ("|!<).*/s, "");
   return /duplicated|nesting/.test(reason) ? said : `${said}; ${QUOTES}`;
 }

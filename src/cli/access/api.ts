@@ -46,7 +46,10 @@ export function formatGrant({ to, right, filter }: Record<keyof Wire.Grant, stri
   return [to, right, filter].map(quoted).join(" ");
 }
 
-/** Formats a grant suggested by a mosquitto ACL import: its effect, followed by the command that adds it. */
+/**
+ * Formats a permission that the import of a mosquitto ACL file suggests adding. The line says what the
+ * permission would do, and then gives the `jangada grant` command that adds it.
+ */
 export function formatSuggestedGrant({
   effect,
   to,

@@ -163,8 +163,9 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
     response,
     `${password === null ? "removed" : "changed"} the password of ${name}`,
   );
-  // Adding or removing a password can stop the user's delayed messages, because password and token
-  // authentication count as different identities.
+  // Warn if the password change has blocked messages that this user scheduled for later. That can happen when
+  // a password is added or removed, because the same name counts as a different identity with a password than
+  // with a token.
   await warn(stoppedDelayWarnings(base));
 }
 

@@ -34,8 +34,8 @@ export async function* openNodeWarnings(base: URL): AsyncIterable<string> {
 }
 
 /**
- * Yields a warning if any schedule or delayed message is stopped. Call it after each change that can remove a
- * permission.
+ * Yields a warning if the cluster has stopped any scheduled or delayed message from being published. Losing a
+ * permission can cause that, so call this after each change that can remove one.
  */
 export async function* stoppedDelayWarnings(base: URL): AsyncIterable<string> {
   const query = { stopped: true, limit: 1 };
@@ -54,8 +54,9 @@ export async function noteClosed(base: URL, response: { readonly closed: boolean
 }
 
 /**
- * Warns about delayed messages that stopped because the cluster now requires authentication. A command
- * without credentials can no longer list them, so it yields a general warning instead.
+ * Yields a warning if turning on authentication has blocked delayed messages that were sent before. If this
+ * CLI process has no credentials, it can no longer list those messages, so it yields a general warning
+ * without checking.
  */
 async function* closingWarnings(base: URL): AsyncIterable<string> {
   try {

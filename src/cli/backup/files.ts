@@ -132,8 +132,9 @@ async function intoFile(name: string, fill: (write: WriteBytes) => Promise<strin
 }
 
 /**
- * Renames the backup at `path` unless the new one continues the same history. A node that has lost its disk
- * starts a new cluster, whose empty backup would otherwise replace the only copy of the data.
+ * Renames the old backup at `path` if overwriting it with the one at `newPath` could lose data. That is so if
+ * the old one is unreadable, comes from another cluster, or has later messages. For example, a node that has
+ * lost its disk starts a new cluster, whose empty backup must not replace the only copy of the data.
  */
 async function keepIfOfOtherCluster(path: string, newPath: string): Promise<void> {
   const found = await stat(path).catch(() => null);
@@ -149,8 +150,9 @@ async function keepIfOfOtherCluster(path: string, newPath: string): Promise<void
 }
 
 /**
- * Returns the suffix of a backup's event id that identifies the cluster's message stream. An event id
- * consists of a position, a hyphen and the stream's tag.
+ * Returns what follows the message's sequence number in a backup's event id,
+ * `<position>-<group>-<stream tag>`. Two backups with the same suffix come from the same cluster's message
+ * history.
  */
 const streamOf = ({ eventId }: BackupHeader): string => eventId.slice(eventId.indexOf("-"));
 const positionOf = ({ eventId }: BackupHeader): number => Number.parseInt(eventId, 10);

@@ -13,8 +13,8 @@ export interface CliCommand {
   /** A one-sentence description for the help, in lower case and without a full stop. */
   readonly summary: string;
   /**
-   * The command's flags. Shell completion uses them together with either `verbs` (subcommands) or `takes`
-   * (argument names).
+   * The flags that this CLI command accepts, for shell completion. Completion also uses either `verbs` (the
+   * subcommands) or `takes` (the names of the positional arguments).
    */
   readonly options?: Options;
   readonly verbs?: Verbs;
@@ -29,8 +29,8 @@ export interface CliCommand {
 }
 
 /**
- * Describes a command's subcommands: `words` has the argument names of each, and `onlyWith` maps a flag to
- * the subcommands that accept it.
+ * Describes the subcommands of a CLI command, such as `add` in `jangada user add`. `words` maps each
+ * subcommand to the names of its arguments. `onlyWith` maps a flag to the subcommands that accept it.
  */
 export interface Verbs {
   readonly words: ReadonlyMap<string, { readonly takes: readonly string[] }>;
@@ -46,8 +46,9 @@ export interface Option<Value> {
   /** Whether each use of the flag appends to a list. Otherwise the last use wins, with a warning. */
   readonly isRepeatable?: true;
   /**
-   * Whether repeating the flag with another value is an error. Set for flags that restrict or guard a change,
-   * where dropping the first value would be unsafe.
+   * Whether giving this flag twice with different values is an error. Normally the last value wins. That is
+   * unsafe for a flag that restricts what the command may change, because the first restriction would be
+   * lost.
    */
   readonly isGuard?: boolean;
 }

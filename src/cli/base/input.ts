@@ -181,7 +181,8 @@ export async function* lineBatches(
     }
     if (chunk.done === true) break;
     next = chunks.next();
-    // Prevent an unhandled rejection. The next iteration awaits this promise and reports any input error.
+    // Prevent an unhandled rejection while the next chunk is read ahead. The loop awaits `next` in its
+    // following iteration, and throws any read error there.
     next.catch(() => undefined);
     yield* gatherer.take(chunk.value);
   }

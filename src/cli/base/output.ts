@@ -118,13 +118,15 @@ export function noteFailure({ code, message }: JangadaError): void {
  * for a full pipe.
  */
 export async function endWith(code: number): Promise<never> {
-  // Set the exit code before flushing, so that a pipe that closes now cannot turn a failure into a success.
+  // Set the exit code before flushing the output. If the reader closes the pipe during the flush, the process
+  // exits at once, and a failed command must not exit with 0.
   process.exitCode = code;
   const isDone = defersOutputErrors && code === 0;
   defersOutputErrors = false;
   endWithin(UNREAD_MS_MAX);
   await Promise.all([process.stdout, process.stderr].map(written));
-  // Also check `errored`, because the stream may not have emitted its `error` event yet.
+  // Check whether writing to standard output failed. `broken` is set by the stream's `error` event, which may
+  // not have fired yet, so also read `errored`.
   const error = broken ?? process.stdout.errored;
   if (error) endBroken(error, isDone);
   process.exit();

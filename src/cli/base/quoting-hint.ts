@@ -1,6 +1,6 @@
 /**
- * The hint for a topic filter in which the shell expanded `$SYS` or `$alarms` as a variable. The remainder is
- * still a valid filter, so the mistake causes no error.
+ * A hint to put topic filters that start with `$SYS` or `$alarms` in single quotes. Otherwise the shell turns
+ * `$SYS/#` into `/#`, which is still a valid filter, so the user would see no error.
  */
 
 export const QUOTING_HINT =

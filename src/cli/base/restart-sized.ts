@@ -41,14 +41,15 @@ export function restartSized(): void {
   try {
     execve(execPath, [execPath, ...start.execArgv, ...argv.slice(1)], start.env);
   } catch {
-    // Ignore the error: `execve` may be forbidden in a thread or a sandbox, and the node also works without
-    // the options.
+    // Keep running in this process if it cannot be re-executed, as in a thread or a sandbox that forbids
+    // `execve`. The broker also works without the tuned Node.js options.
   }
 }
 
 /**
- * Returns whether the process inherited an extra file descriptor, such as a secret or a script's lock. On
- * Linux, Node's own descriptors start with that of its event loop, and none of them is a file at this point.
+ * Returns whether the process inherited a file descriptor besides the standard streams, such as a secret or a
+ * script's lock. On Linux, there are two signs: descriptor 3 is not Node's event loop, or a file or socket is
+ * open, although Node has opened none this early.
  */
 function hasInheritedFile(): boolean {
   const targetOf = (descriptor: string): string => {

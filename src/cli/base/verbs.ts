@@ -16,8 +16,8 @@ export interface Verb<Flags, Target = URL> {
    */
   readonly takes: readonly string[];
   /**
-   * The flags that this subcommand accepts, besides the shared flags. All others are rejected, so that a
-   * subcommand cannot silently ignore a new flag such as `--dry-run`.
+   * The flags that this subcommand accepts, besides common ones such as `--url` and `--json`. Any other flag
+   * is an error, so that a subcommand cannot silently ignore a new flag such as `--dry-run`.
    */
   readonly flags?: readonly (keyof Flags & string)[];
   /**
@@ -36,16 +36,17 @@ interface VerbCommand<Table extends Options, Target> extends Pick<CliCommand, "n
   readonly help: string;
   readonly advice?: FlagHints;
   /**
-   * Validates the command line, and throws `ConfigError` if it is invalid. Runs before `target`, which may
-   * prompt for a password.
+   * Validates a subcommand's arguments and flags, and throws `ConfigError` if they are invalid. It runs
+   * before `target()`, so that a usage error is reported before any password prompt.
    */
   check?(verb: string, args: readonly string[], given: NoInfer<Given<Table>>): void;
   target(given: NoInfer<Given<Table>>): Target | Promise<Target>;
 }
 
 /**
- * The flags that select the node, the credentials and the output format. Every subcommand accepts them,
- * except that a flag which some subcommands list in `flags` is limited to those.
+ * The flags that every subcommand accepts by default. They select the node, the credentials and the output
+ * format. If any subcommand lists one of them in its own `flags`, only the subcommands that list it accept
+ * it.
  */
 const SHARED: readonly string[] = ["url", "user", "data-dir", "config", "ca", "cert", "cert-key", "json"];
 

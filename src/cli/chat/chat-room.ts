@@ -138,8 +138,8 @@ export class ChatRoom {
     const { room } = this.#options;
     const filters = [saidTopic(room), hereTopic(room, "+")];
     this.#client.on("packetreceive", this.#granted);
-    // Ignore the error that the library throws if any filter is denied. Only a denied message topic matters,
-    // and `refused` reports that.
+    // Ignore the error that the MQTT library throws if either filter is denied. The chat works without the
+    // presence topics, and a denied message topic is already reported through the `refused` promise.
     await this.#client.subscribeAsync(filters, { qos: 1, rh: 1 }).catch(() => undefined);
     this.#client.off("packetreceive", this.#granted);
   }
@@ -150,8 +150,9 @@ export class ChatRoom {
 
   readonly #found = (): void => {
     this.#isConnected = true;
-    // Subscribe again to detect a lost read permission. A resumed session would silently receive nothing,
-    // whereas a failed SUBACK rejects `refused`.
+    // Subscribe again after reconnecting, to find out whether the user may still read the chat room. Without
+    // that permission, a resumed session would silently receive nothing, whereas a new SUBSCRIBE gets an
+    // error.
     void this.#subscribe().then(() => this.#events.connected(true));
   };
 
@@ -203,8 +204,8 @@ function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
 }
 
 /**
- * Creates an MQTT client that tries the nodes in turn. Credentials are looked up for each attempt, because a
- * local secret is valid for only one node.
+ * Creates an MQTT client that tries the URLs in `options.urls` in turn. Credentials are looked up for each
+ * attempt, because the administrator secret in a node's data directory is valid only at that node.
  */
 function clientOf(options: RoomOptions, isPresent: boolean): MqttClient {
   let tries = 0;

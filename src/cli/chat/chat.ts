@@ -80,8 +80,9 @@ ${optionsHelp(options)}`,
     }
     const named = given.mqtt ?? process.env["JANGADA_MQTT_URL"] ?? mqtt;
     const hasUrl = Boolean(given.url || process.env["JANGADA_URL"] || mqtt);
-    // Require both addresses or neither. Another program may be listening on the remaining default address,
-    // and must not receive the password or token.
+    // With credentials, require the MQTT and HTTP addresses to be given together. If only one were given, the
+    // password or token would also go to the other's default address, where an unrelated program may be
+    // listening.
     if (identity.by !== "directory" && hasUrl !== (named !== undefined))
       throw new ConfigError("with credentials, chat needs both --mqtt and --url, or neither");
     actAs(identity);

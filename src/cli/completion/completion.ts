@@ -68,8 +68,9 @@ const SCRIPTS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Trims and escapes completion candidates for bash. Unlike zsh and fish, bash inserts them verbatim in place
- * of `replaced`, the end of the line after a quote, `=` or `:`.
+ * Adapts completion candidates to bash, which unlike zsh and fish replaces only the text after a quote, `=`
+ * or `:`. `replaced` is that text, at the end of `line`. Each candidate loses the prefix that bash keeps, and
+ * is escaped because bash inserts it verbatim.
  */
 function forBash(candidates: readonly string[], line: string, replaced: string): readonly string[] {
   const kept = splitLine(line.slice(0, line.length - replaced.length));
@@ -129,8 +130,8 @@ interface Listing {
   readonly rows: string;
   readonly field: string;
   /**
-   * The query parameters that the route accepts. No others are sent, because the node logs unknown
-   * parameters.
+   * The query parameters that this listing's HTTP route accepts, such as `prefix`. Shell completion sends no
+   * others, because the node logs unknown parameters.
    */
   readonly takes?: readonly string[];
   readonly adjust?: (names: readonly string[]) => readonly string[];

@@ -49,7 +49,7 @@ export function escapedForBash(text: string, quote: string): string {
   // History expansion (!) can be escaped only outside double quotes.
   const inner =
     quote === "'" ? text.replaceAll("'", "'\\''") : text.replace(/[$`"\\]/g, "\\$&").replaceAll("!", '"\\!"');
-  // Double a quotation mark at either end of the text, because Readline treats it as the opening or closing
-  // quote.
+  // If the completion starts or ends with the quote character, write that character twice. Bash's Readline
+  // takes one of the two as the word's own opening or closing quote.
   return `${inner.startsWith(quote) ? quote : ""}${inner}${inner.endsWith(quote) ? quote : ""}`;
 }

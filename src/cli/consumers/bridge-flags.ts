@@ -31,7 +31,8 @@ function mappingOf(written: unknown): unknown {
   const found = [...String(written).matchAll(/"([^"]*)"|\S+/g)];
   const [pattern, way = "out", ...rest] = found.map(([word, quoted]) => quoted ?? word);
   const [, direction = way, outage] = /^(.*):(drop|keep)$/.exec(way) ?? [];
-  // Skip the QoS that precedes the prefixes in a line copied from mosquitto.conf.
+  // Skip the QoS digit in a mapping copied from mosquitto.conf, such as the 1 in
+  // `sensors/# out 1 local/ remote/`.
   const prefixes = rest.length % 2 === 1 && /^[012]$/.test(rest[0] ?? "") ? rest.slice(1) : rest;
   if (prefixes.length !== 0 && prefixes.length !== 2) return undefined;
   return {

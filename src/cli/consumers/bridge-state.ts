@@ -31,7 +31,8 @@ export async function awaitLink(base: URL, changed: Bridge): Promise<Bridge> {
   let bridge = changed;
   while (bridge.state === "active" && !bridge.link.connected && performance.now() < deadline) {
     await wait(POLL_MS);
-    // Ignore polling errors: the change is already committed, so they must not fail the command.
+    // Keep the bridge's last known state if this poll fails. Its new settings are already saved, so a failed
+    // status check must not fail the CLI command.
     const now = await consumers.get(changed.name).catch(() => bridge);
     if (hasBridgeLink(now)) bridge = now;
   }
@@ -64,7 +65,10 @@ export async function noteLink(bridge: Bridge, isJson: boolean): Promise<void> {
   }
 }
 
-/** Returns the bridge-specific columns of `consumer ls`, which follow the outgoing filters. */
+/**
+ * Returns the extra columns that `jangada consumer ls` prints for an MQTT bridge: the remote address, whether
+ * it is connected, and the number of messages received.
+ */
 export function bridgeColumns(bridge: Bridge): string[] {
   const link = bridge.link.connected ? "connected" : "not connected";
   return [`bridged to ${bridge.to}`, link, `received ${bridge.received}`];

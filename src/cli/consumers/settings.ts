@@ -24,8 +24,9 @@ function rate(): SettingKind<number> {
 }
 
 /**
- * Returns the value type of `--to`, which only requires a URL scheme. The node validates the rest, and its
- * error does not reveal a password in the URL.
+ * Returns the validator for `--to`, the URL of a webhook or remote broker. It checks only that the value
+ * starts with a scheme. The rest is left to the node, whose error messages do not reveal a password in the
+ * URL.
  */
 function destination(): SettingKind<string> {
   const expected =

@@ -52,8 +52,8 @@ export async function* examineDirectory(
     if (isEmpty) yield warning(`${root} has no data to check`);
   } catch (error) {
     if (systemCode(error) === "") throw error;
-    // If a running node holds the directory's lock, ask that node to check the files, because it keeps
-    // changing them.
+    // If a running node has locked the data directory, ask that node to verify its own files. They keep
+    // changing, so this process cannot verify them.
     const node = systemCode(error) === "directory_locked" ? await runningNode(root, "") : undefined;
     if (node !== undefined) yield* examineFilesAt(await logInAt(`http://${node.http}`));
     else yield bad(`${root} was not checked: ${asError(error).message}`);

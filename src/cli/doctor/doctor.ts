@@ -100,7 +100,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
   );
   if (config === "help") return;
   yield* warnings;
-  // Probe without a password or token. They are sent only after the port is known to belong to a node.
+  // Send no password or token while probing whether a node is running, because another program may be
+  // listening on its port.
   actAs({ by: "directory", directory: config.dataDir });
   const own = await ownNode(config);
   // If the node is already running, its ports are rightly in use. Set them to 0, which the port check skips.
@@ -112,8 +113,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     const running = own && localUrl(config.host, config.httpsPort);
     yield* examineFiles(config, caFile(given), running ? endpointOf(running).host : undefined);
   }
-  // Drop the TLS flags for plain HTTP requests instead of rejecting them, because they may be meant only for
-  // checking the certificate files.
+  // Leave out `--ca`, `--cert` and `--cert-key` when contacting a node over plain HTTP, where they would be
+  // an error. The user may have passed them only for the check of the certificate files.
   const { ca, cert, "cert-key": key, ...plain } = given;
   if (checksData) yield* examineDirectory(config.dataDir, (url) => selectNode({ ...plain, url }));
   if (own !== null) yield* await examineNode(await selectNode({ ...plain, url: own.href }), config.host);

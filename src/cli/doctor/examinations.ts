@@ -113,8 +113,9 @@ function listenTrouble(host: string, port: number): Promise<string | null> {
 }
 
 /**
- * The fraction of `--max-connections` that the open file limit must allow. It is below 1 so that the node's
- * own files alone do not trigger a warning.
+ * `jangada doctor` warns if the open file limit leaves room for less than this fraction of
+ * `--max-connections`. It is below 1 so that the few descriptors that a node needs for its own files do not
+ * cause the warning.
  */
 const NEARLY_ALL = 0.9;
 
@@ -209,7 +210,10 @@ async function timedWrites(file: string): Promise<number[]> {
   }
 }
 
-/** How far the clock may be behind the data directory's timestamp before this is reported. */
+/**
+ * `jangada doctor` reports the system clock as wrong if the data directory's node.json was written more than
+ * this far in the future.
+ */
 const CLOCK_MS_MAX = 60_000;
 
 const clock: Examination = async ({ dataDir }) => {

@@ -32,8 +32,8 @@ export async function examineNode(
     const facts = await nodeFacts(base);
     const metrics = await metricsOf(base);
     const version = facts.version === undefined ? "" : `, version ${facts.version}`;
-    // Detect an edge, which has no disk to check. Its cluster status comes from its member, so `group.nodeId`
-    // is not the edge's name.
+    // Detect whether the node is an edge, which serves clients but has no disk to check. An edge passes on
+    // the cluster status of the Raft member that it replicates from, so `group.nodeId` is not its own name.
     const isEdge = metrics.sums.has("jangada_edge_has_member");
     const name = isEdge ? facts.nodeId : group.nodeId;
     return [
@@ -138,7 +138,7 @@ function damageFindings(metrics: MetricsSample): readonly Finding[] {
 function memoryFindings(metrics: MetricsSample): readonly Finding[] {
   const used = sumOf(metrics, "jangada_memory_used_bytes");
   const limit = sumOf(metrics, "jangada_memory_limit_bytes");
-  // Skip the check for an older node, which does not export these metrics.
+  // Skip the memory check if the node runs an older release that exports no memory metrics.
   if (limit === 0) return [];
   const text = `state and clients take ${formatBytes(used)} of ${formatBytes(limit)}`;
   const advice = "delete topics or sessions, or give the node more memory";
@@ -171,7 +171,7 @@ function loadFindings(metrics: MetricsSample): readonly Finding[] {
       "synchronise the machine's clock",
     ),
   ];
-  // The file descriptor metrics exist only on Linux.
+  // Check file descriptor usage only if the node reports a limit, which it does only on Linux.
   if (filesMax > 0)
     findings.push(
       judged(

@@ -29,8 +29,8 @@ const DAYS_LEFT_MIN = 14;
 const APPLE_DAYS_MAX = 825;
 
 /**
- * Checks the certificate served at `base`. Returns no findings if the handshake fails, because the next
- * request reports the cause.
+ * Checks the names, chain and dates of the TLS certificate that the node at `base` serves. Returns nothing if
+ * the handshake fails, because the HTTP request that `jangada doctor` sends next reports that failure.
  */
 export async function examineServed(base: URL): Promise<readonly Finding[]> {
   const endpoint = endpointOf(base);
@@ -135,8 +135,8 @@ function datesFindings({ chain: [leaf, ...issuers] }: Handshake): readonly Findi
   const ofIssuers = issuers.map((issuer) => dateFinding(`its CA ${shortName(issuer.subject)}`, issuer));
   return [
     dateFinding("the certificate", leaf),
-    // Report an issuer's dates only as a warning, because a client may find another trust path.
-    // `chainFinding` decides whether the chain is valid.
+    // Report a CA certificate that is expired or not yet valid only as a warning, because a client may find
+    // another trust path. Whether the chain is trusted is checked separately, in `chainFinding`.
     ...ofIssuers.flatMap(({ verdict, text }) => (verdict === "good" ? [] : warning(text))),
     ...(isLong
       ? [

@@ -67,7 +67,8 @@ export async function migrate(path: string, given: ImportOptions): Promise<numbe
   if (!isDry) writeSettingsFile(file);
   await sayOfSettings(migration);
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
-  // Do not try the default address, so that passwords are sent only to a node that the user has named.
+  // Without a URL, look for a running node only through the data directory. Do not try the default address,
+  // because the imported passwords must go only to a node that the user has named.
   const node = hasUrl ? undefined : await runningNode(directory, "");
   if (hasUrl || node !== undefined) return await applyToNode(migration, node && `http://${node.http}`, false);
   if (from !== undefined && !isDry) return await applyToDirectory(migration);

@@ -21,8 +21,8 @@ function shown({ option, value }: ConfLine): string {
 const isNotable = ({ kind }: Verdict): boolean => kind !== "carried" && kind !== "unneeded";
 
 /**
- * Returns the lines of the import report. If `isWhole` is false, includes only the verdicts that need the
- * user's attention.
+ * Returns the report that says how each line of mosquitto.conf is imported. If `isWhole` is false, it omits
+ * what was carried over or is not needed, leaving only what needs the user's attention.
  */
 export function formatImportReport(plan: Plan, isWhole: boolean): readonly string[] {
   const entry = (head: string, verdicts: readonly Verdict[]): readonly string[] => {
@@ -52,7 +52,8 @@ function ofAcl({ auth: { acl }, rules }: Plan): readonly string[] {
 }
 
 /**
- * Returns a one-line summary of the plan, which counts each configuration line under its most severe verdict.
+ * Returns a one-line summary of how many mosquitto.conf lines were carried over, work differently, and so on.
+ * A line with several outcomes counts under the most severe.
  */
 export function summaryOf({ conf }: Plan): string {
   const kinds = Object.keys(VERDICT_LABELS) as (keyof typeof VERDICT_LABELS)[];

@@ -20,11 +20,11 @@ export interface SettingsFile {
    * is never overwritten.
    */
   readonly state: "new" | "outdated" | "current" | "edited";
-  /** The contents of the file after the import. */
+  /** The text that the Jangada settings file has once the import has finished. */
   readonly text: string;
   /**
-   * The imported settings, as YAML lines, that are missing or different in an edited file. Empty in other
-   * states.
+   * The imported settings, as YAML lines, that the user's edited settings file lacks or sets differently.
+   * Empty unless `state` is `edited`.
    */
   readonly lacks: readonly string[];
 }

@@ -48,8 +48,9 @@ export function isUtf8Text(bytes: Uint8Array): boolean {
 }
 
 /**
- * Yields the same bytes as `chunks`, but merges the first chunks until `isEnough` is true, `HEAD_BYTES_MAX`
- * is reached, or the input ends.
+ * Passes the input through, but merges its first chunks into one, so that the caller can detect the text
+ * format from that chunk. Merging stops when `isEnough` returns true, at `HEAD_BYTES_MAX`, or at the end of
+ * the input.
  */
 async function* withHead(chunks: Chunks, isEnough: (head: Buffer) => boolean): Chunks {
   let head: Buffer | null = Buffer.alloc(0);
@@ -67,8 +68,9 @@ async function* withHead(chunks: Chunks, isEnough: (head: Buffer) => boolean): C
 }
 
 /**
- * Returns the encoding that a byte order mark indicates, or `null`. Binary data may start like a UTF-16 mark,
- * so UTF-16 also requires a Latin-1 first character or a line ending.
+ * Returns the encoding named by the byte order mark at the start of the input, or `null`. Binary data may
+ * begin with the same two bytes as UTF-16. A UTF-16 mark therefore counts only if the decoded text starts
+ * with a Latin-1 character or contains a line ending.
  */
 function encodingOf(head: Uint8Array): Encoding | null {
   const marked = markedEncoding(head);

@@ -141,8 +141,9 @@ export function isDelayed(given: PubOptions): boolean {
 }
 
 /**
- * Returns the idempotency key from the flags, and throws `ConfigError` if they conflict. For a delayed
- * message, `--key` is not an idempotency key, because repeating the command must restart the delay.
+ * Returns the idempotency key given to `jangada pub` with `--idempotency-key` or `--key`. For a delayed
+ * message, `--key` only names the message, because repeating the command must restart the delay instead of
+ * being deduplicated. Throws `ConfigError` if the flags conflict.
  */
 export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): string | undefined {
   const { key, "idempotency-key": idempotencyKey } = given;
@@ -155,7 +156,8 @@ export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): str
   }
   if (given.delay !== undefined && given.at !== undefined)
     throw new ConfigError("flag --at: not together with --delay");
-  // Lines cannot be delayed: they are sent in several requests, and each would replace the previous one.
+  // Reject a delay together with `--ndjson` or `--records`. Their input is sent in several requests, and each
+  // delayed request would replace the previous one.
   if (lines !== null)
     throw new ConfigError(`flag --${lines.flag}: not with --delay or --at, which take one message`);
   return idempotencyKey;

@@ -23,8 +23,8 @@ export interface LineKind {
   /** The maximum number of lines per request. */
   readonly linesMax: number;
   /**
-   * Publishes the batches, and yields the result of each step. `nextKey` returns the idempotency key for the
-   * first line that has not been handled yet.
+   * Publishes batches of input lines, and yields a result for each request sent or line skipped. `nextKey`
+   * returns the Idempotency-Key for the next request, which is based on the number of its first line.
    */
   readonly publish: (
     publisher: TopicPublisher,
@@ -106,12 +106,12 @@ export interface LinesRequest {
 }
 
 /**
- * Publishes every line of the input. Throws `ClientFailure` on an error, or at the end if any records had to
- * be skipped.
+ * Publishes each line of a file or standard input as a message. Throws `ClientFailure` on an error, or at the
+ * end if any lines had to be skipped.
  *
- * Files, and pipes with a user-supplied key, are batched only by line count and size, never by timing. The
- * same input and key then produce the same requests, which the node deduplicates. Records do not need this
- * rule (see pub-records.ts).
+ * A rerun with the same idempotency key is deduplicated only if it groups the lines into the same requests.
+ * So timing never decides where a batch ends for a file, or for a pipe with a user-supplied key. `--records`
+ * is exempt, because it rediscovers the earlier grouping (see pub-records.ts).
  */
 export async function publishLines(
   publisher: TopicPublisher,
@@ -134,7 +134,8 @@ export async function publishLines(
     progress.end();
     note(`stopped: ${resumeAdvice(done.lines, key)}`);
     process.kill(process.pid, signal);
-    // Exit explicitly as well, because process 1 in a container ignores signals that it has no handler for.
+    // Exit in case re-sending the signal did not kill this process. That happens as PID 1 in a container,
+    // which ignores signals that it has no handler for.
     process.exit(SIGNALLED + constants.signals[signal]);
   };
   for (const signal of SIGNALS) process.once(signal, stop);
@@ -142,8 +143,8 @@ export async function publishLines(
   let wasRetained = false;
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of askedSkip === undefined ? unlessIndentedJson(batches, kind) : batches) {
-      // Count one line in flight for records, because a rejected batch is split until the offending record is
-      // found.
+      // Track how many lines a rejection could be about. With `--records` it is always one, because a
+      // rejected batch is split until the offending line is found.
       underWay = kind === RECORDS ? 1 : batch.lines;
       yield batch;
       underWay = 0;

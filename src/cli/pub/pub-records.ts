@@ -1,10 +1,10 @@
 /**
- * Batches the requests of `jangada pub --records`. Each request has a power-of-two number of records and the
- * idempotency key of its first line.
+ * Groups the input lines of `jangada pub --records` into HTTP requests. The number of lines in a request is a
+ * power of two, and its Idempotency-Key is based on the number of its first line.
  *
- * A rejected request is retried at half the size. This isolates an invalid record. It also finds the size
- * that an earlier run sent with the same key, regardless of how that run's input was chunked. A single record
- * is sent as an ordinary publish, which older nodes also accept.
+ * A rejected request is retried with half as many lines, which isolates an invalid line. Halving also makes
+ * reruns safe: a key that was used before is rejected until the request has the same size as in the earlier
+ * run. A single line is sent as an ordinary publish, which older nodes also accept.
  */
 import { shaped } from "../../../clients/js/src/shape.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -19,7 +19,10 @@ export const RECORDS_MAX = 2_048;
 const SIZES = Array.from({ length: Math.log2(RECORDS_MAX) + 1 }, (_, halvings) => RECORDS_MAX >> halvings);
 
 const CONFLICT = "idempotency_conflict";
-/** Error codes for which a smaller batch may succeed. */
+/**
+ * The error codes after which a rejected batch of messages is retried at a smaller size, because its size or
+ * one of its messages may be the cause.
+ */
 const CONTENT_ERRORS = [CONFLICT, "invalid_request", "payload_too_large", "retained_full", "http_413"];
 /**
  * Error codes that mean the batch route is unavailable, because the node is too old or a proxy blocks unknown
@@ -31,8 +34,8 @@ const LINE_FEED = 0x0a;
 interface Line {
   readonly bytes: Uint8Array;
   /**
-   * The request for this line, or the reason why there is none. A `ClientFailure` is thrown only after the
-   * preceding lines are published.
+   * The HTTP request that publishes this input line, or the reason why it cannot be published. A
+   * `ClientFailure` is stored here, and thrown only once the preceding lines are published.
    */
   readonly post: Post | Unpublishable | ClientFailure;
 }
@@ -41,7 +44,11 @@ export class RecordRequests {
   readonly #publisher: TopicPublisher;
   readonly #nextKey: () => string;
   readonly #waiting: Line[] = [];
-  /** The number of upcoming requests that try a single record first, instead of the largest batch. */
+  /**
+   * How many of the next publish requests first try one record instead of the largest batch. It is set when
+   * the node accepts no batches, or when an earlier run with the same idempotency key sent records one by
+   * one.
+   */
   #singles = 0;
 
   constructor(publisher: TopicPublisher, nextKey: () => string) {
@@ -50,8 +57,8 @@ export class RecordRequests {
   }
 
   /**
-   * Publishes the records in order, and yields a step for each request or skipped line. Throws
-   * `ClientFailure` on an error.
+   * Publishes the input lines of `jangada pub --records` in order. Yields a result for each request sent and
+   * for each line skipped. Throws `ClientFailure` on an error.
    */
   async *publish(batches: AsyncIterable<LineBatch>): AsyncGenerator<PublishStep> {
     let conflict: ClientFailure | undefined;
@@ -62,8 +69,8 @@ export class RecordRequests {
         while (this.#waiting[0] !== undefined) yield await this.#step(this.#waiting[0]);
       } catch (failure) {
         if (!(failure instanceof ClientFailure && failure.code === CONFLICT) || this.#isFull()) throw failure;
-        // Read more input before reporting the idempotency conflict: the earlier run's request may have
-        // included lines that have not arrived yet.
+        // Read more input and retry before reporting the idempotency conflict. An earlier run may have used
+        // this key for a larger batch, whose remaining lines this run has not read yet.
         conflict = failure;
       }
     }
@@ -88,8 +95,8 @@ export class RecordRequests {
   }
 
   /**
-   * Publishes the next waiting records in one request, trying batch sizes until one is accepted. Returns one
-   * result per published record.
+   * Publishes records from the front of the queue in one request, trying different batch sizes until the node
+   * accepts one. `first` is the request for the first record alone. Returns one result per published record.
    */
   async #postMost(first: Post): Promise<readonly object[]> {
     const unfit = this.#waiting.findIndex(({ post }) => !("body" in post));
@@ -101,8 +108,8 @@ export class RecordRequests {
       try {
         if (size > 1) return await this.#postMany(size);
         const response = await this.#publisher.post(first, this.#nextKey());
-        // Larger batches conflicted, so an earlier run sent this record alone. It probably sent the next
-        // records singly too.
+        // The larger batches got idempotency conflicts, so an earlier run with the same key sent this record
+        // alone. That run probably sent the following records one by one too, so try that first.
         if (refusal?.code === CONFLICT) this.#singles = this.#waiting.length;
         return [response];
       } catch (failure) {
@@ -136,8 +143,8 @@ function* linesOf(body: Uint8Array): Generator<Line> {
     try {
       const timed = withOwnTime(bytes);
       const post = postOf(timed);
-      // If the record cannot be published, try without the added timestamp property, which may have made the
-      // properties too large.
+      // If the record cannot be sent over HTTP, try again without the user property that `withOwnTime` added
+      // for its timestamp. That property may have made the headers too large.
       yield "unfit" in post ? { bytes, post: postOf(bytes) } : { bytes: timed, post };
     } catch (failure) {
       if (!(failure instanceof ClientFailure)) throw failure;

@@ -93,8 +93,9 @@ ${optionsHelp(options)}`,
       await checkEventSupport((unused) => cancelDelayed(base, topic, unused));
     if (lines !== null) {
       await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
-      // Send the end marker as a separate empty message, because a piped line is published before it is known
-      // to be the last.
+      // With `--end`, tell subscribers that the stream is finished in an extra, empty message. The last input
+      // line cannot carry that flag, because a line from a pipe is published before it is known to be the
+      // last.
       const ending = new TopicPublisher(base, topic, { end: true });
       if (given.end === true) await publishOne(ending, Buffer.alloc(0), `${key}-end`, given);
     } else if (given.patch || conditionFromFlags(given) || isScheduled(given)) {
@@ -117,8 +118,9 @@ function queryOf(given: PubOptions): Query {
 }
 
 /**
- * Publishes a patch, a conditional message or a schedule through the patch or transaction route. An older
- * node rejects these routes, whereas it would silently ignore a condition or schedule in a plain publish.
+ * Sends a publish that needs a special HTTP route: `--patch` uses the patch route, and a conditional or
+ * recurring message is sent as a transaction. An older node rejects these routes, whereas it would silently
+ * ignore a condition or schedule in a plain publish.
  */
 async function patchOrCommit(
   base: URL,
@@ -137,7 +139,8 @@ async function patchOrCommit(
   if (given.patch) return await sendPatch(ask, topic, new Uint8Array(payload), shared);
   const { retain, qos, event, end, delay, at, every, cron, zone, key } = given;
   const flags = { retain, qos, event, end, delay, at, every, cron, zone, key, contentType };
-  // The cast is safe because `checkCombination` has rejected the flag combinations that this type excludes.
+  // The cast is safe because `checkCombination` has already rejected the combinations of flags that
+  // `TransactionMessage` does not allow.
   const message = { ...flags, ...shared, topic, payload } as TransactionMessage;
   return onlyResult(await commit(ask, await transactionRequest({ publish: [message] }, shared)));
 }

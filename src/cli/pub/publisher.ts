@@ -16,8 +16,9 @@ import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 import type { Post, Unpublishable } from "./records.js";
 
 /**
- * The result of one publishing step: either some published lines with the node's responses, or one skipped
- * line. `wasRetained` is true if any of the published records had the retain flag.
+ * A progress report from `jangada pub` as it works through its input lines. It is either one request, with
+ * its number of lines and the node's responses, or one skipped line. `wasRetained` is true if any of the
+ * request's lines was an exported message with the retain flag.
  */
 export type PublishStep =
   | { readonly lines: number; readonly responses: readonly object[]; readonly wasRetained?: boolean }
@@ -70,12 +71,13 @@ function headersOf(texts: Readonly<Record<string, string>>): Readonly<Record<str
 }
 
 /**
- * How long to retry a node that has never responded. The limit is lower than after an outage, because the
- * user is waiting.
+ * How long `jangada pub` retries a request if none of its requests has succeeded yet. It is shorter than the
+ * limit for a later outage (`AWAY_MS_MAX`), because the user is waiting.
  */
 const TRYING_MS_MAX = 30_000;
 /**
- * How long to retry a node that has responded before. A slow restart takes 30 s, and an election may follow.
+ * How long `jangada pub` retries a request if the node has accepted an earlier one. This outlasts a slow
+ * restart of the node (30 s) and an election after it.
  */
 const AWAY_MS_MAX = 60_000;
 
@@ -89,7 +91,8 @@ export class PublishRetries {
   #hasResponded = false;
 
   /**
-   * `onAway` is called at most once per request, when a node that has responded before remains unavailable.
+   * Creates the retry policy of `jangada pub`. `onAway` lets the caller tell the user that it is waiting for
+   * the node. It is called when a request fails for the second time, if an earlier request has succeeded.
    */
   constructor(clock: Pick<Clock, "monotonicMs">, onAway: (failure: Error) => void) {
     this.#clock = clock;
@@ -105,7 +108,8 @@ export class PublishRetries {
     const result = await retrying(task, {
       waitMs: (failure, attempt) => {
         const nowMs = this.#clock.monotonicMs();
-        // Restart the time limit after rate limiting, which is not an outage and may last any length of time.
+        // Measure the retry time limit from the first failure, but restart it after each rate limit response.
+        // Rate limiting is not an outage, and may last any length of time.
         if (firstFailureMs === undefined || failure.code === "rate_limited") firstFailureMs = nowMs;
         const isInTime = this.#hasResponded
           ? nowMs - firstFailureMs < AWAY_MS_MAX

@@ -46,8 +46,8 @@ export interface Post {
   readonly body: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * Whether the exported record had the retain flag. The request omits the flag, so that an old value does
-   * not unexpectedly replace the current retained message.
+   * Whether the exported message that this request republishes had the retain flag. The request does not set
+   * that flag, so that an old value cannot unexpectedly replace the topic's current retained message.
    */
   readonly wasRetained?: boolean;
 }
@@ -58,8 +58,9 @@ export interface Unpublishable {
 }
 
 /**
- * The header bytes available for message properties: the node's limit minus the request line
- * (percent-encoding can triple a topic's length) and the standard headers.
+ * How many bytes of HTTP headers a publish request can use for a message's MQTT properties. The rest of the
+ * node's header limit is reserved for the standard headers and for the topic in the URL, which
+ * percent-encoding can triple in length.
  */
 const HEADER_BYTES_MAX = limits.headerBytesMax - 3 * limits.topicBytesMax - 1_024;
 

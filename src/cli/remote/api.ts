@@ -1,7 +1,7 @@
 /**
- * The HTTP API calls of the CLI. Commands use `@jangada/client` where possible. They use `call` and `rowsOf`
- * if the client lacks a route, a parameter, or a response field that `--json` prints. Response types come
- * from the client.
+ * Helpers with which CLI commands call a node's HTTP API. Commands use the `@jangada/client` library where
+ * possible, and take their response types from it. They fall back to `call` and `rowsOf` if the library lacks
+ * a route, a parameter, or a response field that `--json` prints.
  */
 
 import { Access, Grants, Issuers, Limits } from "../../../clients/js/src/access.js";

@@ -13,7 +13,7 @@ import { localSecretFor } from "./local-nodes.js";
 export type CliCredentials =
   | { readonly by: "password"; readonly user: string; readonly password: string }
   | { readonly by: "token"; readonly token: string }
-  /** Authenticates with a ticket that is already part of the URL. */
+  /** Adds no credentials, because the request's URL is already signed (see `jangada ticket`). */
   | { readonly by: "ticket" }
   /**
    * Authenticates with the node's local secret from this data directory, or connects anonymously if there is
@@ -38,8 +38,9 @@ export interface ConnectionCredentials {
 }
 
 /**
- * Returns the credentials to send to the URL `asked`. A user name and password in the URL take precedence,
- * because a proxy may require them and there is only one Authorization header.
+ * Returns the HTTP and MQTT credentials for connecting to the URL `asked`. A user name and password in the
+ * URL override the CLI's configured credentials, because a proxy may require them and a request has only one
+ * Authorization header.
  */
 export function credentialsFor(asked: URL): ConnectionCredentials {
   const url = new URL(asked);

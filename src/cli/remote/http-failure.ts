@@ -126,8 +126,8 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["?delay=", "--delay"],
   ["?at=", "--at"],
   ["?key=", "--key"],
-  // Remove the index prefixes, which appear because `pub` sends a condition or a schedule as a one-message
-  // transaction.
+  // Remove prefixes such as `publish[0]: ` from the node's error message. They appear only because
+  // `jangada pub` sends a conditional or recurring message as a transaction with one item.
   ["publish[0]: ", ""],
   ["if[0]: ", ""],
   ...["delay", "at", "every", "cron", "zone"].map((name) => [`"${name}"`, `--${name}`] as const),
@@ -139,7 +139,8 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   // Remove the node's advice on authentication, because the CLI appends its own.
   [": send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard", ""],
   [": an administrator can grant it", ""],
-  // Only `pub` sends an idempotency key, and it prints its own retry advice with that key.
+  // Remove the node's advice to retry with the same Idempotency-Key. Only `jangada pub` sends such a key, and
+  // it prints its own advice, which includes the key.
   ["; ask again with the same Idempotency-Key", ""],
   ["this Idempotency-Key", "this --key"],
 ];

@@ -24,7 +24,10 @@ export const DEFAULT_URL = "http://127.0.0.1:8080";
  * membership change.
  */
 export const SILENCE_MS_MAX = 15_000;
-/** The maximum number of attempts for a request to a node that has not served this command yet. */
+/**
+ * How many times the CLI tries a request before giving up. `jangada pub` retries for longer once one of its
+ * requests has succeeded.
+ */
 export const ATTEMPTS_MAX = 5;
 
 export const urlOption: Option<string> = {
@@ -113,7 +116,8 @@ async function openAt(url: URL, asked: HttpRequest): Promise<HttpResponse> {
   if (isNewWarning(warning)) noteWarning(warning);
   if (statusCode < 300) return { head: response.head, body: withFailures(response.body, url) };
   const problem = await failureOfResponse(response).catch(fail);
-  // Retry if the local secret has changed, which means that the node started while the request was in flight.
+  // Retry a 401 if the administrator secret in the node's data directory has changed since the request was
+  // sent. That means that the node has just started and written a new secret.
   if (statusCode === 401 && credentialsFor(url).mqtt.password !== proof.mqtt.password)
     return await openAt(url, asked);
   throw problem;

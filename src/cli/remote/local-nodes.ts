@@ -33,17 +33,17 @@ export async function namedDirectory(flag?: string, configFlag?: string): Promis
   try {
     return layerOfFile(readUpTo(path, SETTINGS_FILE_BYTES_MAX), path).values.dataDir ?? DEFAULT_DIRECTORY;
   } catch (error) {
-    // Ignore the error if the path came from `JANGADA_CONFIG`, which may be set system-wide although only
-    // some accounts can read the file.
+    // Ignore an unusable settings file if it was named by `JANGADA_CONFIG` and not by `--config`. The
+    // variable may be set system-wide although only some accounts can read the file.
     if (configFlag === undefined) return undefined;
     throw new ConfigError(`flag --config: ${asError(error).message}`);
   }
 }
 
 /**
- * Returns the secrets and addresses of the nodes in `directory` and in the subdirectories that
- * `npm run cluster` creates. The newest comes first, because a killed node leaves its file behind and another
- * node may now have its port.
+ * Returns the addresses and administrator secrets that nodes have written to the data directory `directory`,
+ * or to the subdirectories that `npm run cluster` creates. The most recent comes first, because a killed node
+ * leaves stale details behind, and another node may now have its port.
  */
 export function localNodes(directory: string): readonly LocalSecret[] {
   return [directory, ...numberedIn(directory), ...numberedIn(join(directory, "cluster"))]
@@ -61,11 +61,12 @@ export function localNodes(directory: string): readonly LocalSecret[] {
 }
 
 /**
- * Finds a running node in a data directory that the user did not name, preferring `usualAddress`. Returns
- * `undefined` if none runs, or if the directory lists no other address.
+ * Finds a running node from the addresses recorded in a data directory. `usualAddress` is the HTTP address
+ * that the caller would use otherwise, and is tried first. Returns `undefined` if no node is running, or if
+ * `usualAddress` is the only recorded address.
  *
- * Each port is probed, because a killed node leaves its file behind. Only local addresses are accepted, so
- * that an untrusted directory cannot redirect credentials to another machine.
+ * Each port is probed, because a killed node leaves its address behind. Only this machine's addresses are
+ * accepted, so that an untrusted directory cannot redirect credentials elsewhere.
  */
 export async function runningNode(directory: string, usualAddress: string): Promise<LocalSecret | undefined> {
   const nodes = localNodes(directory);
@@ -124,8 +125,8 @@ export function localSecretFor(
   const protocol = url.protocol.slice(0, -1);
   if (protocol !== "http" && protocol !== "mqtt") return undefined;
   const port = url.port || DEFAULT_PORTS[protocol];
-  // Replace `localhost` with the node's actual loopback address, because another program may listen on the
-  // other one.
+  // Resolve `localhost` to whichever of 127.0.0.1 and [::1] the node listens on. Another program could be
+  // listening on the other address, and must not receive the node's secret.
   const names = url.hostname === "localhost" ? ["127.0.0.1", "[::1]"] : [url.hostname];
   const node = localNodes(directory).find((one) => names.some((name) => one[protocol] === `${name}:${port}`));
   return node && { secret: node.secret, host: node[protocol] };

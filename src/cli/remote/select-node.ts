@@ -57,8 +57,8 @@ export async function resolveNodeTarget(given: NodeOptions, mayAsk = true): Prom
   const directory = named ?? DEFAULT_DIRECTORY;
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
   const node = hasUrl ? undefined : await nodeOf(named);
-  // Do not fall back to the default address, which may belong to a different node than `--data-dir` or
-  // `--config` refers to.
+  // Fail if no node is found in the data directory that `--data-dir` or `--config` names. Falling back to the
+  // default URL could send the command to a different node.
   if (node === undefined && !hasUrl && (given["data-dir"] ?? given.config) !== undefined) {
     throw new ClientFailure(
       "unreachable",

@@ -52,8 +52,8 @@ export function greeting(
   const program = programWords(process.argv[1] ?? "", process.cwd(), process.env["PATH"] ?? "");
   const url = `http://${localAddress(http)}`;
   const urlFlag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
-  // Add `--data-dir` for a non-default directory. Once the node has users, the example commands need the
-  // local secret stored there.
+  // Add `--data-dir` to the banner's example commands if the node does not use the default directory. Once
+  // the node requires authentication, the commands read an administrator secret from there.
   const isDefault = isEdge || resolve(dataDir) === resolve(DEFAULT_DIRECTORY);
   const flag = isDefault ? urlFlag : `${urlFlag} --data-dir ${quoted(dataDir)}`;
   const lines = [

@@ -73,7 +73,8 @@ interface Signals extends Required<Pick<StartOptions, "onCertificate">> {
 }
 
 function handleSignals(loud: Logger, log: Logger): Signals {
-  // Log the outcome of a signal at every level except `silent`, because the operator is waiting for it.
+  // Use the audit logger for responses to signals, such as a TLS reload on SIGHUP. It prints at every log
+  // level except `silent`, so the operator who sent the signal sees the result.
   const signalLog = log.audit ?? log;
   let onCertificate: Signals["onCertificate"] = () => undefined;
   const certificate = new Promise<ServedCertificate | null>((resolve) => {

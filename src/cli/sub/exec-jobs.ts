@@ -21,14 +21,15 @@ import { StartFailures, whyNotStarted } from "./start-failures.js";
 const SAME_SIGNAL_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /**
- * How long to wait after an empty pull before giving up on the command, because a concurrent pull may still
- * return a job.
+ * How long the worker waits before exiting when its `--exec` command cannot be started and the job queue
+ * seems empty. A concurrent request may still return a job for which the command works.
  */
 const OTHER_PULLS_MS = 1_000;
 
 /**
- * A job that is set aside because its command could not be started. Its `jobs` iterator stays suspended,
- * which keeps the job's lease alive.
+ * A job whose `--exec` command could not be started. The worker keeps it unacknowledged until it knows
+ * whether the job or the command is at fault. The `jobs` iterator that delivered it stays suspended, which
+ * keeps the job's lease alive.
  */
 interface DeferredJob {
   readonly job: HeldJob;
@@ -124,8 +125,8 @@ export class Worker {
   }
 
   /**
-   * Handles an empty pull. Stops the worker if the command has failed to start, and no job is left that could
-   * show that it works.
+   * Called when a request for jobs returns none. Stops the worker if its `--exec` command could not be
+   * started for earlier jobs, because no job is left that could show that the command works.
    */
   readonly #onEmpty = (): void => {
     if (!this.#notStarted.hasDeferredJobs) return;
@@ -149,8 +150,8 @@ export class Worker {
   }
 
   /**
-   * Reserves one of the `--count` jobs, and returns false if none is left. It is called before each pull, so
-   * that concurrent loops do not exceed the count.
+   * Counts one job against the `--count` limit, and returns false if the limit is used up. Each parallel loop
+   * calls this before it fetches a job, so that together they never exceed the limit.
    */
   #takeTurn(): boolean {
     this.#left -= 1;
@@ -170,8 +171,9 @@ export class Worker {
       note(`${describeJob(job)}: its lease was lost, so its command was ended`);
       return true;
     }
-    // Give the job back instead of failing it if the command was interrupted by the shutdown. A service
-    // manager signals the commands together with the worker.
+    // If the worker's shutdown interrupted the `--exec` command, return the job to the queue without counting
+    // a failure. That can happen even on the first signal, which a service manager also sends to child
+    // processes.
     if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending)))
       return acknowledgeJob(job, RELEASE);
     const reason = reasonOf(ending);
@@ -186,8 +188,8 @@ export class Worker {
   }
 
   /**
-   * Sends an error reply and acknowledges the job. A retry would execute a request whose caller was already
-   * told that it failed.
+   * Handles a failed job whose publisher expects a reply: sends an error reply, and acknowledges the job as
+   * done. It must not be retried, because the publisher has now been told that it failed.
    */
   async #failRequest(job: HeldJob, replies: JobReplies, reason: string): Promise<boolean> {
     note(`${describeJob(job)}: ${reason}`);

@@ -45,7 +45,8 @@ export async function followSys(
     connectTimeout: SILENCE_MS_MAX,
     reconnectOnConnackError: true,
     resubscribe: false,
-    // The HTTP credentials are only for a proxy. The node authenticates the CONNECT packet.
+    // Send credentials in the WebSocket handshake only in case a proxy requires them. The node itself uses
+    // those in the MQTT CONNECT packet.
     wsOptions: { headers: isLocal ? {} : headers, ...clientTls().options },
     ...(credentials as IClientOptions),
   });

@@ -26,21 +26,24 @@ const WRAPPER = `trap '' ${SIGNALS}; read -r _ || exit; command -p cat | { trap 
  * the exit status, and the next program then processes truncated input.
  */
 const HIDES_A_STATUS = /\$\(|`|(?<!\|)\|(?!\|)/;
-/** The time between SIGTERM and SIGKILL for a command whose job has lost its lease. */
+/**
+ * How long an `--exec` command has between SIGTERM and SIGKILL. It is terminated when the worker loses its
+ * lease on the job, which may then be redelivered.
+ */
 const LOST_GRACE_MS = 5_000;
 const POLL_MS = 100;
 /** An exit status above this value is how a shell reports that a command was killed by a signal. */
 const SIGNALLED = 128;
 /**
- * How long to wait for the worker's own signal after a command was killed. If both were signalled, the
- * command's exit may be observed first.
+ * After a signal has killed an `--exec` command, how long the worker waits to see whether it is being stopped
+ * too. If both were signalled together, the worker may see the command exit before it gets its own signal.
  */
 const SIGNAL_LAG_MS = 250;
 
 /**
- * Prefixes `command` with a trap, so that a signal does not kill its shell immediately. The shell waits for
- * the running program, and continues if that succeeds, unless a pipeline or substitution could hide a
- * failure.
+ * Adds a signal trap to the shell command `command`, so that on a stop signal its shell waits for the running
+ * program instead of dying at once. If that program succeeds, the rest of the command runs. A command with a
+ * pipeline or `$(...)` exits with 143 regardless, because those can hide a failure.
  */
 function withSignalTrap(command: string): string {
   return `trap '${HIDES_A_STATUS.test(command) ? "" : "[ $? = 0 ] || "}exit 143' ${SIGNALS}; ${command}`;
@@ -98,8 +101,9 @@ const TRACEPARENT = /^(?!ff)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}
 const TRACESTATE = /^[\t -~]{1,16384}$/;
 
 /**
- * Returns the trace context variables for a message with a valid `traceparent`. Both are overridden, because
- * the worker's own `TRACESTATE` belongs to a different trace.
+ * Returns the `TRACEPARENT` and `TRACESTATE` environment variables for a job's command, taken from the
+ * message's properties. Returns neither without a valid `traceparent`. `TRACESTATE` is cleared if the message
+ * has none, because the value inherited from the worker belongs to a different trace.
  */
 function traceVariables(record: MessageRecord): NodeJS.ProcessEnv {
   const parent = propertyOf(record, "traceparent") ?? "";
@@ -143,8 +147,9 @@ export class JobCommand {
   }
 
   /**
-   * Runs the command for `job`, and terminates it if the job's lease is lost. An aborted `stopping` means
-   * that the command may have received a stop signal too. Never rejects.
+   * Runs the `--exec` command for `job`, and resolves with how it exited. The command is terminated if the
+   * worker loses its lease on the job. `stopping` is aborted when the worker shuts down, in which case the
+   * command may have been signalled too. Never rejects.
    */
   async run(job: HeldJob, stopping: AbortSignal, keepsOutput = false): Promise<Ending> {
     const { session, ended } = this.#start(job, keepsOutput);
@@ -157,8 +162,9 @@ export class JobCommand {
     job.lost.addEventListener("abort", onLost);
     const ending = await ended;
     if (mayBeSignalled(ending) && !stopping.aborted) await sleep(SIGNAL_LAG_MS);
-    // After an interruption, wait for all of the command's processes. A signal may have killed a script but
-    // not its child, and the job must not be redelivered while that child runs.
+    // If a shutdown or a lost lease interrupted the `--exec` command, wait until all its processes have
+    // exited. The signal may have killed a script but not its child, and the job must not be redelivered
+    // while that child runs.
     const isCutShort = (stopping.aborted || job.lost.aborted) && !("status" in ending && ending.status === 0);
     while (isCutShort && hasProcesses(session)) await sleep(POLL_MS);
     job.lost.removeEventListener("abort", onLost);

@@ -10,9 +10,9 @@ export const IS_WINDOWS = process.platform === "win32";
 export const SHELL = "/bin/sh";
 
 /**
- * The watchdog's shell script. Each input line lists the session ids of the running commands, and when the
- * input closes, the script kills those of the last line. It uses SIGKILL because a command's input may have
- * been truncated.
+ * A shell script that kills the running `--exec` commands when the worker exits. The worker writes their
+ * POSIX session ids to it, one complete list per line. When its input closes, the script kills the sessions
+ * in the last list. It uses SIGKILL so that no command goes on to process a truncated payload.
  */
 const WATCHDOG = `trap '' TERM INT HUP
 while read -r line; do sessions=$line; done

@@ -39,8 +39,8 @@ export class JobReplies {
   }
 
   /**
-   * Publishes `output` as the reply, or an error reply if that fails. Resolves with whether a node accepted
-   * `output`. Never rejects.
+   * Publishes the `output` of a job's command to the job's MQTT response topic. If that fails, publishes an
+   * error message there instead. Resolves with whether `output` was published, and never rejects.
    */
   async send(job: HeldJob, output: Uint8Array): Promise<boolean> {
     if (await this.#publish(job, output, [])) return true;

@@ -13,8 +13,8 @@ import { requestOnce, SILENCE_MS_MAX } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 
 /**
- * How long one round of retries for an acknowledgement lasts. After a stop request, there is one last round
- * with the shorter limit below.
+ * How long the worker keeps retrying one request that acknowledges jobs. During shutdown, the shorter
+ * `STOPPING_ACK_MS_MAX` applies instead.
  */
 const ACK_MS_MAX = 60_000;
 const STOPPING_ACK_MS_MAX = 3_000;

@@ -1,4 +1,7 @@
-/** The presence flags shared by `jangada sub` and `jangada ticket`. The node validates their values. */
+/**
+ * The flags that announce a subscriber as online while its stream is open, shared by `jangada sub` and
+ * `jangada ticket`. The node validates their values.
+ */
 import { printable, text } from "../../config/kinds.js";
 
 export const presenceFlags = {

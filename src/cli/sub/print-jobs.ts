@@ -14,7 +14,8 @@ const PULL_MAX = 100;
  * Resolves with the exit code.
  */
 export async function printJobs(work: Work, lineOf: LineOf, signal: AbortSignal): Promise<number> {
-  // Do not exit on a closed pipe before the unprinted jobs have been returned to the consumer.
+  // Do not exit at once if the reader of standard output goes away. Jobs that were fetched but not printed
+  // must first be returned to the queue.
   deferOutputErrors();
   let left = work.count;
   let code = 0;
@@ -22,7 +23,8 @@ export async function printJobs(work: Work, lineOf: LineOf, signal: AbortSignal)
   for await (const job of jobsOf(work, () => Math.min(left, PULL_MAX), signal)) {
     const outcome = await printThrough(lineOf(job.record), signal);
     if (outcome === "failed") code = 1;
-    // Do not await, so that the acknowledgements for one pull are batched in one request.
+    // Do not await the acknowledgement, so that jobs that were fetched together are acknowledged in a single
+    // request.
     acknowledged = acknowledgeJob(job, outcome === "written" ? { outcome: "done" } : RELEASE).then(
       (isTaken) => {
         if (!isTaken) code = 1;

@@ -1,7 +1,7 @@
 /**
- * Decides whether the job or the command is at fault when the `--exec` command cannot be started. The job is
- * at fault if the command runs for other jobs. Until that is known, the job is set aside without using an
- * attempt, so that a broken command creates no dead letters.
+ * Decides what to do when the `--exec` command of `jangada sub` cannot be started for a job. If the command
+ * runs for other jobs, that job is at fault and fails. Until that is known, the job stays unacknowledged and
+ * uses up no delivery attempt, so that a broken command creates no dead letters.
  */
 import type { Ending } from "./job-command.js";
 
@@ -14,11 +14,11 @@ const CAUSES: ReadonlyMap<number, string> = new Map([
   [127, "it, or a program that it calls, was not found (exit status 127)"],
 ]);
 /**
- * The number of consecutive jobs that are blamed for start failures after the command has run. It is limited
- * because the command may have been removed since.
+ * If the `--exec` command has worked before but now cannot be started, up to this many jobs in a row are
+ * treated as faulty. After that, the command itself is suspected, because it may have been removed.
  */
 const BLAMED_MAX = 3;
-/** The number of consecutive jobs with a start failure after which the command is considered broken. */
+/** The worker gives up when its `--exec` command could not be started for this many jobs in a row. */
 const DEFERRED_MAX = 100;
 
 /** Returns why the command could not be started, or `undefined` if it did start. */
@@ -29,8 +29,8 @@ export function whyNotStarted(ending: Ending): string | undefined {
 
 export class StartFailures<Job> {
   /**
-   * The ids of the jobs that were blamed for a start failure since the command last ran, or `undefined` if it
-   * has never run.
+   * The ids of the jobs that count as faulty because the `--exec` command could not be started for them. The
+   * set is cleared whenever the command runs, and is `undefined` until its first run.
    */
   #blamed: Set<string> | undefined;
   readonly #deferred: Job[] = [];
@@ -44,8 +44,9 @@ export class StartFailures<Job> {
   }
 
   /**
-   * Returns whether a start failure counts against the job with this id. If not, the caller must set the job
-   * aside with `keep()`.
+   * Decides whether the job `id` is at fault for the `--exec` command failing to start. If this returns
+   * false, the command itself may be broken, and the caller must pass the job to `keep()` instead of failing
+   * it.
    */
   blames(id: string): boolean {
     if (this.#blamed !== undefined && this.#blamed.size < BLAMED_MAX) this.#blamed.add(id);
@@ -57,8 +58,8 @@ export class StartFailures<Job> {
   }
 
   /**
-   * Records that the command started successfully. Returns the jobs that were set aside, which are now known
-   * to have caused their own failures.
+   * Records that the `--exec` command has started successfully. Returns the earlier jobs for which it could
+   * not be started. Since the command works, those jobs were at fault.
    */
   hasRun(): readonly Job[] {
     this.#blamed = new Set();

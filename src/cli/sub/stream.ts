@@ -38,7 +38,7 @@ import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 export type PrintedRecord = Partial<MessageRecord>;
 
 export interface SubscriptionHandlers {
-  /** Aborting ends the subscription without an error. */
+  /** Aborting this signal ends the subscription without an error. */
   readonly signal: AbortSignal;
   /**
    * Called for each message. The next message is delivered after the promise resolves, unless it resolves
@@ -65,9 +65,9 @@ export interface FollowStreamOptions {
 }
 
 /**
- * Passes a stream's messages to the subscriber, reconnecting as needed. Returns when the subscriber ends the
- * stream, `until` is reached, or its only topic is deleted. Throws `ClientFailure` on an error that is not
- * retryable.
+ * Subscribes over SSE and passes each message to `onMessage`, reconnecting as needed. Returns when
+ * `onMessage` says "end", `signal` is aborted, a requested end-of-stream message arrives, or the only
+ * subscribed topic is deleted. Throws `ClientFailure` on an error that is not retryable.
  */
 export async function followStream(
   route: StreamRoute,
@@ -86,8 +86,8 @@ export async function followStream(
         hasResponded = true;
       },
       onLost(attempt, failure) {
-        // Retry `unsupported` if the stream worked before. During a rolling upgrade, a proxy may send the
-        // next attempt to an upgraded node.
+        // Retry an `unsupported` error if this subscription has connected before. During a rolling upgrade, a
+        // proxy may have sent this attempt to an old node, and may send the next to an upgraded one.
         const isOneOld = hasResponded && failure?.code === "unsupported";
         if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasResponded)) throw failure;
         const reason = failure?.code === "no_answer" ? "the node has gone silent" : failure?.message;
@@ -126,7 +126,8 @@ async function* connection(
   const isResumed = typeof cursor === "object" && cursor.after !== from;
   const headers = { accept: STREAM_TYPES, ...(isResumed && { "last-event-id": cursor.after }) };
   const query = { retained, from: isResumed ? undefined : from, ...streamQuery(more, cursor === "live") };
-  // Use a separate controller to abort the request on return, even if its body was never read.
+  // Give the HTTP request its own abort controller, so that it is closed whenever this generator ends, even
+  // if the response body was never read.
   const over = new AbortController();
   const end = (): void => over.abort();
   signal.addEventListener("abort", end);
@@ -161,8 +162,9 @@ export function noteGap(gap: Gap): void {
 }
 
 /**
- * Returns an explanation for a gap in a stream. If the stream resumed before the reader's position, the cause
- * must be a restore or a recovery.
+ * Explains to the user why a subscription has missed messages. Usually, retention has deleted them. But if
+ * the stream resumed at an earlier point than the last message received, the cluster was restored or
+ * recovered to an older state.
  */
 function gapCause({ after, resumedAt, nothingLeft }: Gap): string {
   if (nothingLeft) return NO_LONGER_KEPT;

@@ -95,7 +95,9 @@ const ADVICE: FlagHints = [
 /** Matches a `--from` value that is a keyword. An event id never matches, because it starts with a digit. */
 const WORD = /^[a-z]+$/i;
 
-/** How long a stopped subscription waits for its output to be read. */
+/**
+ * After SIGINT or SIGTERM, how long `jangada sub` waits for its remaining output to be read before it exits.
+ */
 const STOP_MS_MAX = 3_000;
 
 export const sub: CliCommand = {
@@ -191,8 +193,8 @@ function checkFilters(filters: readonly string[], given: SubOptions): void {
 }
 
 /**
- * Returns the stream route for a ticket URL, on the ticket's node or the one given by `--url`. The ticket is
- * used instead of any other credentials.
+ * Converts the signed URL given with `--ticket` to an SSE request. The request goes to the node in that URL,
+ * unless `--url` names another. The URL's ticket replaces all other credentials.
  */
 async function ticketRoute(ticket: string, given: SubOptions): Promise<StreamRoute> {
   if (!/^https?:.*[?&]ticket=/.test(ticket) || !URL.canParse(ticket))
@@ -237,8 +239,8 @@ async function consume(consumer: string, filters: readonly string[], given: SubO
   }
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => ended.abort());
   const code = await printJobs(work, lineOf, ended.signal);
-  // After a stop signal, exit even if some output is unread. Nothing is lost, because those jobs were
-  // returned to the consumer.
+  // After SIGINT or SIGTERM, exit even if nobody reads the remaining output. Nothing is lost, because the
+  // jobs that were not printed have been returned to the queue.
   if (ended.signal.aborted) setTimeout(() => process.exit(code), STOP_MS_MAX);
   return code;
 }
@@ -252,7 +254,8 @@ function dropNote(reason: string, lossless: boolean): string {
 function printer(lineOf: LineOf, count: number): SubscriptionHandlers["onMessage"] {
   let left = count;
   return async (record) => {
-    // Decrement before awaiting the write, because the SSE and `$SYS` subscriptions share this counter.
+    // Count the message against `--count` before awaiting the write. Stored topics and `$SYS` topics arrive
+    // on separate connections, so this handler may be called again meanwhile.
     left -= 1;
     if (left >= 0) await print(lineOf(record));
     return left > 0 ? "go on" : "end";

@@ -21,7 +21,10 @@ const HTTP2_HANG_UP_MS = 5_000;
 export class FastifyOutlet extends NodeOutlet {
   readonly #reply: FastifyReply;
 
-  /** `onGone` is called when the response no longer holds a connection. */
+  /**
+   * Wraps a Fastify reply for sending Server-Sent Events. `onGone` is called once the HTTP response has
+   * closed.
+   */
   constructor(reply: FastifyReply, onGone: () => void) {
     super(reply.request.raw, reply.raw, onGone);
     this.#reply = reply;
@@ -53,9 +56,9 @@ export class FastifyOutlet extends NodeOutlet {
       const { session } = raw.stream;
       if (session?.destroyed !== false) return;
       session.goaway();
-      // Destroy the raw socket after a timeout: a closed HTTP/2 session waits forever for an unresponsive
-      // peer, even after `session.destroy()`. `session.socket` is a proxy that blocks `destroy`, but
-      // `setMaxListeners` returns the real socket.
+      // Destroy the HTTP/2 connection's socket after a timeout, because even `session.destroy()` waits
+      // forever for an unresponsive client. `session.socket` is a proxy that forbids `destroy`.
+      // `setMaxListeners` is called only because it returns the real socket.
       const connection = session.socket.setMaxListeners(0);
       setTimeout(() => connection.destroy(), HTTP2_HANG_UP_MS).unref();
     } else {

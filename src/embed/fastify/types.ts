@@ -22,8 +22,8 @@ type Credentials = Pick<ClientOptions, "token" | "user" | "password">;
 type Without<Options> = { readonly [Name in keyof Options]?: undefined };
 
 /**
- * The broker options without `logLevel`, which is declared separately because Fastify's `register` has an
- * option of that name that does not accept `undefined`.
+ * The `startBroker` options without `logLevel`. The plugin declares that option separately, because Fastify's
+ * `register` has its own `logLevel` option, which does not accept `undefined`.
  */
 type OwnOptions = Omit<BrokerOptions, "logLevel">;
 

@@ -37,8 +37,9 @@ export function appEventText({ event, data }: StreamEvent, id?: string): string 
 }
 
 /**
- * Returns the default event for a message: the JSON record that a node would send, without the MQTT
- * properties. A response topic would let the subscriber reply to a request.
+ * Converts a message to the SSE event that is sent if the app has no `toEvent`. Its data is the message as
+ * JSON, as in the broker's own SSE API. MQTT properties are left out, because a response topic would let the
+ * subscriber reply to someone's request.
  */
 export function recordEvent(message: TopicMessage): StreamEvent {
   const { id, topic, offset, publishedAt, contentType, event, end, retain } = message;

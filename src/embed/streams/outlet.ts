@@ -24,8 +24,8 @@ const HEARTBEAT_MS = 15_000;
 
 export abstract class EventStreamOutlet {
   /**
-   * Whether `end` was called. It is already true during `open` if the stream ends before anything was
-   * written.
+   * Whether `end()` has been called on this SSE response. If nothing was written before that, `open()`
+   * already sees it as true, and so knows that the stream is empty.
    */
   protected isEnding = false;
   readonly #over = new AbortController();

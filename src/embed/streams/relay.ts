@@ -10,13 +10,14 @@ import { SECRET_TOPIC, type SignedIds } from "./signed-ids.js";
 import type { StreamOptions } from "./types.js";
 
 /**
- * The cursor in the id of the `end` event. It identifies a reconnecting client whose stream has already
- * finished.
+ * The value that replaces a message id in the id of the final `end` SSE event. A browser sends it back when
+ * it reconnects, which tells the server that the stream has already finished.
  */
 export const ENDED = "end";
 /**
- * The cursor suffixes that tell a node that the subscriber still expects the retained messages, or the end of
- * the stream.
+ * Suffixes for the event id at which a subscription starts. `~retained` tells the broker that the subscriber
+ * has yet to receive the retained messages. `~open` says that it is still waiting for an end-of-stream
+ * message.
  */
 const RETAINED_TO_COME = "~retained";
 const END_TO_COME = "~open";
@@ -29,8 +30,8 @@ export interface RelayParts {
   readonly filters: readonly string[];
   readonly options: StreamOptions;
   /**
-   * The id of the newest message just before the app's `choose` callback ran. The stream starts there by
-   * default.
+   * The id of the broker's newest message, read just before the app selected the topics for this SSE request.
+   * By default, the client receives the messages after it.
    */
   readonly newest: string;
   readonly onAway: (reason: string) => void;
@@ -58,7 +59,10 @@ export async function relay(parts: RelayParts, lastId: string | undefined): Prom
   await follow(parts, (await startOf(parts)) + suffixes, gap + first);
 }
 
-/** Returns the stream position with which an event id begins, or 0 for `earliest`. */
+/**
+ * Returns the message sequence number at the start of an event id, so that two ids can be compared. Returns 0
+ * for the keyword `earliest`.
+ */
 function positionOf(cursor: string): number {
   return Number.parseInt(cursor, 10) || 0;
 }
@@ -66,7 +70,8 @@ function positionOf(cursor: string): number {
 async function startOf({ client, outlet, filters, options, newest }: RelayParts): Promise<string> {
   const { from, last, since } = options;
   const wantsHistory = (last ?? since) !== undefined && filters.length > 0;
-  // Use the same precedence as a node: an event id in `from`, then `last` or `since`, then `earliest`.
+  // Choose where the stream starts, as the broker's own SSE API does. An event id in `from` overrides `last`
+  // and `since`, which in turn override `from: "earliest"`.
   if (from !== undefined && !(wantsHistory && from === "earliest")) return from;
   if (!wantsHistory) return newest;
   const historyStart = await client.position(filters, { last, since, signal: outlet.signal });
@@ -74,8 +79,9 @@ async function startOf({ client, outlet, filters, options, newest }: RelayParts)
 }
 
 /**
- * Subscribes from the cursor `start`, and writes `opening` and then the messages to the client. Nothing is
- * written until a node has responded, so that a rejection can still become the HTTP status.
+ * Subscribes to the broker from the event id `start`, and forwards the messages to the SSE client. `opening`
+ * is SSE text to send before them. Nothing is written until the broker has responded, so that a rejected
+ * subscription can still get an HTTP error status.
  */
 async function follow(parts: RelayParts, start: string, opening: string): Promise<void> {
   const { client, outlet, ids, filters, options } = parts;
@@ -84,11 +90,13 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
     if (topic !== SECRET_TOPIC)
       parts.note("warn", { err, topic }, "a stream leaves out a message that does not fit its schema");
   };
-  // Validate the cursor, because the app may have copied `from` from an untrusted request.
+  // Validate the event id at which the stream starts, because the app may have copied it from an untrusted
+  // request into its `from` option.
   if (!/^[\w~-]+$/.test(start))
     throw new JangadaError("invalid_cursor", "from is neither earliest nor an event id", { status: 400 });
   let id = ids.idOf(start);
-  // Send the initial id in a `position` event, because Firefox and WebKit ignore an id without an event.
+  // Tell the browser the event id to resume from, even before any message arrives. The id goes in an empty
+  // `position` event, because Firefox and WebKit ignore an id without an event.
   let unsent = opening + eventText("position", "", id);
   const write = (text: string): void => {
     outlet.write(unsent + text);
@@ -112,8 +120,9 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
     write(await textOf(parts, message, id));
     await outlet.waitForDrain();
   }
-  // Throw if the Jangada client was closed. That also ends the loop above, but must not be reported to the
-  // subscriber as the end of the stream.
+  // This already aborted subscription does nothing, except throw if the app has closed its Jangada client.
+  // Closing the client also ends the message loop, but the browser must not be told that its stream is
+  // finished.
   await client.subscribe(filters, { signal: AbortSignal.abort() });
   write(until ? eventText("end", "{}", ids.idOf(ENDED)) : eventText("deleted", "{}", id));
 }
@@ -140,8 +149,8 @@ async function textOf({ options, note }: RelayParts, message: TopicMessage, id: 
 }
 
 /**
- * Returns `since` as a timestamp if it is an absolute time. Returns `NaN` for a relative time, which applies
- * only to the stream's start position.
+ * Converts a stream's `since` option to the Unix time in milliseconds before which messages are skipped.
+ * Returns `NaN` for a relative time such as `10m`, which only decides where the stream starts.
  */
 function fixedTimeOf(since: StreamOptions["since"]): number {
   return typeof since === "string" && /^\d{4}-/.test(since) ? Date.parse(since) : Number(since);

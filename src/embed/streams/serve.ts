@@ -15,8 +15,8 @@ export interface StreamRequest {
   /** The value of the `Last-Event-ID` request header. */
   readonly lastId: string | undefined;
   /**
-   * The route for which the stream's signed event ids are valid, together with its filters. The default is
-   * the request path.
+   * The name of the HTTP route that serves this SSE request, by default the request path. It is part of each
+   * event id's signature, so that a client cannot use the id on another route.
    */
   readonly route?: string | undefined;
 }
@@ -33,8 +33,9 @@ const NO_TOPICS =
 const warnedAtMs = new WeakMap<Jangada, Map<string, number>>();
 
 /**
- * Serves an event stream, and resolves when it has ended. Errors thrown by `choose` are rethrown unchanged,
- * except that `invalid_topic` rejects the request.
+ * Responds to one HTTP request with a stream of Server-Sent Events, and resolves when the stream has ended.
+ * `choose` is the app's callback that selects the topics. If it throws `invalid_topic`, the client gets an
+ * error response. Its other errors are rethrown.
  */
 export async function serveStream(
   client: Jangada,
@@ -59,8 +60,9 @@ export async function serveStream(
     else if (!isJangadaError(failure, "client_closed")) onAway(failure.message);
     outlet.end();
   };
-  // Turn `invalid_topic`, which the `topic` template tag throws for bad user input, into an error response.
-  // Rethrowing it would crash a server that has no error handler.
+  // If the app's `choose` callback throws `invalid_topic`, send an HTTP error response. That error comes from
+  // building a topic name from bad user input, and rethrowing it would crash a server that has no error
+  // handler.
   const chosen = (): Promise<unknown> =>
     Promise.resolve()
       .then(choose)
@@ -73,8 +75,8 @@ export async function serveStream(
     return outlet.hasResponded ? undefined : void (await outlet.respond(200, STREAM_HEADERS));
   }
   if (outlet.signal.aborted) return;
-  // Read the position before calling `choose`, so that the stream includes every message published while that
-  // runs.
+  // Read the id of the broker's newest message before calling the app's `choose` callback. The stream starts
+  // from that id, so it misses nothing that is published while the callback runs.
   const position = client.position("#", { signal: AbortSignal.timeout(BROKER_TIMEOUT_MS) });
   const known = await Promise.all([position, given ?? storedSecret(client)]).catch(fail);
   if (known === undefined || outlet.signal.aborted) return;
@@ -115,8 +117,9 @@ function optionsOf(choice: unknown): StreamOptions {
 }
 
 /**
- * Returns the error to respond with when the broker rejects a stream, and rethrows any other failure. A 401
- * becomes 502: it concerns the app's credentials, but a page would mistake it for its own.
+ * Returns the HTTP error to send to the browser when the broker rejects a subscription, and rethrows any
+ * other failure. A 401 becomes a 502: the broker has rejected the app's credentials, and the browser must not
+ * conclude that its own are wrong.
  */
 function toResponseError(failure: unknown): JangadaError {
   if (!isJangadaError(failure)) throw failure;

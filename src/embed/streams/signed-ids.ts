@@ -1,7 +1,7 @@
 /**
- * Signs the event ids that are sent to browsers. A node's ids are guessable, so a client could send an
- * earlier one and replay history that its route does not expose. Each signature is valid for one route and
- * one set of filters.
+ * Signs the SSE event ids that an app sends to browsers. The broker's own ids are guessable, so a browser
+ * could otherwise forge a `Last-Event-ID` and read older messages than the app allows. A signature is valid
+ * for only one HTTP route and one set of topic filters.
  */
 import { createHmac, randomBytes } from "node:crypto";
 import type { Jangada } from "jangada";
@@ -13,8 +13,8 @@ import { BROKER_TIMEOUT_MS, isJangadaError } from "./failures.js";
 export const SECRET_TOPIC = "jangada/fastify/secret";
 const SECRET_LENGTH_MIN = 32;
 /**
- * How long the signing secret is cached. Rereading it lets all instances of an app agree again if it was
- * deleted.
+ * How long an app caches the secret that signs SSE event ids before reading it from the broker again. If the
+ * stored secret is deleted and recreated, all instances of the app thus pick up the new one.
  */
 const SECRET_CACHE_MS = 10_000;
 /** The length of an event id's signature in base64url characters, which is 96 bits. */
@@ -33,7 +33,10 @@ export class SignedIds {
     return `${cursor}.${signature.slice(0, SIGNATURE_LENGTH)}`;
   }
 
-  /** Returns the cursor inside a signed event id, or `undefined` if the signature is invalid. */
+  /**
+   * Verifies a signed SSE event id, and returns it without its signature. Returns `undefined` if the
+   * signature is invalid.
+   */
   cursorOf(id: string): string | undefined {
     const cursor = id.slice(0, -SIGNATURE_LENGTH - 1);
     return isSameSecret(Buffer.from(id), Buffer.from(this.idOf(cursor))) ? cursor : undefined;
@@ -79,8 +82,8 @@ async function readSecret(client: Jangada, signal: AbortSignal): Promise<string>
   } catch (cause) {
     if (!isJangadaError(cause)) throw cause;
     if (cause.code === "topic_not_found") {
-      // Ignore errors: another stream may have created the topic first, and any other problem makes the
-      // second read fail.
+      // Create the topic that stores the signing secret. Ignore errors: a concurrent request may have created
+      // it first, and any other failure shows up in the `read()` that follows.
       await client.topics.create(SECRET_TOPIC, {}, { signal }).catch(() => undefined);
       return await read();
     }

@@ -46,7 +46,8 @@ export function streamResponse(
     };
     const { method, url, headers } = request;
     const asked = { method, url, lastId: headers.get("last-event-id") ?? undefined };
-    // Fall back to an empty response if the client disconnected before the stream started.
+    // If the client disconnected before the stream started, no `Response` was created, so resolve with an
+    // empty one.
     const done = (): void => resolve(new Response(null, { status: 204 }));
     serveStream(client, asked, outlet, chosen, settings).then(done, reject);
   });

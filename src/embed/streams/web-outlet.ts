@@ -9,16 +9,16 @@ export class WebOutlet extends EventStreamOutlet {
   #hasResponded = false;
   #body: ReadableStreamDefaultController<Uint8Array> | undefined;
   /**
-   * The events written during this tick. They are enqueued as one chunk, because a chunk has more overhead
-   * than an event.
+   * The SSE text written during the current event loop tick. It is passed to the response body as a single
+   * chunk, because one chunk per event would be slower.
    */
   #unsent = "";
 
   constructor(request: Request, give: (response: Response) => void) {
     super();
     this.#give = give;
-    // Remove the listener when the stream ends. This closure also keeps `request` alive, whose signal would
-    // stop firing if it were garbage-collected.
+    // Stop listening for the request's abort once the SSE stream has ended. Until then, this closure keeps
+    // `request` from being garbage-collected, which would stop its abort signal from firing.
     this.signal.addEventListener("abort", () => request.signal.removeEventListener("abort", this.end));
     request.signal.addEventListener("abort", this.end);
     if (request.signal.aborted) this.leave();
@@ -51,13 +51,14 @@ export class WebOutlet extends EventStreamOutlet {
       },
       { highWaterMark: WAITING_BYTES_MAX, size: (chunk) => chunk.length },
     );
-    // Disable keep-alive, or the client would keep reconnecting to a server that is shutting down and prevent
-    // it from exiting. Do so only for an empty stream: a `Request` does not reveal whether it uses HTTP/2,
-    // where Node warns about this header.
+    // Send `Connection: close` if the stream ends before it has any content, as during shutdown. Otherwise
+    // the browser would keep reconnecting over this connection and prevent the server from exiting. The
+    // header is not always sent, because Node warns about it on HTTP/2, and a `Request` does not reveal its
+    // HTTP version.
     const headers = { ...STREAM_HEADERS, ...(this.isEnding && { connection: "close" }) };
     this.give(new Response(body, { headers }));
-    // End the stream if nothing reads its body. If the app discards this response, the server never cancels
-    // the body, and the subscription would leak.
+    // Start the SSE heartbeats, and end the stream if the response body has no reader when one is due. If the
+    // app discards this `Response`, nothing ever cancels its body, and the subscription would leak.
     this.startHeartbeat(() => body.locked);
   }
 

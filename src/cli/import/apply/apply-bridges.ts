@@ -16,8 +16,8 @@ const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** The bridge fields that a node masks as `***` in its responses. */
 const SECRETS = ["password", "key"];
 /**
- * The node's defaults for bridge fields that mosquitto.conf may omit. They are included in comparisons, so
- * that a removed line counts as a difference.
+ * The default values of the bridge settings that mosquitto.conf may omit. A repeated import fills them in
+ * before comparing with the existing bridge, so that it notices a line that was removed from the file.
  */
 const UNSET = {
   fallbacks: [],
@@ -65,8 +65,9 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
 }
 
 /**
- * Creates or updates the bridges on the node. If `waits` is true, new bridges are left paused. Returns
- * whether any bridge is still waiting to be started.
+ * Creates or updates the bridges from mosquitto.conf on the Jangada node. If `waits` is true, new bridges are
+ * left paused, because mosquitto may still be running them. Returns whether any imported bridge is still
+ * paused for that reason.
  */
 export async function applyBridges(
   run: ImportRun,
@@ -131,8 +132,8 @@ async function update(run: ImportRun, bridge: PlannedBridge, present: Consumer):
 }
 
 /**
- * Creates a bridge in the paused state. A new bridge connects immediately, so this creates a plain consumer,
- * pauses it, and only then sets its destination.
+ * Creates an MQTT bridge that is paused from the start. A bridge connects as soon as it has a remote address.
+ * So this first creates it as a consumer without an address, pauses it, and then adds the bridge settings.
  */
 async function makePaused(run: ImportRun, { name, body }: PlannedBridge): Promise<void> {
   await run.consumers.set(name, { filters: [`jangada-import/${name}`] });
@@ -150,13 +151,15 @@ async function makePaused(run: ImportRun, { name, body }: PlannedBridge): Promis
  * becomes apparent only on connecting.
  */
 async function reportLink(run: ImportRun, name: string, isFresh: boolean): Promise<void> {
-  // Read the previous error after the update, because the old settings may have failed again just before it.
+  // Remember an existing bridge's last connection error, to tell it apart from errors caused by the new
+  // settings. Read it only after the update, because the old settings can keep failing until then.
   const before = isFresh ? undefined : await findConsumer(run, name);
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
-    // Ignore an unchanged error, which may stem from the old settings. Report it on the last poll, because
-    // the same failure does not update the timestamp.
+    // Report the bridge's connection error only if its timestamp has changed, because an older error may come
+    // from the previous settings. On the last poll, report it anyway: an error that repeats keeps its
+    // timestamp.
     const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
     if (lastError && isNew)
       return noteWarning(

@@ -1,5 +1,6 @@
 /**
- * Imports the retained messages that a node does not have yet, and keeps bridges from forwarding them again.
+ * Copies mosquitto's retained messages to a Jangada node that does not have them yet. Paused bridges are made
+ * to skip the copies, because mosquitto has already forwarded those messages to the remote brokers.
  */
 
 import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.js";
@@ -63,8 +64,9 @@ export async function applyRetained(
 }
 
 /**
- * Returns the previously imported bridges that would forward `messages`, and that can safely skip them
- * because they are paused and have no backlog. Warns about bridges that cannot.
+ * Selects the bridges in `names` that should skip the imported retained `messages` instead of forwarding them
+ * a second time. Skipping is safe only for a bridge that is still paused by an earlier import and has no
+ * backlog. Prints a warning for each other bridge that will forward some of them.
  */
 async function idleBridges(
   run: ImportRun,

@@ -110,8 +110,9 @@ export class ImportConnection {
   }
 
   /**
-   * Waits until `isDone()` is true. Returns false if no data arrives for `quietMs` before that. Throws if the
-   * connection fails or is silent for `SILENCE_MS_MAX`.
+   * Waits until `isDone()` is true, and then returns true. Returns false if the broker first sends nothing
+   * for `quietMs`. Throws if the MQTT connection fails, or has received nothing for `SILENCE_MS_MAX` in
+   * total.
    */
   async until(isDone: () => boolean, quietMs: number = SILENCE_MS_MAX): Promise<boolean> {
     const sinceMs = performance.now();

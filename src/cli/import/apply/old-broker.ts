@@ -87,8 +87,8 @@ async function tlsOf(given: FromOptions, { conf }: Plan): Promise<ConnectionOpti
     try {
       ca.push(readText(conf.locate(value)));
     } catch {
-      // Skip an unreadable file. If it was needed, the handshake fails with a message that suggests
-      // `--from-ca`.
+      // Skip a certificate file from mosquitto.conf that cannot be read. If it was needed to trust mosquitto,
+      // the TLS handshake fails with a message that suggests `--from-ca`.
     }
   }
   const cert = given["from-cert"];
@@ -113,8 +113,8 @@ export function oldFailure({ url }: ImportDialOptions, error: unknown): ClientFa
 }
 
 /**
- * The CONNACK reason codes of MQTT 5.0 for failed authentication. The next list has those for an unsupported
- * protocol version, in MQTT 3.1.1 and 5.0.
+ * The CONNACK codes that mean rejected credentials (MQTT 5.0). `REFUSED_VERSION` has the codes that mean an
+ * unsupported protocol version (MQTT 3.1.1 and 5.0).
  */
 const REFUSED_CREDENTIALS = [0x86, 0x87];
 const REFUSED_VERSION = [0x01, 0x84];

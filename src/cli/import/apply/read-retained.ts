@@ -19,8 +19,8 @@ export interface Retained {
 
 const LISTINGS_MAX = 6;
 /**
- * The number of topics to subscribe to at once, for each pass. Topics whose message did not arrive are
- * retried with the next, smaller size.
+ * The number of topics per SUBSCRIBE when fetching retained messages from mosquitto. All topics are first
+ * requested 500 at a time. Those whose message did not arrive are retried 10 at a time, and then one by one.
  */
 const BATCHES = [500, 10, 1];
 /** How long to wait without traffic before assuming that mosquitto dropped a response, and sending a ping. */
@@ -42,7 +42,8 @@ export async function readRetained(dialling: ImportDialOptions): Promise<Retaine
       for (const batch of batchesOf(missing, size, old.packetBytesMax))
         await ask(wire, batch, 2, (message) => found.set(message.topic, message));
     }
-    // A listed topic whose message never arrived has expired or was deleted in the meantime.
+    // Leave out topics whose retained message never arrived. It has expired or was deleted since the topics
+    // were listed.
     return { messages: [...found.values()], isComplete };
   } catch (error) {
     throw oldFailure(dialling, error);
@@ -117,7 +118,8 @@ async function ask(
     { cmd: "unsubscribe", messageId: wire.nextId(), unsubscriptions: [...filters] },
   );
   await wire.until(() => seen.isAcknowledged, QUIET_MS);
-  // Messages may still arrive after the UNSUBACK. Ping until a round trip completes without a new message.
+  // mosquitto may still send retained messages after the UNSUBACK. Keep pinging it until no message arrives
+  // between a PINGREQ and its PINGRESP.
   for (;;) {
     const { messages, pongs } = seen;
     wire.send({ cmd: "pingreq" });

@@ -25,14 +25,14 @@ export interface Sorted {
 const BATCH = { messages: 1_000, bytes: 2 * 1024 * 1024 } as const;
 const FIRST_FAILURE_CODE = 0x80;
 /**
- * The interval between checks that QoS 0 messages were stored. They are not acknowledged, so they may be
- * committed after the connection has closed.
+ * How long the import waits between checks that the node has stored the retained messages sent at QoS 0.
+ * Those get no acknowledgement, and may be committed after the MQTT connection has closed.
  */
 const COMMIT_WAIT_MS = 500;
 
 /**
- * Returns a map from each topic with a retained message on the node to whether its payload equals the one in
- * `messages`.
+ * Compares the node's retained messages with `messages`. The result has an entry for each topic that has a
+ * retained message on the node. The entry is true if `messages` has the same payload for that topic.
  */
 async function presentOf(
   base: URL,
@@ -80,8 +80,9 @@ export async function writeRetained(
   for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
     if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
     const present = await presentOf(base, unsure);
-    // The loop stops when a check shows no progress. Exempt the first check, which may run before any message
-    // is committed.
+    // Remember how many QoS 0 messages are unconfirmed, because polling stops once that number no longer
+    // falls. Add one the first time to allow a second poll, since the first may run before any message is
+    // committed.
     before = Number.isFinite(before) ? unsure.length : unsure.length + 1;
     unsure = unsure.filter(({ topic }) => present.get(topic) !== true);
   }

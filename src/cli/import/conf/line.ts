@@ -1,4 +1,7 @@
-/** Represents the lines of mosquitto.conf, each with verdicts that say how the import handles it. */
+/**
+ * Represents the lines of mosquitto.conf during an import. Each line collects verdicts: notes for the import
+ * report, such as "carried over" or "works differently".
+ */
 
 export const VERDICT_LABELS = {
   carried: "carried over",
@@ -88,7 +91,10 @@ export class Section {
     return last;
   }
 
-  /** Records this verdict for every line of the section that has no verdict yet. */
+  /**
+   * Gives an import outcome (`kind`) and its explanation (`detail`) to each line of this mosquitto.conf
+   * section that has none yet.
+   */
   addVerdictToRest(kind: VerdictKind, detail: string): void {
     for (const line of this.lines) if (!line.hasVerdict) line.addVerdict(kind, detail);
   }

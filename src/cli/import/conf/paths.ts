@@ -36,8 +36,8 @@ export function locate(written: string, main: string): string {
   const root = parts.findIndex((part) => part.toLowerCase() === "mosquitto");
   const below = parts.slice(root + 1);
   const guesses = isAbsolute(written) ? [] : [join(folder, written)];
-  // Try the usual layouts: the Docker image has /mosquitto/config next to /mosquitto/data, and Debian has
-  // everything under /etc/mosquitto.
+  // Look for the file relative to mosquitto.conf, assuming one of the usual directory layouts. The Docker
+  // image has /mosquitto/config next to /mosquitto/data, and Debian has everything under /etc/mosquitto.
   if (root !== -1 && below[0] === "config") guesses.push(join(folder, ...below.slice(1)));
   if (root !== -1) guesses.push(join(folder, ...below));
   if (root === 1) guesses.push(join(folder, "..", ...below));

@@ -54,8 +54,8 @@ interface Open {
 }
 
 /**
- * Parses mosquitto.conf and its included files. Throws `UnusableFile` if the main file cannot be read. Other
- * problems are recorded as verdicts on their lines.
+ * Parses mosquitto.conf and the files that it includes. Throws `UnusableFile` if mosquitto.conf itself cannot
+ * be read. Any other error is attached to the line that caused it, for the import report.
  */
 export function readConf(path: string, version: MosquittoVersion): Conf {
   const conf = new Conf(path, version);
@@ -89,8 +89,9 @@ function problemOf({ option, value, word }: ConfLine): string | undefined {
 }
 
 /**
- * Records the verdict for an unknown option, with which mosquitto would not start. It blocks the import if it
- * looks like a misspelled security option, such as `acl_file`.
+ * Marks a mosquitto.conf line whose option is unknown, and which mosquitto itself would reject. The line is
+ * normally reported and skipped. If it looks like a misspelled security option, such as `acl_file`, it fails
+ * the whole import.
  */
 function sayUnknown(line: ConfLine): void {
   const nearest = nearestWord(line.option, [...SCOPES.keys()]);

@@ -11,8 +11,9 @@ const EXPECTED_RESPONSE =
 const MANUAL = "docs/logins.md has an example";
 
 /**
- * The verdicts for the options of a plugin's HTTP backend, matched by name without `auth_opt_`. They never
- * quote the value, because a URL may contain a key.
+ * What the import report says about each HTTP option of a mosquitto authentication plugin. A row has a
+ * pattern for the option's name without `auth_opt_`, the outcome, and an explanation. No explanation quotes
+ * the option's value, because a URL may contain a key.
  */
 const OF_HTTP: readonly (readonly [RegExp, VerdictKind, string])[] = [
   [/^http_(host|ip|port|with_tls)$/, "differs", "it is a part of --login-url"],
@@ -53,7 +54,8 @@ const OF_HTTP: readonly (readonly [RegExp, VerdictKind, string])[] = [
 const keyOf = ({ option }: ConfLine): string => PLUGIN_OPTION.exec(option)?.[1] ?? "";
 
 /**
- * Records verdicts for the backends of mosquitto-go-auth or mosquitto-auth-plug. For any other plugin, does
+ * Adds migration advice to the import report for each backend (HTTP, JWT and so on) of mosquitto-go-auth or
+ * mosquitto-auth-plug. `loader` is the mosquitto.conf line that loads the plugin. For any other plugin, does
  * nothing and returns false.
  */
 export function addBackendVerdicts(loader: ConfLine, options: Section): boolean {

@@ -165,8 +165,8 @@ function takeClientCertificates(conf: Conf, guard: ListenerAuth, draft: Draft): 
     return;
   }
   if (!isIdentity && (guard.passwords.length > 0 || guard.hasUnknownRules || !guard.allowsAnonymous)) {
-    // Do not set `tls-client-ca`: mosquitto also required a password, but a node would accept the certificate
-    // alone.
+    // This mosquitto listener required both a client certificate and a password. Do not import its CA as
+    // `tls-client-ca`, because Jangada would then let a client in with the certificate alone.
     required.addVerdict(
       "opener",
       "a node cannot ask for both a certificate and a password, so the password alone lets a client in; to keep both, check the certificates at a proxy",

@@ -49,8 +49,9 @@ export function planTopics(conf: Conf, section: Section): Topics | undefined {
 }
 
 /**
- * Returns the directions in which a clean session drops messages during an outage. The remote session
- * (`cleansession`) queues incoming messages, and the local session (`local_cleansession`) outgoing ones.
+ * Returns, for each direction of a mosquitto bridge, whether messages are dropped while it is disconnected.
+ * `cleansession` decides that for incoming messages. `local_cleansession` decides it for outgoing ones, and
+ * defaults to `cleansession`.
  */
 function cleanWaysOf(section: Section): Drops {
   const remote = section.get("cleansession");
@@ -63,8 +64,9 @@ function cleanWaysOf(section: Section): Drops {
 }
 
 /**
- * Converts one `topic` line to one or two mappings. Sets `outage` only if it differs from what the bridge's
- * clean session setting implies.
+ * Converts one `topic` line of a mosquitto bridge to Jangada's topic mappings. `drops` says which directions
+ * lose messages while the bridge is disconnected. If they differ, a `both` line becomes two mappings. A
+ * mapping gets an `outage` field only to override the bridge's default, which is to drop if `isClean`.
  */
 function mappingsOf(
   { pattern, direction, localPrefix, prefix }: Written,
@@ -103,8 +105,9 @@ function sayOfLine(
 }
 
 /**
- * Parses `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since mosquitto 2.1, a pattern
- * with spaces is quoted. Records a verdict and returns `undefined` if the line cannot be imported.
+ * Parses a mosquitto bridge's line `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since
+ * mosquitto 2.1, a pattern with spaces is quoted. If the line cannot be imported, records the reason on
+ * `line` and returns `undefined`.
  */
 function readLine(line: ConfLine): Written | undefined {
   const [, quoted, bare = "", tail = ""] = /^(?:"([^"]*)"|(\S+))\s*(.*)$/s.exec(line.value) ?? [];
@@ -130,8 +133,9 @@ function readLine(line: ConfLine): Written | undefined {
 }
 
 /**
- * Moves the `$share/GROUP/` of an incoming shared subscription from the pattern to the remote prefix, because
- * its messages arrive without that prefix.
+ * Rewrites a bridge's incoming pattern such as `$share/g/a/#` as the pattern `a/#` with the remote prefix
+ * `$share/g/`. The messages of a shared subscription arrive without `$share/g/`, so it must not be part of
+ * the local topic.
  */
 function withShareAsPrefix(written: Written): Written {
   const { pattern, direction, localPrefix, prefix } = written;
@@ -141,8 +145,9 @@ function withShareAsPrefix(written: Written): Written {
 }
 
 /**
- * Returns a workaround for a mapping whose local topics start with `$`. The import does not rename the topics
- * itself, because a grant on `#` would cover the new names although it did not cover the old ones.
+ * Returns advice for a bridge `topic` line that cannot be imported because its local topics start with `$`.
+ * The advice is usually to rename the topics. The import does not do so itself, because that would expose
+ * them to every user with a permission on `#`, which does not match `$` topics.
  */
 function wayAroundDollar({ pattern, direction, qos, localPrefix, prefix }: Written): string {
   const local = localPrefix + pattern;

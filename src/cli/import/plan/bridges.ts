@@ -49,7 +49,8 @@ function nameOf(written: string, others: readonly PlannedBridge[]): string {
 }
 
 /**
- * Returns the consumer settings for a bridge, or a string that explains why the bridge cannot be imported.
+ * Converts a bridge's `connection` block in mosquitto.conf to the request body that creates the bridge in
+ * Jangada. If the bridge cannot be imported, returns the reason as a string.
  */
 function bodyOf(conf: Conf, section: Section, connection: ConfLine): ConsumerSettings | string {
   if (section.all("bridge_psk", "bridge_identity").length > 0)
@@ -166,8 +167,8 @@ function credentialsOf(
 function protocolOf(section: Section): ConsumerSettings {
   const version = section.get("bridge_protocol_version");
   const keepAlive = section.get("keepalive_interval");
-  // Keep mosquitto's default of MQTT 3.1.1, because some brokers do not resume a session with a different
-  // protocol version.
+  // Use MQTT 3.1.1 for the bridge unless 5.0 is configured, as mosquitto does. Some remote brokers would not
+  // resume the bridge's existing session with a different protocol version.
   const protocol = version?.word === "mqttv50" ? "5.0" : "3.1.1";
   if (version?.word === "mqttv31")
     version.addVerdict(

@@ -12,15 +12,18 @@ export class Draft {
   readonly settings = new Map<string, SettingValue>();
   readonly remarks: Verdict[] = [];
 
-  /** Stores a setting, and marks the `line` that it comes from as carried over. */
+  /**
+   * Stores an imported Jangada setting. `line` is the mosquitto.conf line that it comes from, which the
+   * import report then shows as "carried over".
+   */
   set(name: string, value: SettingValue, line?: ConfLine): void {
     this.settings.set(name, value);
     line?.addVerdict("carried", `${name}: ${value}`);
   }
 
   /**
-   * Records a verdict on `line`. Without a line, as for one of mosquitto's defaults, records it as a general
-   * remark.
+   * Adds an outcome (`kind`) and its explanation (`detail`) to the import report, under the mosquitto.conf
+   * line `line`. Without a line, as for one of mosquitto's defaults, they are listed for the file as a whole.
    */
   addVerdict(line: ConfLine | undefined, kind: VerdictKind, detail: string): void {
     if (line !== undefined) line.addVerdict(kind, detail);

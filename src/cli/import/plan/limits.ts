@@ -6,7 +6,8 @@ import type { Draft } from "./draft.js";
 import type { Listener } from "./listeners.js";
 
 /**
- * The largest value of `max-payload-bytes`. This and the following maximums must match config/settings.ts.
+ * The largest value that the setting `max-payload-bytes` accepts. Keep this and the three `_MAX` constants
+ * below equal to the limits in config/settings.ts.
  */
 const PAYLOAD_BYTES_MAX = 8 * 1024 * 1024;
 const CONNECTIONS_MAX = 1_000_000;

@@ -51,7 +51,8 @@ export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
 }
 
 /**
- * Returns whether this line makes mosquitto open its default listener in addition to the declared listeners.
+ * Returns whether a mosquitto.conf line that precedes any `listener` line, such as `port 1883`, makes
+ * mosquitto open its implicit default listener as well as the declared ones.
  */
 function opensDefault({ option, word, isTrue }: ConfLine): boolean {
   if (/^(require_certificate|use_\w+)$/.test(option)) return isTrue;
@@ -215,8 +216,8 @@ function leaveToRival({ section, line, port, host }: Listener, rival: Listener, 
 }
 
 /**
- * Chooses the ports that have no mosquitto listener, because a node opens them anyway, and warns if the
- * network can reach them.
+ * Chooses port numbers for the Jangada listeners that have no counterpart in mosquitto.conf, such as HTTP. A
+ * node opens these ports anyway, so the import report warns if other machines can reach them.
  */
 function fillPorts(taken: readonly Listener[], draft: Draft): void {
   const [first] = taken;
@@ -226,7 +227,8 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
     while (port !== 0 && !isFree(port)) port += 1;
     if (!draft.settings.has(name)) draft.set(name, port);
   };
-  // Use port 0 (any free port): if mosquitto had no plain MQTT listener, no client expects a particular port.
+  // If mosquitto had no unencrypted MQTT listener, no client expects one at a particular port, so use 0 (any
+  // free port).
   fill("mqtt-port", 0);
   fill("http-port", SETTINGS.httpPort.defaultValue);
   if (first?.isTls) {

@@ -20,8 +20,8 @@ export function planLocalClients(conf: Conf, taken: readonly Listener[], auth: A
     const needsCredentials = !auth.isAnonymous && allowsAnonymous(conf, section);
     if (!needsCredentials && !isSocket) continue;
     const { address, before } = relayTargetOf(conf, line, taken, draft);
-    // Discard the earlier verdicts, because their advice (another port or a TCP proxy) would not work for
-    // these clients.
+    // Replace the import report's earlier advice for this listener, which was to use another port or a TCP
+    // proxy. Neither helps clients that use a Unix socket or have no credentials.
     line.verdicts.length = 0;
     line.addVerdict(
       "dropped",
@@ -39,8 +39,9 @@ function allowsAnonymous(conf: Conf, section: Section): boolean {
 }
 
 /**
- * Returns the node's plain MQTT `address` for a relay that replaces the listener on `line`. `before`
- * describes any settings to change first, to free the listener's port.
+ * Helps to word the advice to put a relay, such as socat, in place of the mosquitto listener on `line`.
+ * `address` is the node's unencrypted MQTT address, to which the relay should forward. `before` tells the
+ * user which settings to change first, if any, to free the listener's port.
  */
 function relayTargetOf(
   conf: Conf,

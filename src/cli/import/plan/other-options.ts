@@ -1,9 +1,12 @@
-/** The import's verdicts for mosquitto options that do not map to a setting, a user or a bridge field. */
+/**
+ * What the import report says about each mosquitto option that is not converted to a Jangada setting, user or
+ * bridge.
+ */
 import type { ConfLine, VerdictKind } from "../conf/line.js";
 
 /**
- * A verdict for a space-separated list of options. The first row that lists the option and whose `when`
- * condition holds is used.
+ * What the import report says about some mosquitto options: their names separated by spaces, the outcome, an
+ * explanation, and an optional condition on the line. The first matching row is used.
  */
 type Row = readonly [options: string, kind: VerdictKind, detail: string, when?: (line: ConfLine) => boolean];
 
@@ -82,7 +85,10 @@ const ROWS: readonly Row[] = [
   ["bridge_require_ocsp bridge_tls_use_os_certs disable_client_cert_date_checks enable_control_api per_listener_settings proxy_protocol_v2_require_tls upgrade_outgoing_qos use_username_as_clientid", "unneeded", "it is off here too"],
 ];
 
-/** Records the verdict from `ROWS` for a line that no other planning step has handled. */
+/**
+ * Adds the import report's standard explanation, from the `ROWS` table, to a mosquitto.conf line that no
+ * other part of the import has handled.
+ */
 export function addDefaultVerdict(line: ConfLine): void {
   const row = ROWS.find(
     ([options, , , when]) => options.split(" ").includes(line.option) && (when?.(line) ?? true),

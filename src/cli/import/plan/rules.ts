@@ -11,8 +11,8 @@ import {
 import type { AuthPlan, RulesFile } from "./auth.js";
 
 /**
- * The administrator that the import adds if there are no other users. Nobody can act as this administrator
- * until a password is set, because certificates cannot confer `@admins`.
+ * The name of the administrator that the mosquitto import creates if there are no other users. Nobody can use
+ * this account until it gets a password, because a client certificate never gives administrator permissions.
  */
 export const ADMINISTRATOR = "jangada-admin";
 
@@ -52,8 +52,9 @@ export function passwordLines({ passwords }: AuthPlan): ReadonlyMap<string, stri
 const ALL_PERMISSIONS = "pattern readwrite #\npattern read $SYS/#\n";
 
 /**
- * Builds the body of `POST /access/import` from password `lines` and the ACL. If the cluster already has
- * rules (`hasGrants`), a missing ACL file grants nothing instead of everything.
+ * Builds the body of `POST /access/import` from the `lines` of mosquitto's password files and from its ACL
+ * file. Without an ACL file, the users normally get all permissions, as in mosquitto. They get none if the
+ * cluster already has access rules (`hasGrants`), or if a mosquitto plugin enforced permissions.
  */
 export function filesOf(auth: AuthPlan, lines: readonly string[], hasGrants: boolean): MosquittoFiles {
   const { acl, hasUnknownRules, isAnonymous } = auth;
