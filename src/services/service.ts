@@ -9,7 +9,10 @@ import type { Metrics } from "../base/runtime/metrics.js";
 import type { OverviewProblem, OverviewSection } from "./overview/report.js";
 
 export interface MemberService {
-  /** Runs when the stores are open, before the first entry is applied. */
+  /**
+   * Prepares the service at node startup. It runs after the node has opened its on-disk stores and before it
+   * applies the first Raft log entry.
+   */
   open?(): Promise<void>;
   /** Starts the service. Called once the member has caught up with the Raft log. */
   start(): void | Promise<void>;

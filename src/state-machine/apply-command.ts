@@ -22,8 +22,8 @@ export function applyCommand(
   const refusal =
     command.actor === undefined ? null : reauthorizeActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
-  // Skip the budget check for a publish. The publish code checks the budget itself, so that other commands
-  // that publish cannot bypass it.
+  // Do not check the byte limits of retention rules here for a publish. The publish code checks them itself,
+  // so that other commands that publish cannot bypass them.
   if (command.kind === "publish") return PUBLISH_RULES.apply(state, command, effects, envelope);
   const needs = state.retention.mayRefuse ? needsOf(state, command) : null;
   return (

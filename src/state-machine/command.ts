@@ -43,8 +43,8 @@ export type Command = { readonly actor?: CommandActor } & (
 );
 
 /**
- * The fraction by which a leader of release 1.0.0 speeds up log time while log time lags behind the wall
- * clock.
+ * The fraction by which a leader of release 1.0.0 speeds up the cluster's replicated clock when that clock is
+ * behind the wall clock and has to catch up.
  */
 export const SLEW = 0.05;
 
@@ -53,14 +53,21 @@ export const SLEW = 0.05;
  * given up and continued on another node.
  */
 export interface Deadline {
-  /** The deadline, in log time. */
+  /**
+   * The time after which the batch of commands is rejected instead of applied, on the cluster's replicated
+   * clock.
+   */
   readonly atMs: number;
   /**
-   * Whether callers were still waiting for the previous batch when this one was created. If so and that batch
-   * misses its deadline, this one is rejected too, so that later commands cannot overtake earlier ones.
+   * Whether this batch of commands must be rejected if the same node's previous batch missed its deadline. It
+   * is set if callers were still waiting for the previous batch when this one was created, so that later
+   * commands cannot overtake earlier ones.
    */
   readonly follows: boolean;
-  /** Whether the batch was created before its node learned of the current leader. */
+  /**
+   * Whether this batch of commands has waited through a leader change: the proposing node created it before
+   * learning of the current Raft leader.
+   */
   readonly hasOutlivedLeader?: true;
 }
 
@@ -74,19 +81,21 @@ export interface Envelope {
   readonly incarnation: number;
   readonly sequence: number;
   /**
-   * The log time at which the leader appended the entry. The state machine never lets time move backwards.
+   * When the leader appended this entry to the Raft log. These timestamps drive the cluster's replicated
+   * clock, which the state machine never moves backwards.
    */
   readonly timeMs: number;
   /**
-   * How far the cluster's date may be behind because of uncounted downtime (see commands/log-clock.ts). It is
-   * present only together with `deadline`.
+   * How far the cluster's clock may be behind real time. After an outage, that clock skips only the downtime
+   * that a majority of the nodes' wall clocks confirm, and this is the unconfirmed rest (see
+   * commands/log-clock.ts). It is present only together with `deadline`.
    */
   readonly lagMs?: number;
   /** The deadline after which the commands are rejected. Added in cluster version 7. */
   readonly deadline?: Deadline;
   /**
-   * Set by the leader if the disks had no space for messages that are due, which then wait for a later entry.
-   * Added in cluster version 8.
+   * Set by the leader if the cluster's disks were full when it appended this log entry. Timed messages that
+   * are due, such as delayed publishes and wills, then wait for a later entry. Added in cluster version 8.
    */
   readonly lacksCapacity?: true;
   readonly commands: readonly Command[];

@@ -8,7 +8,7 @@ import { Heap } from "./heap.js";
 
 export interface Due {
   readonly number: number;
-  /** The log time at which the item is due, or 0 for never. */
+  /** When the item's timer fires, on the cluster's replicated clock, or 0 for never. */
   readonly dueMs: number;
 }
 
@@ -47,14 +47,20 @@ export class DueTimes<Item extends Due> {
     return first.item;
   }
 
-  /** Rebuilds the heap from all `count` items when most entries are stale. */
+  /**
+   * Rebuilds the timer heap if most of its entries belong to timers that have since been changed or
+   * cancelled. `items` must be all current items, and `count` their number.
+   */
   tidy(items: Iterable<Item>, count: number): void {
     if (this.#entries.size <= 2 * count + SLACK) return;
     this.#entries.clear();
     for (const item of items) this.changed(item);
   }
 
-  /** Returns the earliest valid entry, and discards any stale entries before it. */
+  /**
+   * Returns the heap entry of the timer that fires first. On the way, it discards the entries of timers that
+   * have since been changed or cancelled.
+   */
   #first(): Entry<Item> | undefined {
     for (;;) {
       const first = this.#entries.first;

@@ -23,7 +23,7 @@ export interface StoredMessage {
   readonly contentType: string;
   readonly qos: 0 | 1 | 2;
   readonly retain: boolean;
-  /** The log time at which the message expires, or 0 if it never does. */
+  /** When the message expires, on the cluster's replicated clock, or 0 if it never does. */
   readonly expiresAtMs: number;
   /** The message's MQTT 5 properties in wire format, as in `OutgoingMessage`. */
   readonly properties: Uint8Array;
@@ -118,8 +118,9 @@ export interface Failed {
   readonly code: ErrorCode;
   readonly detail?: string;
   /**
-   * The first condition of a transaction that failed. `index` counts the conditions and then the `done`
-   * entries. `position` is that of the topic's retained message, or 0 if it has none.
+   * Says which precondition made a transaction fail. `index` points into the transaction's conditions,
+   * followed by the jobs that it acknowledges. For a condition on a topic, `position` is the stream position
+   * of that topic's retained message, or 0 if it has none.
    */
   readonly unmet?: { readonly index: number; readonly position: number };
 }
@@ -141,8 +142,8 @@ export type Effect =
   | { readonly kind: "topic-created"; readonly topic: TopicRef }
   | { readonly kind: "topic-deleted"; readonly topic: TopicRef }
   /**
-   * A delete command named a topic that does not exist. An earlier topic of that name may have been removed
-   * when it was empty, and its dead letters must still be erased.
+   * A client asked to delete a topic that does not exist. A topic of that name may have existed and been
+   * removed automatically when it became empty. The dead letters made from its messages must still be erased.
    */
   | { readonly kind: "name-deleted"; readonly name: string }
   /**
@@ -150,7 +151,10 @@ export type Effect =
    * subscribed.
    */
   | { readonly kind: "topic-ended"; readonly topic: TopicRef }
-  /** The owning node must close the connection that has this `epoch`. */
+  /**
+   * Tells the node that an MQTT client is connected to (`owner`) to close that connection. `epoch` says which
+   * of the session's successive connections is meant.
+   */
   | {
       readonly kind: "session-displaced";
       readonly session: number;
@@ -178,8 +182,8 @@ export type Effect =
       readonly leases: readonly Lease[];
     }
   /**
-   * The cluster has declared the process `of` dead. Its presence holds were released, and its waiting pull
-   * requests are skipped.
+   * The cluster has declared the broker process `of` dead. Its clients no longer count as online in presence
+   * topics, and their waiting pull requests get no jobs.
    */
   | { readonly kind: "holds-released"; readonly of: SessionOwner }
   /**
@@ -256,14 +260,16 @@ export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "r
 /** A message of a shared subscription that is assigned to one subscriber. */
 export interface SharedItem {
   /**
-   * The id of the shared subscription. Subscriptions and progress reports use the same id as their `source`.
+   * The id of the shared subscription that the message came through. The session's subscription and its
+   * acknowledgements carry the same id in their `source` field.
    */
   readonly source: number;
   readonly topicId: number;
   readonly position: number;
   /**
-   * The newest stream position at the time the message was assigned. Before cluster version 3, it orders the
-   * message among the session's other deliveries, so that every node derives the same packet identifiers.
+   * The position of the newest message in the stream at the moment this message was assigned to its
+   * subscriber. Before cluster version 3, it fixes this message's place among the session's other deliveries,
+   * so that every node derives the same MQTT packet identifiers.
    */
   readonly asOf: number;
   /**
@@ -280,7 +286,10 @@ export interface SharedItem {
   readonly again: boolean;
 }
 
-/** Returns the `items` that are not in `known`. */
+/**
+ * Returns the shared subscription messages in `items` that are not in `known`. Messages are compared by
+ * subscription id and stream position.
+ */
 export function itemsBeyond(
   items: readonly SharedItem[],
   known: readonly SharedItem[],
@@ -325,8 +334,9 @@ interface Assignee {
 }
 
 /**
- * Collects the effects of one batch of commands, in order. Messages are merged into one "append" effect until
- * the removal of a topic, or a call of `atEnd`, starts another.
+ * Collects, in order, the actions that a node must carry out after applying a batch of commands, such as
+ * storing messages or closing a connection. Published messages are grouped into one "append" action. Removing
+ * a topic or calling `atEnd` starts a new group.
  */
 export class EffectList {
   /** The total size of the retained messages that JSON merge patches have read in this batch. */
@@ -390,7 +400,8 @@ export class EffectList {
     this.#endAppend();
     for (const [session, { epoch, items }] of this.#assigned ?? []) {
       const { number, owner } = session;
-      // Skip the assignment if the connection closed later in the same batch.
+      // Do not tell the node to send these shared subscription messages if the subscriber's connection closed
+      // later in the same batch of commands.
       if (owner === null || session.epoch !== epoch) continue;
       this.#effects.push({ kind: "shared-assigned", session: number, epoch, owner, items });
     }

@@ -26,8 +26,9 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
   /** Returns the part of `memoryBytes` that is allocated outside the V8 heap. */
   readonly outsideBytes?: (state: State) => number;
   /**
-   * Returns the log time of the feature's next timer, or 0 if it has none. The leader proposes a tick at that
-   * time unless another entry arrives.
+   * Returns when the feature's next timer fires, on the cluster's replicated clock, or 0 if it has none.
+   * Timers fire only when a log entry is applied, so the leader proposes a no-op `tick` command at that time
+   * unless another entry arrives.
    */
   readonly nextDueMs?: (state: State) => number;
   /** Whether the feature's timers store messages. If so, `runDue` is skipped while the disks are full. */
@@ -76,9 +77,9 @@ export interface CommandRules<Kind> {
   readonly isAuthorized: (state: State, identity: Identity, command: Kind, clientId: string) => boolean;
   readonly growth: GrowthRules<Kind>;
   /**
-   * Returns whether the command is applied even after its deadline. This is for commands that only record
-   * that something has ended or completed: that stays true and undoes nothing newer, and some of them are
-   * never resubmitted.
+   * Returns whether the command is applied even if it reaches the Raft log after its deadline. This suits
+   * commands that only record that something has ended or completed. Such a fact stays true and undoes
+   * nothing newer, and some of these commands are never resubmitted.
    */
   readonly outlivesDeadline: (command: Kind) => boolean;
   /**
@@ -163,7 +164,10 @@ export interface Loader {
 
 /** Tracks memory use while the state is loaded, so that loading fails before the memory is exhausted. */
 export interface Loading {
-  /** Counts the memory of a record that `Loader.take` buffers until `Loader.finish`. */
+  /**
+   * Adds to the estimated memory use while the state is being loaded. A loader calls it for a record that it
+   * keeps buffered until all records are read. `outsideBytes` is the part outside the V8 heap.
+   */
   waits(memoryBytes: number, outsideBytes?: number): void;
   /**
    * Throws `FatalError` `memory_too_small` if the state no longer fits in memory. Call it from a

@@ -26,8 +26,8 @@ import { TRANSACTIONS } from "./transactions/rules/feature.js";
 const TABLE = [
   STREAM,
   TOPICS,
-  // Alarms publish messages in their `settle` step, so they must precede shared subscriptions and consumers,
-  // which assign messages in theirs.
+  // Alarms must come before shared subscriptions and consumers in this list. Alarms publish messages at the
+  // end of each batch of commands, and the other two must run afterwards to hand those messages out.
   ALARMS,
   SESSIONS,
   SHARED_SUBSCRIPTIONS,

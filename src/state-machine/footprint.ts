@@ -62,8 +62,8 @@ export const COSTS = Object.freeze({
   /** Bytes per job in a consumer's table, and per waiting pull request. */
   job: 220,
   /**
-   * Bytes per topic queue of an ordered consumer. The same cost applies to each bookmark and each range of
-   * dead letters.
+   * Bytes of memory for each per-topic job queue of a consumer that processes topics in order. The same
+   * estimate is used for a saved per-topic read position, and for a range of handled dead letters.
    */
   lane: 100,
   presence: 380,

@@ -1,18 +1,16 @@
 /**
-<<<<<<< HEAD:src/state-machine/consumers/job-heap.ts
- * A binary heap that supports removing any job. Each job stores its own heap index, so it can be in only one
- * heap at a time.
-=======
  * A binary min-heap from which any item can be removed. Each item records its index in `place`, so it can be
  * in only one heap at a time.
->>>>>>> main:src/state-machine/heap.ts
  */
 
 export class Heap<Item extends { place: number }> {
   #items: Item[] = [];
   readonly #isBefore: (one: Item, other: Item) => boolean;
 
-  /** `isBefore` must define a total order, so that every node orders the jobs identically. */
+  /**
+   * Creates an empty heap that is sorted by `isBefore`. That must be a total order, so that every node orders
+   * the items identically.
+   */
   constructor(isBefore: (one: Item, other: Item) => boolean) {
     this.#isBefore = isBefore;
   }

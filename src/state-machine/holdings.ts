@@ -12,7 +12,10 @@ import { WrittenBytes } from "./written-bytes.js";
  */
 export class Holding {
   readonly user: string;
-  /** The number of items charged to the user. This object is removed when the count reaches 0. */
+  /**
+   * The number of things, such as topics, sessions and delayed publishes, that count towards this user's
+   * usage. The user's counters are dropped when it reaches 0.
+   */
   items = 0;
   /**
    * The number of the user's topics, including those that its will messages and delayed messages have yet to

@@ -12,8 +12,8 @@ import type { State } from "./state.js";
 import { retireTag } from "./stream/rules/stream-commands.js";
 
 /**
- * How far the revision of the access rules is advanced after a restore. It exceeds the number of changes that
- * the old cluster can have made since.
+ * The amount added to the revision number of the access rules when a cluster is restored from a backup. It is
+ * large enough to skip every revision that the original cluster can have reached after the backup.
  */
 const REVISIONS_SKIPPED = 2 ** 32;
 
@@ -37,13 +37,15 @@ export function leaveCluster(state: State): void {
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // Release all presences, because a new node may have the same id and incarnation as an old one. From
-  // cluster version 7, the `genesis` command does this.
+  // Treat all clients in presence topics as disconnected. A node of the new cluster may have the same id and
+  // restart count as an old one, so the old connections would seem to be alive. From cluster version 7, the
+  // new cluster's `genesis` command does this instead.
   if (state.clusterVersion < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;
-  // Skip past the old cluster's revisions, because a password change invalidates only cookies with a lower
-  // revision.
+  // Move the revision of the access rules beyond any that the old cluster can have reached. A password change
+  // invalidates only login cookies with a lower revision, so cookies from the old cluster could otherwise
+  // survive it.
   access.revision += REVISIONS_SKIPPED;
   state.accessRecords.touch({ op: "set-key", key: access.key });
 }

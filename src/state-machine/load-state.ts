@@ -93,7 +93,10 @@ class StateLoader implements Loading {
   }
 }
 
-/** Returns `soFar` plus the memory that the remaining records would use, without keeping them in memory. */
+/**
+ * Estimates the total memory of a state that is too large to load. `soFar` is the size of the records already
+ * loaded. Those in `rest` are loaded a few at a time, measured and discarded.
+ */
 function sizeWith(soFar: StateSize, rest: Iterator<StateRecord>): StateSize {
   const size = { ...soFar };
   for (let next = rest.next(); next.done !== true; ) {

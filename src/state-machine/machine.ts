@@ -79,17 +79,23 @@ export class Machine {
     return this.#appliedIndex;
   }
 
-  /** The current log time in milliseconds since 1970, which is the latest timestamp of any applied entry. */
+  /**
+   * The current time on the cluster's replicated clock, in milliseconds since 1970. It is the latest
+   * timestamp of any applied log entry.
+   */
   get timeMs(): number {
     return this.#state.timeMs;
   }
 
-  /** How far the cluster's date may be behind because of uncounted downtime. See `Envelope.lagMs`. */
+  /**
+   * How far the cluster's clock may be behind real time, because the nodes could not confirm the full length
+   * of an outage. See `Envelope.lagMs`.
+   */
   get lagMs(): number {
     return this.#state.lagMs;
   }
 
-  /** The offset to add to log time to get the wall-clock date. See `LogTime`. */
+  /** The offset to add to the cluster's replicated clock to get wall-clock time. See `LogTime`. */
   get offsetMs(): number {
     return this.#state.calendar.offsetMs;
   }
@@ -137,8 +143,9 @@ export class Machine {
   }
 
   /**
-   * Predicts whether applying a command with these needs would fail, and returns the failure or `null`.
-   * Retention budgets are not checked for a possible retry, because only applying it shows whether it is a
+   * Predicts from a command's resource needs whether applying it would fail, and returns the error or `null`.
+   * It detects conflicting writes, and writes to topics that have reached a retention rule's byte limit. The
+   * byte limit is not checked if the command may be a retry, because only applying it shows whether it is a
    * duplicate.
    */
   predictFailure(needs: Needs): Failed | null {
@@ -213,8 +220,9 @@ export class Machine {
   }
 
   /**
-   * Returns the log time of the earliest timer of any feature, or 0 if there is none. The timer fires with
-   * the first batch of commands at or after that time.
+   * Returns when the state machine's earliest timer is due, on the cluster's replicated clock, or 0 if there
+   * is none. The timer fires with the first batch of commands at or after that time. If `hasCapacity` is
+   * false, the disks are full and timers that store messages are ignored.
    */
   nextDueMs(hasCapacity = true): number {
     let dueMs = 0;

@@ -9,8 +9,8 @@ import type { PublishCommand } from "./topics/commands.js";
 /** The messages that a command writes to one topic. A missing topic is created if `autoCreate` is set. */
 export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" | "messages"> {
   /**
-   * Set if the write is delayed: the key of the delayed publish, the size of its encoded body, and the error
-   * if its due time is invalid.
+   * Present if the messages are to be published later. `key` identifies the delayed publish within its topic,
+   * and `bodyBytes` is its encoded size. `refusal` is the error to return if its due time is invalid.
    */
   readonly delay?: { readonly key: string; readonly bodyBytes: number; readonly refusal: Failed | null };
   /**
@@ -29,7 +29,10 @@ export interface Growth {
    */
   readonly kind: "lasting" | "passing" | "session";
   readonly bytes: number;
-  /** Whether the memory is small and is freed entirely when the connection closes. */
+  /**
+   * Whether the command opens a client connection that needs little memory and leaves nothing behind, such as
+   * a new topic, when it closes.
+   */
   readonly leavesNothing?: boolean;
 }
 
@@ -48,20 +51,21 @@ export type ResourcePool =
 export interface Demand {
   readonly pool: ResourcePool;
   /**
-   * The additional amount that the command needs. It is 0 or negative for a replacement that is no larger.
+   * How much more of the limited resource, such as topics or retained bytes, the command needs. It is 0 or
+   * negative if the command replaces existing data with data that is no larger.
    */
   readonly more: number;
-  /** The amount that all users together currently use. */
+  /** How much of the limited resource, such as topics or sessions, all users together currently use. */
   readonly used: number;
   readonly max: number;
   /**
-   * Whether the demand is routine work, such as replacing a value with one of similar size, which gets a
-   * higher quota. See `WORK_QUOTA`.
+   * Whether the command needs the resource for routine operation, such as replacing a message with one of
+   * similar size. The user may then take a larger share of the resource than for new data. See `WORK_QUOTA`.
    */
   readonly isWork?: boolean;
   /**
-   * The name of the topic to create, so that several writes or in-flight commands count the same topic only
-   * once.
+   * The name of the topic, if the resource that the command needs is a new topic. With it, several pending
+   * writes that would create the same topic count only once against the topic limit.
    */
   readonly topic?: string;
 }
@@ -87,8 +91,9 @@ export class Needs {
   readonly demands: Demand[] = [];
   memory: Growth | null = null;
   /**
-   * The bytes that the command writes to disk beyond its own size, such as the result of a patch or the
-   * identity stored with each delayed publish.
+   * The bytes that applying the command writes to disk in addition to the command itself. Examples are the
+   * document that a JSON merge patch produces, and the publisher's identity that is stored with each delayed
+   * publish.
    */
   causedBytes = 0;
   /** The user to charge if the command is submitted without a client identity. */
@@ -99,8 +104,8 @@ export class Needs {
    */
   mayBeRepeat = false;
   /**
-   * Whether the command is composed of other commands. Such a command checks the limits itself, after its own
-   * conditions, and its error identifies the write that failed.
+   * Whether the command contains other commands, as a transaction does. Such a command checks the resource
+   * limits itself, after its preconditions, and its error names the topic of the write that failed.
    */
   hasParts = false;
   /**
@@ -109,7 +114,10 @@ export class Needs {
    */
   contradiction: Failed | null = null;
 
-  /** Adds to the memory that the command needs. The total is of kind "lasting" if any part is. */
+  /**
+   * Adds `bytes` to the memory that the command needs. `kind` says how long that memory stays in use. If any
+   * addition stays until its data is deleted ("lasting"), the whole total is treated that way.
+   */
   grow(kind: Growth["kind"], bytes: number): void {
     if (bytes <= 0) return;
     const { memory } = this;

@@ -50,8 +50,9 @@ export interface MachineOptions {
 }
 
 /**
- * How far the other nodes' clocks may be behind the leader's while log time runs fast. Durations allow for
- * it, because one of those nodes may become the next leader.
+ * A safety margin that is added to timers while the leader runs the cluster's clock fast to catch up with
+ * real time. It is how far the other nodes' clocks may then be behind the leader's. One of those nodes may
+ * become the next leader.
  */
 const SPREAD_MS = 1_000;
 
@@ -85,13 +86,19 @@ export class State {
   readonly alarms: Alarms = new Alarms(this);
   /** The cluster version currently in effect, which only increases. See cluster-version.ts. */
   clusterVersion = 1;
-  /** The current log time, taken from the applied entries. It never moves backwards. */
+  /**
+   * The current time on the cluster's replicated clock, taken from the timestamps of the applied log entries.
+   * It never moves backwards.
+   */
   timeMs = 0;
-  /** How far the cluster's date may be behind because of uncounted downtime. See `Envelope.lagMs`. */
+  /**
+   * How far the cluster's clock may be behind real time, because the nodes could not confirm the full length
+   * of an outage. See `Envelope.lagMs`.
+   */
   lagMs = 0;
   /**
-   * Whether the current entry may have been timestamped by a leader that speeds up log time to catch up, as
-   * release 1.0.0 does.
+   * Whether the log entry being applied may come from a leader that runs the cluster's clock fast to catch up
+   * with real time. Leaders of release 1.0.0 do that.
    */
   maySlew = true;
   /** Position that the next message gets. */
@@ -103,8 +110,9 @@ export class State {
   /** The tags that identified the message stream before restores, oldest first. */
   formerTags: readonly FormerTag[] = [];
   /**
-   * The next value of the id counter for shared subscriptions, deliveries of retained messages, presences,
-   * retention rules, alarm records, consumers and their revisions, and edge incarnations.
+   * The next id to allocate. One counter supplies the ids of many things: shared subscriptions, deliveries of
+   * retained messages, presence topics, retention rules, alarm records, consumers and their revisions, and
+   * registrations of edge nodes.
    */
   nextSource = 1;
   /**
@@ -164,7 +172,10 @@ export class State {
     return this.timeMs + this.calendar.offsetMs;
   }
 
-  /** The fraction by which log time may currently run faster than real time. */
+  /**
+   * The fraction by which the cluster's replicated clock may currently run faster than real time in order to
+   * catch up. For example, 0.05 means 5% faster.
+   */
   get slew(): number {
     return this.lagMs > 0 && this.maySlew ? SLEW : 0;
   }
@@ -186,8 +197,9 @@ export class State {
   }
 
   /**
-   * Converts a real duration that starts now to log time. While log time runs fast to catch up, the duration
-   * is extended so that it does not end early.
+   * Returns the length on the cluster's replicated clock of a real duration that starts now. The two are
+   * normally equal. While that clock runs fast to catch up with real time, the result is longer, so that a
+   * timer does not fire early.
    */
   stretched(durationMs: number): number {
     if (this.slew === 0 || durationMs <= 0) return durationMs;

@@ -16,7 +16,10 @@ import { digestsOf, GroupDigests } from "./group-digests.js";
  */
 export const TICKET_PREFIX = "jgt1_";
 
-/** The stream parameters that are fixed by a ticket. */
+/**
+ * The parameters of the one SSE stream that a ticket (a signed, expiring credential) allows its holder to
+ * open.
+ */
 export interface TicketScope {
   readonly topics: readonly string[];
   readonly presence?: string | undefined;
@@ -106,8 +109,9 @@ function isShort(groups: readonly string[]): boolean {
 }
 
 /**
- * Returns whether a ticket must include `group`: it is the admin group, has limits, or has a grant that the
- * ticket's stream uses.
+ * Returns whether a user group affects an SSE stream, and so must be listed in the signed ticket that opens
+ * the stream. It does if it is the admin group, has usage limits, or grants a permission that the stream
+ * uses.
  */
 function matters(rules: AccessRules, group: string, { user, issuer }: Identity, scope: TicketScope): boolean {
   if (group === rules.adminGroups.get(issuer)) return true;

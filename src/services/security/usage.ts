@@ -9,7 +9,7 @@ import { limits as ceilings } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 
-/** The number of user accounts at which idle accounts start to be evicted. */
+/** The number of users whose usage counters are kept in memory before those of idle users are evicted. */
 export const ACCOUNTS_CACHED = 10_000;
 
 export const COUNTED = ["connections", "subscriptions"] as const;
@@ -31,27 +31,40 @@ export type UsageRow = Pick<UserAccount, "user" | Counted | "slowed" | "refused"
  * reported.
  */
 export interface UsageSharing {
-  /** Called when the account's connections, subscriptions or limits have changed. */
+  /**
+   * Called when a user's connection count, subscription count or limits have changed, so that the node's
+   * other processes learn of it.
+   */
   counted(account: UserAccount): void;
-  /** Called when the account has publishes that have not been reported yet. */
+  /**
+   * Called when a user has published on this process, so that the node's other processes also count those
+   * publishes against the user's rate limit.
+   */
   spent(account: UserAccount): void;
   /**
-   * Reserves the `wanted` capacity across the node, then calls `decide` with the user's usage on the other
-   * processes. The reservation lasts until `decide` returns.
+   * Reserves `wanted` connections and subscriptions for a user, across all processes of the node. Then calls
+   * `decide` with the numbers that the user has on the other processes. The reservation lasts until `decide`
+   * returns.
    */
   claim(account: UserAccount, wanted: Counts, decide: (elsewhere: Counts) => void): void;
-  /** Returns whether the account has pending reports and so must not be evicted yet. */
+  /**
+   * Returns whether a user's usage counters must stay in memory, because they are still being reported to the
+   * node's other processes.
+   */
   needs(account: UserAccount): boolean;
   /** Returns the node-wide usage of the users with limits. Empty except in the node's main process. */
   limited(): Iterable<UserUsage>;
   /**
-   * Returns the usage of all users on the workers, with or without limits. Empty except in the node's main
-   * process.
+   * Returns the per-user usage counters of the node's worker processes, including users that have no limits.
+   * The list is empty unless this is the node's main process.
    */
   rowsElsewhere(): Promise<readonly UsageRow[]>;
 }
 
-/** Returns whether all `wanted` connections and subscriptions fit within the user's limits. */
+/**
+ * Returns whether a user's limits allow `wanted` more connections and subscriptions. The user already has
+ * `used` on this process and `elsewhere` on the node's other processes.
+ */
 export function fits(limits: UserLimits, used: Counts, wanted: Counts, elsewhere = NONE): boolean {
   return COUNTED.every(
     (kind) =>
@@ -80,16 +93,21 @@ export class UserAccount {
    */
   elsewhere = NONE;
   /**
-   * Whether the connection and subscription counts are reported to the node's other processes. It is never
-   * reset, because the same user may have tokens both with and without limits.
+   * Whether this user's connection and subscription counts are reported to the node's other processes. It
+   * becomes true once the user has a limit on either. It is never reset, because the same user may have login
+   * tokens both with and without limits.
    */
   isCountShared = false;
   readonly #usage: UsageTracker;
-  /** The monotonic time at which the user's rate limit will have caught up with all publishes so far. */
+  /**
+   * The monotonic time by which the user's publishes so far would have been sent at exactly the allowed rate.
+   * For example, at 10 publishes per second, each publish moves it 100 ms later.
+   */
   #paidAtMs = 0;
   /**
-   * The cost of the publishes not yet reported to the other processes, as time at the user's rate limit.
-   * `#reportedLimits` holds the limits from the last report.
+   * The user's publishes that the node's other processes do not know of yet, as the time that they take at
+   * the allowed rate. For example, 5 publishes at 10 per second are 500 ms. `#reportedLimits` holds the
+   * user's limits as of the last report to those processes.
    */
   #unreportedMs = 0;
   #reportedLimits: UserLimits;
@@ -129,8 +147,9 @@ export class UserAccount {
 
   /** Updates the user's limits. If a rate has changed, any delay caused by the old rate is cleared. */
   setLimits(limits: UserLimits, revision: number): void {
-    // Clear the delay only if the access rules changed too. Tokens of the same user can have different limits
-    // within one revision, and must not clear each other's delay.
+    // Reset the user's rate limiter only if the new rate comes with a change to the access rules. One user
+    // can have several login tokens with different rates, and switching between them must not reset the
+    // limiter.
     if (revision !== this.revision && !hasSameRates(limits, this.limits)) {
       this.#paidAtMs = 0;
       this.#unreportedMs = 0;
@@ -195,16 +214,17 @@ export class UserAccount {
   }
 
   /**
-   * Applies the ledger's response to the last usage report. `debtMs` is the time until the rate limit catches
-   * up with the user's publishes on all processes, and `spenders` is the number of processes that received
+   * Updates the user's local rate limiter with what the user has published on the whole node. `debtMs` is how
+   * far those publishes are ahead of the allowed rate. `spenders` is the number of processes that received
    * them.
    */
   applyNodeUsage(debtMs: number, spenders: number): void {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;
     const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
     this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
-    // Tolerate one extra burst per process, since each may have allowed a burst before learning of the
-    // others. Clients are then only delayed, not rejected.
+    // Raise the longest delay that the rate limiter imposes before it rejects publishes, by one burst for
+    // each additional process. Each process may have allowed a full burst before learning of the others, and
+    // that should only slow clients down.
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
   }
 
@@ -255,8 +275,8 @@ export class UsageTracker {
   }
 
   /**
-   * Returns the user's account, creating it if needed, and applies `limits`. The same object is returned for
-   * as long as the user has a connection.
+   * Returns a user's usage counters, creating them if needed, and sets the user's limits to `limits`. The
+   * same object is returned for as long as the user has a connection.
    */
   of(user: string, limits: UserLimits): UserAccount {
     let account = this.#accounts.get(user);
@@ -280,9 +300,10 @@ export class UsageTracker {
   }
 
   /**
-   * Runs `work` with the user's node-wide usage available. `work` must synchronously check the limits with
-   * `hasCapacity` and take at most `wanted`. It runs immediately unless other processes may be using part of
-   * a limit.
+   * Runs `work`, which opens up to `wanted` connections or subscriptions for a user. If the user has a limit
+   * on those and the node has several processes, it first fetches the user's counts from the other processes.
+   * Otherwise `work` runs immediately. `work` must itself check the limits, synchronously, with
+   * `hasCapacity`.
    */
   withCapacity<Result>(
     user: string,
@@ -307,14 +328,14 @@ export class UsageTracker {
     );
   }
 
-  /** Returns the usage accounts of all users on this process. */
+  /** Returns the usage counters of all users on this process. */
   all(): Iterable<UserAccount> {
     return this.#accounts.values();
   }
 
   /**
-   * Returns the usage of users that may be near a limit. With workers, the main process reports it for the
-   * whole node.
+   * Returns the per-user usage that monitoring checks to find users near their limits. In a node with worker
+   * processes, the main process returns node-wide totals and the workers return nothing.
    */
   limited(): Iterable<UserUsage> {
     return this.sharing?.limited() ?? this.all();

@@ -182,7 +182,11 @@ export function readIdentity(reader: ByteReader): Identity {
     : identity;
 }
 
-/** Returns the lowest cluster version at which all nodes can decode this actor. */
+/**
+ * Returns the lowest cluster version at which every node can decode `CommandActor`, the description of a
+ * command's sender. A client that an external login service authenticated needs a later version than other
+ * clients.
+ */
 export function sinceOfActor({ identity }: CommandActor): number {
   return identity?.by === "service" ? LOGIN_SERVICES_SINCE : REVOCATIONS_SINCE;
 }

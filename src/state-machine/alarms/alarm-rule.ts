@@ -17,22 +17,28 @@ export class Watch {
   readonly number: number;
   readonly rule: AlarmRule;
   readonly topic: string;
-  /** The user who created the topic, and who is charged for this watch's memory. See holdings.ts. */
+  /**
+   * The user who created the topic. The memory for the topic's alarm state counts against this user's quota
+   * (see holdings.ts).
+   */
   readonly user: string;
   /** The alarm state of the topic. Change it only through `AlarmRule.move`. */
   phase: Phase = "normal";
   /**
-   * When the silence or condition began. `sinceMs` is in log time, and `heardMs` is the same moment on the
-   * `Uptime` clock.
+   * When the topic fell silent or began to meet the alarm's condition, on the cluster's replicated clock.
+   * `heardMs` is the same moment on a clock that stops while the cluster is down (`Uptime`).
    */
   sinceMs = 0;
   heardMs = 0;
   /**
-   * A sequence number that orders watches whose waits began at the same time. It is 0 if the wait began
-   * before the rule was set.
+   * A sequence number that breaks ties between topics whose alarm timers started at the same time. It is 0 if
+   * the timer counts from a message that is older than the alarm rule.
    */
   turn = 0;
-  /** The most recent field value that met the condition, was unreadable, or cleared the alarm. */
+  /**
+   * The value of the payload field that the alarm rule tests, such as a temperature. It comes from the
+   * topic's latest message that met the alarm's condition, cleared the alarm, or could not be evaluated.
+   */
   value = "";
   isUnreadable = false;
   previous: Watch | null = null;
@@ -47,8 +53,8 @@ export class Watch {
 }
 
 /**
- * Sorts waiting watches by the start of their wait. It uses only stored fields, so that loading the state
- * restores the same queue order.
+ * Orders the topics of an alarm rule by when their alarm timers started, earliest first. It uses only stored
+ * fields, so that the order is the same after a restart.
  */
 export function compareWatches(one: Watch, other: Watch): number {
   return one.heardMs - other.heardMs || one.turn - other.turn || other.number - one.number;
@@ -63,18 +69,24 @@ export class AlarmRule {
   revision: number;
   /** Whether the rule already watches all matching topics that existed when it was set. */
   isComplete = false;
-  /** When the rule was last set. This and `mutedUntilMs` are in log time. */
+  /**
+   * When the alarm rule was created or last replaced. This and `mutedUntilMs` are times on the cluster's
+   * replicated clock.
+   */
   setMs = 0;
   mutedUntilMs = 0;
   readonly watches = new Map<string, Watch>();
   readonly counts = { normal: 0, waiting: 0, raised: 0, unreadable: 0 };
   /**
-   * The head of the linked list of waiting watches. All watches of a rule wait equally long, so a plain queue
-   * keeps them sorted by due time without allocating for each message.
+   * The head of a linked list of the topics whose alarm timer is running. All timers of one alarm rule have
+   * the same length, so a plain queue keeps them sorted by due time without allocating for each message.
    */
   #first: Watch | null = null;
   #last: Watch | null = null;
-  /** The queued watch at which `#successorOf` starts its next search for an insertion point. */
+  /**
+   * The element of the sorted list of alarm timers at which the last search for an insertion point ended.
+   * `#successorOf` starts its next search here.
+   */
   #searchFrom: Watch | null = null;
 
   constructor(number: number, name: string, settings: AlarmSettings) {
@@ -85,7 +97,10 @@ export class AlarmRule {
     this.criteria = new Criteria(settings);
   }
 
-  /** The watch that has been waiting longest, or `null` if none is waiting. */
+  /**
+   * The topic whose alarm timer has been running longest under this alarm rule, or `null` if no timer is
+   * running.
+   */
   get first(): Watch | null {
     return this.#first;
   }
@@ -124,9 +139,11 @@ export class AlarmRule {
   }
 
   /**
-   * Returns the queued watch before which `watch` must be inserted, or `null` to append it, as for any live
-   * message. Historical readings arrive sorted, so each search resumes where the last one stopped, and
-   * together they traverse the queue only once.
+   * Finds where a topic belongs in the sorted list of running alarm timers. Returns the element to insert it
+   * before, or `null` to append it, as for any timer that a new message starts.
+   *
+   * Timers that count from stored messages are added in sorted order. Each search therefore resumes where the
+   * last one stopped, and together they traverse the list only once.
    */
   #successorOf(watch: Watch): Watch | null {
     if (this.#last === null || compareWatches(this.#last, watch) < 0) return null;

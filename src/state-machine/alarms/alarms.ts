@@ -56,8 +56,9 @@ const UPTIME_KEY = recordKey("w", 0);
  */
 const UNSENT_PER_TOPIC_MAX = 8;
 /**
- * How often the leader must write a log entry while an alarm is waiting: 10 times per wait of the shortest
- * rule, within these bounds on the interval. An outage that falls between two entries cannot be detected.
+ * How often the leader must write a log entry while an alarm timer is running. The interval is a tenth of the
+ * shortest running timer, kept between `msMin` and `msMax`. A late entry reveals a cluster outage, but an
+ * outage that falls between two entries cannot be detected.
  */
 const BEATS = { perWait: 10, msMin: 1_000, msMax: 60_000 } as const;
 
@@ -65,14 +66,14 @@ export class Alarms {
   /** The estimated memory use of all alarm state, in bytes. See footprint.ts. */
   memoryBytes = 0;
   /**
-   * The log time by which alarms need the next log entry, or 0 if they need none. It is updated after each
-   * batch of commands.
+   * The time by which the leader must write another log entry so that alarms are processed, or 0 if none is
+   * needed. It is a time on the cluster's replicated clock, and is updated after each batch of commands.
    */
   nextDueMs = 0;
   /**
-   * The log time of the last disruption that this process saw: a startup, a leader change, a lost node or a
-   * long gap between entries. It is not replicated, because the replicated state tracks disruptions only
-   * while rules exist.
+   * When this process last saw a disruption that may have disconnected clients: a startup, a leader change, a
+   * lost node or a long gap between log entries. It is a time on the cluster's clock. This field is local to
+   * the process; the replicated state tracks disruptions only while alarm rules exist.
    */
   troubleMs = 0;
   #seenMs = 0;
@@ -85,9 +86,9 @@ export class Alarms {
   /** The alarm messages that are not published yet, keyed by alarm topic, oldest first. */
   readonly #unsent = new Map<string, records.UnsentAlarms>();
   /**
-   * The watches whose alarm has flapped in the current batch of commands, each with its latest reading that
-   * would raise or clear the alarm. Readings in between are skipped, because they would cost time and cancel
-   * out.
+   * The topics whose alarm keeps being raised and cleared within the current batch of commands. For each,
+   * only the latest evaluation that would raise or clear the alarm is kept, to be applied later. Applying
+   * those in between would cost time, and they would cancel out.
    */
   readonly #flapping = new Map<Watch, AlarmReading>();
   /**
@@ -144,16 +145,17 @@ export class Alarms {
   }
 
   /**
-   * Returns the bytes of memory that a rule reserves for the known topics that match `filter` but that it
-   * does not watch yet.
+   * Returns the bytes of memory that the alarm rule `name` needs to start monitoring the topics that match
+   * `filter`. Topics that it already monitors are not counted.
    */
   costOfRule(name: string, filter: string): number {
     return this.#unwatched(name, filter).reduce((bytes, topic) => bytes + watchCost(name, topic), 0);
   }
 
   /**
-   * Reserves memory for watching a topic that was created or is expected (`sign` is 1), or releases that
-   * memory when the topic is gone (`sign` is -1).
+   * Reserves (`sign` is 1) or releases (`sign` is -1) the memory that alarm rules need to monitor the topic
+   * `name`. It is reserved once the topic exists or a will or delayed message may create it, and released
+   * when the topic is gone.
    */
   named(name: string, user: string, sign: 1 | -1): void {
     for (const rule of this.#notWatching(name)) this.#charge(user, watchCost(rule.name, name), sign);
@@ -218,8 +220,9 @@ export class Alarms {
   }
 
   /**
-   * Applies the deferred readings of flapping alarms. Call it before publishing alarm messages, and before a
-   * command changes a rule or a watch.
+   * Brings up to date the alarms that changed so often in this batch of commands that further changes were
+   * postponed. Call it before publishing alarm messages, and before a command changes an alarm rule or a
+   * topic's alarm state.
    */
   endFlapping(): void {
     if (this.#flapping.size === 0) return;
@@ -251,8 +254,9 @@ export class Alarms {
   }
 
   /**
-   * Stops watching a topic that was deleted. If the topic was only removed because retention emptied it,
-   * watches that are waiting or raised stay.
+   * Drops the alarm state of a topic that no longer exists. `isDeleted` is false if the topic was removed
+   * automatically because retention emptied it. In that case, its running alarm timers and raised alarms are
+   * kept.
    */
   topicGone(topic: AlarmedTopic, isDeleted: boolean): void {
     this.endFlapping();
@@ -263,7 +267,8 @@ export class Alarms {
   }
 
   /**
-   * Advances the alarm clock to the current log time. It is called at the start of each batch of commands.
+   * Advances the alarm timers to the timestamp of the log entry being applied, not counting time in which the
+   * cluster was down. It is called at the start of each batch of commands.
    */
   advance(): void {
     const { timeMs, slew } = this.#host;
@@ -282,22 +287,25 @@ export class Alarms {
   }
 
   /**
-   * Starts a grace period that postpones alarms, because some clients were disconnected at `atMs` and need
-   * time to reconnect.
+   * Postpones the raising of alarms for a grace period that starts at `atMs`. Some clients were disconnected
+   * at that time, and cannot publish until they have reconnected.
    */
   beginGrace(atMs = this.#host.timeMs): void {
     this.troubleMs = Math.max(this.troubleMs, atMs);
     if (this.size > 0) this.#touchUptime().beginGrace(GRACE_MS, atMs);
   }
 
-  /** Returns how long a watch has been waiting, excluding time in which the cluster accepted no messages. */
+  /**
+   * Returns how long a topic's alarm timer has been running, excluding time in which the cluster accepted no
+   * messages.
+   */
   waitedMs(watch: Watch): number {
     return this.#uptime.nowMs - watch.heardMs;
   }
 
   /**
-   * Restarts the timer of a waiting watch. If the alarm is raised later, it still reports when the silence
-   * originally began.
+   * Restarts the timer that raises an alarm when a topic receives no messages. If the alarm is raised later,
+   * it still reports when the topic originally fell silent.
    */
   restartWait(watch: Watch): void {
     const { sinceMs } = watch;
@@ -315,10 +323,14 @@ export class Alarms {
     }
   }
 
-  /** Removes and yields the oldest unsent messages, until their number has reached `messagesMax`. */
+  /**
+   * Removes and yields the alarm notifications that are queued for publishing, grouped by topic and oldest
+   * first. It stops once it has yielded at least `messagesMax` notifications.
+   */
   *takeUnsent(messagesMax: number): Iterable<records.UnsentAlarms> {
     let messages = 0;
-    // Use a single iterator, because each new `Map` iterator would have to skip the deleted entries again.
+    // Drain the queue of alarm messages with a single iterator. A new `Map` iterator for each entry would
+    // have to skip all the deleted entries again.
     for (const unsent of this.#unsent.values()) {
       if (messages >= messagesMax) return;
       messages += unsent.payloads.length;
@@ -329,7 +341,10 @@ export class Alarms {
     }
   }
 
-  /** Recomputes `nextDueMs`. It is called at the end of each batch of commands. */
+  /**
+   * Recomputes `nextDueMs`, the time by which alarms must next be processed. It is called at the end of each
+   * batch of commands.
+   */
   schedule(): void {
     this.#flapping.clear();
     let dueMs = this.#unsent.size > 0 ? 1 : Number.POSITIVE_INFINITY;
@@ -537,8 +552,9 @@ export class Alarms {
   }
 
   /**
-   * Charges or refunds the memory reserved for a topic that the rule does not watch yet. Does nothing for an
-   * unknown topic.
+   * Reserves (`sign` is 1) or releases (`sign` is -1) the memory that an alarm rule will need once it starts
+   * monitoring the topic `name`. The memory counts against the topic's creator. Does nothing for an unknown
+   * topic.
    */
   #chargeName(rule: AlarmRule, name: string, sign: 1 | -1): void {
     const user = this.#host.topics.userOf(name);
@@ -546,8 +562,9 @@ export class Alarms {
   }
 
   /**
-   * Charges or refunds the memory of a watch. A raised alarm's topic and retained message are excluded,
-   * because they are already counted with all other topics and retained messages.
+   * Adds the memory of one topic's alarm state to its user's usage (`sign` is 1), or subtracts it (`sign` is
+   * -1). A raised alarm also has a retained message under `$alarms/`. That message and its topic are excluded
+   * here, because they are already counted like any others.
    */
   #chargeWatch({ rule, topic, user, phase }: Watch, sign: 1 | -1): void {
     this.#charge(

@@ -27,9 +27,14 @@ export interface SetAlarmCommand {
 }
 
 /**
- * The results of evaluating a message against an alarm rule. "between" means that neither `when` nor `until`
- * is true. "none" means that the message decides nothing; silence rules always get this result, because only
- * the message's arrival matters to them.
+ * The results of evaluating a message against an alarm rule:
+ *
+ * - "holds": the condition that raises the alarm (`when`) is true.
+ * - "ends": the condition that clears the alarm (`until`) is true.
+ * - "between": neither condition is true.
+ * - "unreadable": neither condition could be evaluated.
+ * - "none": the message decides nothing. Rules that detect silent topics always get this result, because only
+ *   the message's arrival matters to them.
  */
 export const ALARM_VERDICTS = ["none", "holds", "between", "ends", "unreadable"] as const;
 
@@ -46,11 +51,14 @@ export interface AlarmReading {
 export interface LastReading extends AlarmReading {
   readonly topic: string;
   /**
-   * The stream position of the topic's newest message when it was read. A message that has arrived since
-   * takes precedence.
+   * The stream position of the topic's newest message at the time the node evaluated the topic against the
+   * alarm rule. If the topic has received another message since, that message takes precedence.
    */
   readonly position: number;
-  /** The message's timestamp. `countedFromMs` is that timestamp plus the cluster's downtime since then. */
+  /**
+   * The timestamp of the topic's last stored message. The alarm timer counts from `countedFromMs`, which is
+   * this timestamp moved later by the time that the cluster has been down since.
+   */
   readonly sinceMs: number;
   readonly countedFromMs: number;
 }
@@ -59,14 +67,20 @@ export interface LastReading extends AlarmReading {
 export interface WatchTopicsCommand {
   readonly kind: "watch-topics";
   readonly name: string;
-  /** The revision of the rule against which the readings were evaluated. */
+  /**
+   * The revision of the alarm rule against which this command's topics were evaluated. The command is ignored
+   * if the alarm rule has changed since.
+   */
   readonly revision: number;
   /**
-   * The log time of the last disruption, such as a leader change, that the submitting process saw. See
-   * `Alarms.troubleMs`.
+   * When the submitting process last saw a disruption, such as a leader change, on the cluster's replicated
+   * clock. Alarms are postponed for a while after that time, so that clients can reconnect.
    */
   readonly troubleMs: number;
-  /** The evaluated last message of each topic, sorted newest first across all pages. */
+  /**
+   * For each topic, the result of evaluating its last stored message against the new alarm rule. The topic
+   * with the newest message comes first, and this order continues if the list is split over several commands.
+   */
   readonly readings: readonly LastReading[];
   readonly isLast: boolean;
 }
@@ -96,7 +110,9 @@ export interface ForgetTopicCommand {
  */
 export interface RestartSilencesCommand {
   readonly kind: "restart-silences";
-  /** The users whose topics are affected. An empty list means all topics. */
+  /**
+   * Alarm timers are restarted only for the topics that these users created. An empty list means all topics.
+   */
   readonly users: readonly string[];
 }
 

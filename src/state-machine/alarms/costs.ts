@@ -25,15 +25,16 @@ export function alarmRuleCost(name: string, { filter, where, when, until }: Alar
  * topic name is known, because the message that creates the watch cannot be rejected.
  */
 export function watchCost(rule: string, topic: string): number {
-  // Reserve memory for one queued message, because removing a rule queues a message for all its raised alarms
-  // at once.
+  // Also reserve memory for one alarm notification that waits to be published. Removing an alarm rule clears
+  // all its raised alarms at once, and each of them then queues a notification.
   const unsent = WATCH_BYTES + payloadBytes(rule, topic);
   return WATCH_BYTES + textCost(topic) + VALUE_CHARACTERS_MAX + unsent + raisedCost(rule, topic);
 }
 
 /**
- * Returns the part of `watchCost` that is reserved for a raised alarm's topic and retained message. The
- * payload is counted twice, as large message bodies are.
+ * Returns the bytes of memory that publishing a raised alarm needs: a topic under `$alarms/` and its retained
+ * message. The payload is counted twice, as all large payloads are, because saving the state copies it.
+ * `watchCost` includes this amount.
  */
 export function raisedCost(rule: string, topic: string): number {
   const retained = COSTS.retained + COSTS.leaf + COSTS.branch + COSTS.buffer;

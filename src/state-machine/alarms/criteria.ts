@@ -54,8 +54,8 @@ export class Criteria {
   }
 
   /**
-   * Returns whether a value that met the `when` condition of the rule's previous revision also meets the
-   * current condition.
+   * Returns whether a payload value still meets an alarm rule's condition after the rule was edited. The
+   * first argument holds the conditions from before the edit, which `value` met.
    */
   stillHolds({ when: before }: Criteria, value: string): boolean {
     const { when } = this;

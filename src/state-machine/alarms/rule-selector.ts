@@ -8,12 +8,13 @@ import type { FieldCondition } from "../../base/fields/syntax.js";
 import type { AlarmRule } from "./alarm-rule.js";
 
 /**
- * The minimum number of rules for which an index is built. With fewer rules, testing each is just as fast.
+ * The number of alarm rules that must match a topic before they are indexed by the payload values that they
+ * require. With fewer rules, testing each one against every message is just as fast.
  */
 const INDEXED_RULES_MIN = 8;
 /**
- * The maximum total number of rules in all indexes. It bounds memory, because a rule can appear in many
- * indexes.
+ * The maximum total number of entries in the indexes that look up alarm rules by payload value. It bounds
+ * memory: different topics can have different indexes, so one alarm rule can appear in many.
  */
 const INDEXED_RULES_MAX = 10_000;
 
@@ -30,8 +31,8 @@ interface RuleIndex {
 export class RuleSelector {
   readonly scanner: FieldScanner;
   /**
-   * The index for each list of rules. Topics that match the same rules share one list, and therefore one
-   * index.
+   * Maps the list of alarm rules that match a topic to an index that looks them up by payload value. Topics
+   * that match the same rules share one list, and therefore one index.
    */
   readonly #indexes = new Map<readonly AlarmRule[], RuleIndex>();
   #indexedRules = 0;

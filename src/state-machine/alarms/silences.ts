@@ -3,8 +3,9 @@ import type { AlarmRule, Watch } from "./alarm-rule.js";
 import type { AlarmsView } from "./alarms.js";
 
 /**
- * The fraction of a silence timer that must have elapsed before the timer is restarted. It affects replicated
- * results, so it must not change.
+ * While a full disk rejects publishes, the timers that raise alarms for silent topics are restarted. A timer
+ * is restarted only after this fraction of it has elapsed. The value affects replicated results, so it must
+ * not change.
  */
 export const RESTART_AFTER_RATIO = 0.1;
 
@@ -12,7 +13,11 @@ export function silenceRules(alarms: AlarmsView): readonly AlarmRule[] {
   return [...alarms.all()].filter(({ settings }) => settings.when === "");
 }
 
-/** Yields the watched topics whose silence timer a `RestartSilencesCommand` for these users would restart. */
+/**
+ * Yields the topics whose no-message alarm timer should be restarted because publishes to them are being
+ * rejected. Only topics created by `users` are considered, or all topics if the list is empty. Timers that
+ * have barely started are skipped.
+ */
 export function* silencesOf(alarms: AlarmsView, users: readonly string[]): Generator<Watch, void> {
   const named = new Set(users);
   for (const { watches, settings } of silenceRules(alarms)) {

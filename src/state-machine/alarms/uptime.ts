@@ -1,12 +1,17 @@
 /**
- * A clock for alarms that runs only while the cluster can accept messages. While an alarm is waiting, the
- * leader must write a log entry by a known time. If that entry is late or comes from a new leader, the gap
- * before it is not counted: the cluster was down, suspended or without a quorum, or its clock jumped.
+ * The clock for alarm timers, which runs only while the cluster can accept messages.
+ *
+ * To detect outages, the leader must write log entries at known times while an alarm timer is running. If an
+ * entry is late or comes from a new leader, the gap before it is not counted. During that gap the cluster was
+ * down, suspended or without a quorum, or its clock jumped.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 
-/** How late an expected log entry may be before the leader is considered to have stalled. */
+/**
+ * While an alarm timer is running, the leader must write log entries at known times. If an entry is more than
+ * this late, the leader is considered to have stalled.
+ */
 const LATE_MS = 1_000;
 /**
  * How long alarms are postponed after an outage, so that devices can reconnect. A device detects a dead node
@@ -14,24 +19,28 @@ const LATE_MS = 1_000;
  */
 export const GRACE_MS = 300_000;
 /**
- * The grace period after a stall, as a multiple of the stall's length. It can be short, because connections
- * survive a stall and only their buffered data has to be read.
+ * How long alarms are postponed after the leader has stalled, as a multiple of the stall's length. The time
+ * can be short, because client connections survive a stall and only their buffered data has to be read.
  */
 const GRACE_PER_LATE_MS = 3;
 /**
- * The longest that grace periods can postpone an alarm, so that a repeatedly failing node cannot suppress all
- * alarms forever.
+ * The longest total time for which an alarm is postponed to let clients reconnect after outages. Without this
+ * limit, a repeatedly failing node could suppress all alarms forever.
  */
 const HELD_MS_MAX = 3 * GRACE_MS;
 
 export class Uptime {
-  /** The log time of the last applied batch of commands. */
+  /** The timestamp of the last applied batch of commands, on the cluster's replicated clock. */
   lastMs = 0;
-  /** Whether the time until the next batch of commands counts as downtime. */
+  /**
+   * Whether the cluster is unable to accept messages. If so, alarm timers do not count the time until the
+   * next batch of commands is applied.
+   */
   isOutage = false;
   #downMs = 0;
   /**
-   * The log time at which clients were last forced to reconnect. They are expected back by `#graceEndsMs`.
+   * When a disruption last forced clients to reconnect, on the cluster's replicated clock. They are expected
+   * to have reconnected by `#graceEndsMs`.
    */
   #troubleMs = 0;
   #graceEndsMs = 0;
@@ -41,8 +50,9 @@ export class Uptime {
   }
 
   /**
-   * Advances the clock to log time `timeMs`, excluding downtime. `expectedMs` is the time by which a log
-   * entry was expected, or 0 if none was. `slew` is the fraction by which log time may have run fast.
+   * Advances the alarm timers to `timeMs`, the timestamp of a new log entry. The entry was expected by
+   * `expectedMs` (0 if none was expected); if it is late, the gap before it is downtime and is not counted.
+   * `slew` is the fraction by which the entries' timestamps may have run faster than real time.
    */
   advance(timeMs: number, expectedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;
@@ -64,8 +74,9 @@ export class Uptime {
   }
 
   /**
-   * Returns the log time at which a wait of `lengthMs` ends, allowing for downtime and any grace period.
-   * `fromMs` is the start of the wait on this clock.
+   * Returns when an alarm timer of `lengthMs` fires, on the cluster's replicated clock. Downtime postpones
+   * it, and so does the time that clients get to reconnect afterwards. `fromMs` is the value that `nowMs` had
+   * when the timer started. `ruleSetMs` is when the alarm rule was last set.
    */
   endOf(fromMs: number, lengthMs: number, ruleSetMs: number): number {
     const endMs = fromMs + lengthMs + this.#downMs;

@@ -117,8 +117,8 @@ export interface JobSource {
   readonly position: number;
   readonly topicId: number;
   /**
-   * The id of the topic within which the job is ordered. For a dead letter, this is the original message's
-   * topic.
+   * The id of the topic whose queue this job joins if the consumer processes each topic in order. For a job
+   * that redelivers a dead letter, it is the original message's topic rather than the dead-letter topic.
    */
   readonly lane: number;
   /** The size of the message's payload and properties. */
@@ -131,31 +131,32 @@ export interface FillCommand extends OfConsumer {
   readonly revision: number;
   readonly isRedrive: boolean;
   /**
-   * The start of the page. `jobs` lists all of the consumer's messages with positions above `after`, up to
-   * and including `through`.
+   * The leader read the stream from position `after` (exclusive) to `through` (inclusive). `jobs` lists the
+   * messages that it found there for the consumer.
    */
   readonly after: number;
   readonly through: number;
   /**
-   * The highest position above `after` at which the leader's retention has removed a matching message; 0 for
-   * none.
+   * The stream position of the newest message that the consumer should have read but that retention had
+   * already deleted on the leader. It is 0 if no such message lies after position `after`.
    */
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
   /**
-   * The value of `Consumer.nextNumber` when the leader read the page. The leader skipped the topics that were
-   * bookmarked for later reading, so the page is valid only while that value is unchanged. Added in cluster
-   * version 7.
+   * The consumer's job counter (`Consumer.nextNumber`) at the time the leader read these messages. The
+   * command is rejected if the counter has changed since. The leader skipped topics whose job queue was full,
+   * and reading of those may have resumed in the meantime. Added in cluster version 7.
    */
   readonly asOf?: number;
 }
 
 /**
- * A page of one topic's backlog. `jobs` lists all of the topic's messages from its bookmark (the position at
- * which reading was suspended) up to `through`.
+ * The next messages of one topic, for a consumer that had stopped reading that topic because its job queue
+ * was full. `jobs` lists all of the topic's messages from where reading stopped up to stream position
+ * `through`.
  */
 export interface LaneFill {
-  /** The bookmark's number in the consumer's job table. */
+  /** The id of the placeholder job that records where the consumer stopped reading this topic. */
   readonly bookmark: number;
   readonly through: number;
   readonly jobs: readonly JobSource[];
@@ -168,14 +169,18 @@ export interface LaneFill {
 export interface FillLanesCommand extends OfConsumer {
   readonly kind: "fill-lanes";
   readonly revision: number;
-  /** Whether retention removed messages of these topics before they could be read. */
+  /**
+   * Whether retention deleted some of the messages that this command should have added to the consumer's job
+   * queues.
+   */
   readonly hasLoss: boolean;
   readonly lanes: readonly LaneFill[];
 }
 
 /**
- * Identifies a dead letter. Its topic has no other dead letter between `after` and `position`. The closer
- * `after` is to the previous dead letter, the fewer position ranges the state has to store.
+ * Identifies one dead letter by its stream `position`. `after` is an earlier position, with no other dead
+ * letter of the consumer in between. Handled dead letters are stored as position ranges, so an `after` that
+ * reaches back to the previous dead letter lets two ranges merge.
  */
 export interface LetterSource extends JobSource {
   readonly after: number;

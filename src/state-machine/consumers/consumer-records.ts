@@ -56,7 +56,10 @@ const HAS_FAILED = 0x40;
 
 export const JOB_PAGE_PREFIX = "j/";
 
-/** Writes a consumer's changed records. Returns false if the batch filled up before all were written. */
+/**
+ * Writes a consumer's changed state records to `out`, or deletes its record if it no longer `exists`. Returns
+ * false if `out` filled up before all records were written.
+ */
 export function writeChangesOf(out: RecordBatch, consumer: ConsumerState, exists: boolean): boolean {
   const { number, table } = consumer;
   if (out.isDropped) {

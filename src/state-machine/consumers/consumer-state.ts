@@ -1,11 +1,12 @@
 /**
- * The state of one consumer: a cursor in the stream, and a table of jobs for the unfinished messages up to
- * the cursor. While the consumer is caught up, a published message enters the table immediately. Otherwise
- * the leader reads the backlog from its store and adds it with a command.
+ * The state of one consumer, which is a work queue over the message stream. It has a read position in the
+ * stream, and a job for each message that it has read but not finished. While the consumer is caught up, a
+ * published message becomes a job immediately. Otherwise the leader reads the backlog from its store and adds
+ * the jobs with a command.
  *
- * Only jobs that can run count towards the read-ahead window. A failed job is set aside until its retry is
- * due. When a topic's job queue (lane) is full, a bookmark records the position, and the leader resumes
- * reading that topic from there when the queue is nearly empty.
+ * Only jobs that can run count towards the limit on reading ahead. A failed job is set aside until its retry
+ * is due. When one topic's job queue is full, the consumer stops reading that topic and records the position
+ * in a placeholder job, called a bookmark. The leader resumes from there when the queue is nearly empty.
  */
 import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
 import type { AccessRules } from "../../base/access/rules.js";
@@ -49,8 +50,8 @@ interface Others {
   /** The number of jobs that a consumer's table may hold in addition to the leased jobs. */
   readonly window: number;
   /**
-   * Whether failed jobs are set aside so that they do not block other jobs. It is true from cluster version
-   * 7.
+   * Whether a consumer reads on past jobs that have failed and wait for a retry, so that they do not block
+   * other jobs. It is true from cluster version 7.
    */
   readonly setsAside: boolean;
   stretched(durationMs: number): number;
@@ -94,19 +95,22 @@ export class ConsumerState implements Consumer {
   /** An upper bound on the stream position of the newest message that matches the consumer's filters. */
   newest = 0;
   /**
-   * The stream position up to which removals by retention are already accounted for. After a seek to an
-   * earlier position, it is `UNKNOWN` until the first `fill` command.
+   * The newest stream position that the consumer knows retention to have deleted. Only deletions beyond it
+   * are reported as lost messages. After the consumer is rewound, it is `UNKNOWN` until the leader first
+   * reads the backlog.
    */
   trimmedThrough = 0;
   /**
-   * The log time since which all pushes have failed, or 0. `probeAtMs` is when the next job is sent to test
-   * the endpoint, or 0. See job-outcomes.ts.
+   * When the current run of failed pushes to the consumer's endpoint began, or 0 if pushes are not failing.
+   * `probeAtMs` is when the next job is sent to test the endpoint, or 0. Both are times on the cluster's
+   * replicated clock. See job-outcomes.ts.
    */
   failingSinceMs = 0;
   probeAtMs = 0;
   /**
-   * The log time of the last batch of commands before a leader change. It is nonzero only from the new
-   * leader's first entry until the next batch.
+   * When the cluster lost its leader, taken as the timestamp of the last commands applied before the leader
+   * change. The first batch of commands under the new leader renews the consumer's leases and resets this to
+   * 0.
    */
   leaderlessSinceMs = 0;
   pulls: WaitingPull[] = [];
@@ -203,8 +207,8 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * The number of jobs to read from the backlog. It is 0 until half of the read-ahead window is free, so that
-   * jobs are read in large batches.
+   * The number of stored messages that the leader should now read and turn into jobs for this consumer. It is
+   * 0 until the consumer's buffer of jobs is half empty, so that messages are read in large batches.
    */
   get #wanted(): number {
     const { capacity } = this;
@@ -297,8 +301,9 @@ export class ConsumerState implements Consumer {
     if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
-      // Do not grow the job table beyond its read-ahead window here. Only the leader may do that, because it
-      // knows whether the members have enough memory.
+      // Create a job for the new message only while the consumer is within its limit on buffered jobs. Only a
+      // command from the leader may exceed that limit, because the leader knows whether the nodes have enough
+      // memory.
       const hasCapacity = (this.capacity > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
       if (hasCapacity)
         this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
@@ -309,7 +314,8 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Moves the cursor and drops the current jobs, whose receipts become invalid. Redriven dead letters stay,
+   * Makes the consumer continue reading after stream position `position`; `head` is the newest position. Its
+   * current jobs are dropped and can no longer be acknowledged. Jobs that redeliver dead letters stay,
    * because they could not be recovered otherwise.
    */
   seek(position: number, head: number): void {
@@ -320,8 +326,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Adds a page of jobs that the leader read from its store. Messages that retention removed before a seek
-   * are not reported as lost, because their delivery was never promised.
+   * Adds jobs for a range of stored messages that the leader has read for this consumer. If retention deleted
+   * messages in that range, the consumer reports a loss. The exception is messages that were already gone
+   * when the consumer was rewound, because their delivery was never promised.
    */
   fill({ isRedrive, after, through, trimmedThrough, jobs }: FillCommand, nowMs: number): void {
     for (const job of jobs) {
@@ -339,22 +346,24 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Adds jobs for a topic's next backlog messages, and moves the topic's bookmark past them. `newest` is the
-   * position of the topic's last message.
+   * Resumes a topic that the consumer stopped reading when the topic's job queue was full. `bookmark` records
+   * where reading stopped; it is moved past the added `jobs`, or removed if the topic is now caught up.
+   * `newest` is the stream position of the topic's last message.
    */
   fillLane(bookmark: JobState, { through, jobs }: LaneFill, newest: number): void {
     const { table } = this;
     table.remove(bookmark);
-    // Change `nextNumber` even if no job is added, to invalidate pending `fill` commands that skipped this
-    // topic.
+    // Advance the job counter even if no job is added. A `fill` command that is still in flight has skipped
+    // this topic's messages, and the changed counter makes the state machine reject it.
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
     if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
   }
 
   /**
-   * Leases up to `max` ready jobs, oldest first. A push consumer's leases have no deadline here; they end
-   * when another process claims the consumer.
+   * Leases up to `max` of the consumer's jobs for delivery, oldest first. If the broker pushes the jobs to an
+   * endpoint, the state machine does not time the leases out. It ends them when another process takes over
+   * the pushing.
    */
   lease(max: number, nowMs: number): Lease[] {
     const { table, settings, isPushed } = this;
@@ -387,8 +396,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Returns the waiting jobs that follow a failed job in its topic. Sending them along shows whether the
-   * remote broker accepts any message at all, which matters because a bridge may have no other topic.
+   * Returns the jobs that are queued behind a failed job in the same topic, for an MQTT bridge to send along
+   * with the retry. They show whether the remote broker rejects only that message or all messages. A bridge
+   * may have no other topic to test this with.
    */
   #witnessesOf(leased: JobState): readonly JobState[] {
     const jobs: JobState[] = [];
@@ -424,7 +434,10 @@ export class ConsumerState implements Consumer {
     this.expect(dueMs);
   }
 
-  /** Clears the endpoint's failure state, because it accepted a job or no failed job is left. */
+  /**
+   * Records that pushes to the consumer's endpoint are no longer failing. It is called, for example, when the
+   * endpoint accepts a job or no failed job is left.
+   */
   endFailing(): void {
     this.failingSinceMs = 0;
     this.probeAtMs = 0;
@@ -467,8 +480,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Adds a job for a message. If the topic's job queue is full or the topic already has a bookmark, the
-   * message is left to be read later from the bookmark.
+   * Adds a job for a message to the consumer, unless the job queue of the message's topic is full. In that
+   * case the consumer records the position and skips the topic from there on. The skipped messages are read
+   * from the store later.
    */
   #admit(job: JobSource): void {
     const { table } = this;

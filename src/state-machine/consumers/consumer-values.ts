@@ -10,7 +10,10 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 const ORDERED = 1;
-/** This flag and the two that follow were added in format version 7. */
+/**
+ * The flag bit that marks encoded consumer settings that include a `workers` list. This flag and the next two
+ * were added in format version 7.
+ */
 const HAS_WORKERS = 2;
 const OWN_RETRIES = 4;
 const HAS_GIVE_UP = 8;

@@ -19,13 +19,13 @@ import type { BacklogCursor } from "../holdings.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 /**
- * The states of a job. The order is part of the stored format, and the last two were added in cluster version
- * 7.
+ * The states of a consumer's job. The order is part of the stored format, and the last two were added in
+ * cluster version 7.
  *
  * - "resting": the job is waiting for its retry delay to pass.
  * - "dying": the job is waiting for its dead letter to be written.
- * - "held": a push failed, and the job is waiting until the endpoint accepts another job.
- * - "bookmark": a placeholder for a topic's unread messages, from its position up to the consumer's cursor.
+ * - "held": a push failed and the endpoint may be down, so the job waits until the endpoint accepts another.
+ * - "bookmark": not a real job. It records where the consumer stopped reading a topic whose queue was full.
  */
 export const JOB_STATES = ["waiting", "leased", "resting", "dying", "held", "bookmark"] as const;
 
@@ -43,8 +43,8 @@ export interface ConsumerJob extends JobSource {
   /** The reason for the job's last failure, or "" if it has not failed. */
   readonly reason: string;
   /**
-   * The log time at which the job's lease or retry delay ends, or at which it entered the "held" state.
-   * Otherwise 0.
+   * When the job's lease or retry delay ends, on the cluster's replicated clock. For a job that waits for a
+   * failing endpoint to recover (state "held"), it is when that wait began. Otherwise it is 0.
    */
   readonly dueMs: number;
   /**
@@ -65,7 +65,7 @@ export interface ConsumerCounts {
   done: number;
   /** The number of attempts that failed or timed out and were retried. */
   retried: number;
-  /** The number of jobs whose message retention removed before it was processed. */
+  /** The number of jobs that could not be processed because retention had already deleted their message. */
   lost: number;
   /**
    * The total number of dead letters written. `dead` counts only those that have not been redriven or
@@ -89,8 +89,8 @@ export interface Consumer {
   readonly createdAtMs: number;
   readonly isPaused: boolean;
   /**
-   * Whether the consumer's user lacks read permission for all of its filters. The backlog is kept until a
-   * permission is granted.
+   * Whether the user that the consumer runs as may read none of the consumer's topic filters. The undelivered
+   * messages are kept until a permission is granted.
    */
   readonly isUnauthorized: boolean;
   /**
@@ -98,7 +98,10 @@ export interface Consumer {
    * claimed the consumer.
    */
   readonly owner: SessionOwner | null;
-  /** The log time since which the push endpoint has been down, or 0 if it is not down. */
+  /**
+   * When the endpoint that the consumer pushes to went down, on the cluster's replicated clock, or 0 if it is
+   * not down.
+   */
   readonly downSinceMs: number;
   /** A bridge's connection to the remote broker, or `null` while it is disconnected. */
   readonly link: { readonly sinceMs: number; readonly protocol: string } | null;
@@ -113,23 +116,23 @@ export interface Consumer {
   readonly setsAside: boolean;
 
   /**
-   * The stream position up to which every matching message is finished, is in the job table, or is bookmarked
-   * for later reading.
+   * The stream position up to which the consumer has read. Each matching message up to here is finished, has
+   * a job, or was skipped for now because its topic's job queue was full.
    */
   readonly cursor: number;
   /**
-   * The range of positions with matching messages that are not in the job table yet, or `null` if the
-   * consumer is caught up.
+   * The range of stream positions that the consumer has yet to read and create jobs for, or `null` if it is
+   * caught up.
    */
   readonly backlog: PositionRange | null;
   /**
-   * The range of positions with redriven dead letters that are not in the job table yet, or `null` if there
-   * are none.
+   * The range of stream positions with dead letters that an operator asked to deliver again, and for which no
+   * jobs have been created yet. It is `null` if there are none.
    */
   readonly redrive: PositionRange | null;
   /**
-   * The number of jobs in the table, in any state. The consumer's lag is this number plus the messages
-   * covered by `backlog`, `redrive` and `bookmarks`.
+   * The number of the consumer's unfinished jobs, in any state. The consumer's total lag also includes the
+   * messages that have no job yet; see `backlog`, `redrive` and `bookmarks`.
    */
   readonly size: number;
   readonly open: ReadonlySet<ConsumerJob>;
@@ -137,19 +140,26 @@ export interface Consumer {
   job(number: number): ConsumerJob | undefined;
   /** The number of backlog messages that the leader should add to the job table now. */
   readonly wanted: number;
-  /** The positions at which reading of individual topics must resume, keyed by topic id. */
+  /**
+   * The topics that the consumer stopped reading because their job queue was full, keyed by topic id. Each
+   * value is a placeholder job with the stream position at which to resume.
+   */
   readonly bookmarks: ReadonlyMap<number, ConsumerJob>;
   /**
-   * The bookmarks of topics that are running out of jobs. The leader should now read up to `laneMax` messages
-   * from each.
+   * The topics that the consumer stopped reading when their job queue was full, and whose queue is now nearly
+   * empty. Each is a placeholder job with the position at which to resume. The leader should now read up to
+   * `laneMax` messages from each.
    */
   readonly hungry: ReadonlySet<ConsumerJob>;
   readonly laneMax: number;
-  /** The number of the next job. It changes whenever a job is added or a topic's bookmark is removed. */
+  /**
+   * The id that the consumer's next job will get. It also increases when the consumer resumes reading a topic
+   * that it had skipped because the topic's job queue was full.
+   */
   readonly nextNumber: number;
   /**
-   * Whether the unleased jobs fill the consumer's read-ahead quota. More jobs are then added only if there is
-   * spare memory.
+   * Whether the consumer has reached its limit on jobs that are buffered in memory but not leased. More jobs
+   * are then added only if the nodes have spare memory.
    */
   readonly isPastWindow: boolean;
   /** The estimated memory use of the consumer's jobs, in bytes. See footprint.ts. */
@@ -160,8 +170,9 @@ export interface Consumer {
    */
   failing(): Iterable<ConsumerJob>;
   /**
-   * Returns the position of a bridge's oldest pending message in a topic, whether it is a job or only
-   * bookmarked. Returns `Infinity` if there is none.
+   * Returns the stream position of the oldest message in a topic that an MQTT bridge still has to forward, or
+   * `Infinity` if there is none. It includes messages that were skipped because the topic's job queue was
+   * full.
    */
   oldestOf(topicId: number): number;
   /**
@@ -190,9 +201,9 @@ export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason
 );
 
 /**
- * The user property that holds the expiry of a dead-lettered request, whose caller was promised that it is
- * not sent after that time. The dead letter itself does not expire, so that an operator can still read it.
- * This property precedes those in `ORIGIN`.
+ * The MQTT user property in which a dead letter keeps the expiry time of the original request. The requester
+ * was promised that the request is not delivered after that time. The dead letter itself does not expire, so
+ * that an operator can still read it. This property precedes those listed in `ORIGIN`.
  */
 export const EXPIRY = "jangada-expires-at";
 
@@ -246,8 +257,9 @@ export function publisherOf({ number }: Pick<Consumer, "number">): number {
 }
 
 /**
- * Returns the first stream position among a bridge's leased jobs and backlog, or `head + 1` if it has
- * neither. A blocked topic may have older pending messages; see `oldestOf`.
+ * Returns the stream position of the oldest message that an MQTT bridge is sending or has yet to read. If
+ * there is none, it returns the position after `head`, the newest message. A topic that is blocked by a
+ * failed message may have older unsent messages; see `oldestOf`.
  */
 export function unsentFrom({ open, backlog }: Consumer, head: number): number {
   let from = (backlog?.after ?? head) + 1;

@@ -22,7 +22,10 @@ const CACHED_TOPICS_MAX = 16_384;
 const NONE: readonly ConsumerState[] = Object.freeze([]);
 
 export class Consumers {
-  /** Converts a real duration to log time, which may run fast. See `State.stretched`. */
+  /**
+   * Lengthens a duration while the cluster's replicated clock runs fast to catch up, so that a timer does not
+   * fire early. See `State.stretched`.
+   */
   readonly stretched: (durationMs: number) => number;
   readonly #jobsMax: number;
   readonly #clusterVersion: () => number;
@@ -82,7 +85,10 @@ export class Consumers {
     return this.#byNumber.values();
   }
 
-  /** Returns the earliest log time at which a lease or retry delay may end, or 0 if there is none. */
+  /**
+   * Returns the earliest time at which a job lease or retry delay of any consumer may end, on the cluster's
+   * replicated clock. Returns 0 if there is none.
+   */
   nextDueMs(): number {
     return this.#due.nextMs();
   }
@@ -150,8 +156,8 @@ export class Consumers {
   }
 
   /**
-   * Records a leader change, so that the next batch of commands renews all leases. `lastMs` is the log time
-   * of the last batch before the change.
+   * Records a Raft leader change, so that the next batch of commands renews all job leases, which workers
+   * could not extend without a leader. `lastMs` is the timestamp of the last batch before the change.
    */
   leaderChanged(lastMs: number): void {
     if (!this.setsAside) return;
@@ -167,21 +173,23 @@ export class Consumers {
 
   expire(nowMs: number): void {
     if (this.#byNumber.size === 0) return;
-    // Collect the due consumers first, because a consumer stays due if more retry delays end than one batch
-    // may process.
+    // Collect the consumers with expired timers before processing any. Only a limited number of a consumer's
+    // timers is handled per log entry, so a single loop could pick the same consumer again.
     const due = new Set<ConsumerState>();
     for (let one = this.#due.take(nowMs); one !== undefined; one = this.#due.take(nowMs)) due.add(one);
     for (const consumer of due) {
-      // Mark the consumer as changed only if something really expired. `dueMs` may be too early on one node
-      // and exact on another.
+      // Mark the consumer as changed only if one of its timers really expired. Its `dueMs` is only a lower
+      // bound that can differ between nodes, so reaching this line must not by itself change the replicated
+      // state.
       if (expire(consumer, nowMs)) this.touch(consumer);
       this.#due.changed(consumer);
     }
   }
 
   /**
-   * Leases the ready jobs of all changed consumers at the end of a batch of commands. `isUp` reports whether
-   * a process can still respond to its pull requests.
+   * Hands out available jobs at the end of a batch of commands, for each consumer that the batch changed.
+   * `isUp` reports whether a broker process is alive, so that no job goes to a pull request that waits on a
+   * dead one.
    */
   settle(nowMs: number, isUp: (owner: SessionOwner) => boolean, effects: EffectList): void {
     if (this.#deletedTopics.size > 0) this.#dropDeleted();

@@ -19,13 +19,13 @@ export class DeadLetters {
   /** The stream position up to which every dead letter has been redriven or discarded. */
   cursor = 0;
   /**
-   * The stream position up to which a redrive was requested. Dead letters between `cursor` and this position
-   * are not in the job table yet.
+   * An operator has asked to redeliver the dead letters up to this stream position. Those after `cursor` have
+   * not been turned into jobs yet.
    */
   redrivenThrough = 0;
   /**
-   * The position ranges above `cursor` whose dead letters were redriven or discarded individually. The ranges
-   * are sorted and never adjacent.
+   * The dead letters after `cursor` that were redelivered or discarded individually, as ranges of stream
+   * positions. The ranges are sorted, and adjacent ones are merged.
    */
   readonly settled: PositionRange[] = [];
   /** The dead letters that a late acknowledgement can still withdraw, keyed by job number, oldest first. */
@@ -55,7 +55,8 @@ export class DeadLetters {
 
   settle({ after, through }: PositionRange): void {
     const { settled } = this;
-    // Start the range no lower than `floor`, so that a redrive in progress does not skip dead letters.
+    // Do not mark positions up to `this.floor` as handled. The dead letters there may be queued for
+    // redelivery, and would then be skipped.
     const range = { after: Math.max(after, this.floor), through };
     const first = this.#firstReaching(range.after);
     let end = first;
@@ -68,7 +69,10 @@ export class DeadLetters {
     this.advance(this.cursor);
   }
 
-  /** Moves the cursor to `position`, and on past any `settled` ranges that it reaches. */
+  /**
+   * Records that all dead letters up to stream position `position` have been redelivered or discarded. If
+   * those that directly follow were already handled individually, the cursor moves past them too.
+   */
   advance(position: number): void {
     const { settled } = this;
     this.cursor = position;

@@ -1,10 +1,13 @@
 /**
  * Handles the acknowledgements, failures and timeouts of a consumer's jobs.
  *
- * A failed push uses up an attempt only if the endpoint has accepted another job since this job last failed,
- * which shows that the message is at fault. Otherwise the job is held until the endpoint accepts one, so an
- * outage produces a backlog instead of dead letters. Meanwhile the held jobs are retried in turn to probe the
- * endpoint. If it accepts nothing for `giveUpMs`, one of them becomes a dead letter.
+ * When pushing a job to an endpoint fails, either the message or the endpoint is at fault:
+ *
+ * - If the endpoint has accepted another job since this job last failed, the message is at fault. The failure
+ *   uses up one of the job's attempts.
+ * - Otherwise the job waits until the endpoint accepts one, so an outage produces a backlog instead of dead
+ *   letters. The waiting jobs are retried in turn to test the endpoint. If it accepts nothing for `giveUpMs`,
+ *   one of them becomes a dead letter.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { JobAcknowledgement } from "./commands.js";
@@ -89,8 +92,9 @@ export function tryNow(consumer: ConsumerState, nowMs: number): void {
 }
 
 /**
- * Ends the leases, retry delays and probe delays that are due, and recomputes the exact `dueMs`. Returns
- * whether anything changed.
+ * Fires a consumer's timers that are due at `nowMs`: lease timeouts, retry delays, and the next test of a
+ * failing endpoint. Then sets `consumer.dueMs` to the time of its next timer. Returns whether anything
+ * changed.
  */
 export function expire(consumer: ConsumerState, nowMs: number): boolean {
   const { table } = consumer;
@@ -119,9 +123,9 @@ export function expire(consumer: ConsumerState, nowMs: number): boolean {
 }
 
 /**
- * Renews all leases after a leader change, and excludes the time without a leader from the endpoint's failure
- * time. No worker could extend a lease and no push was attempted in that time. Returns whether there was a
- * leader change.
+ * Renews a consumer's job leases after a leader change, because no worker could extend a lease without a
+ * leader. No push was attempted either, so that time does not count towards how long the consumer's endpoint
+ * has been failing. Returns whether there was a leader change.
  */
 function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
   if (consumer.leaderlessSinceMs === 0) return false;
@@ -175,8 +179,8 @@ function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: n
 }
 
 /**
- * Marks the endpoint as down, because it accepted nothing for a whole probe interval, and releases one held
- * job to test it.
+ * Tests whether a consumer's failing push endpoint has recovered, by retrying one of the jobs that wait for
+ * it. It also marks the endpoint as down, because it has accepted nothing since this test was scheduled.
  */
 function probe(consumer: ConsumerState, nowMs: number): void {
   const { table } = consumer;
@@ -187,9 +191,9 @@ function probe(consumer: ConsumerState, nowMs: number): void {
 }
 
 /**
- * Schedules a probe of the endpoint if a job is held and no probe is scheduled. A job that was held behind
- * another job of its topic was not part of earlier probes, and would otherwise wait forever once it is first
- * in line.
+ * Ensures that a test delivery is scheduled while any job waits for a failing push endpoint to recover.
+ * Earlier tests ignore a job that is queued behind another job of its topic. Without this call, such a job
+ * would wait forever once it is first in line.
  */
 export function keepProbing(consumer: ConsumerState, nowMs: number): void {
   const isHeld = consumer.isPushed && (consumer.table.held.first?.blamedFrom ?? 0) > consumer.counts.done;

@@ -29,8 +29,9 @@ export class JobState implements ConsumerJob {
   /** Whether the job was last leased together with other jobs. */
   isInBatch = false;
   /**
-   * The value that the consumer's `counts.done` reaches once the endpoint has accepted another job after this
-   * job's failed push. From then on, a failure is attributed to this job. It is 0 until a push fails.
+   * Decides whether a failed push is the fault of this job or of the endpoint. It is 0 until a push of this
+   * job fails, and is then set to the consumer's count of completed jobs plus 1. Once `counts.done` reaches
+   * that value, the endpoint evidently works, so the next failure counts against this job.
    */
   blamedFrom = 0;
   /** The job's index in the `Heap` that contains it. */
@@ -55,12 +56,18 @@ export class JobState implements ConsumerJob {
  */
 export type JobOrder = "none" | "topic" | "pipelined";
 
-/** The queue of one topic's jobs, as a linked list. The topic's bookmark is not part of it. */
+/**
+ * The queue of a consumer's jobs for one topic, as a linked list. It holds only real jobs, not the
+ * placeholder that records where reading of the topic stopped.
+ */
 interface Lane {
   first: JobState;
   last: JobState;
   size: number;
-  /** The number of jobs in this queue whose push has failed. It is counted only with "pipelined" order. */
+  /**
+   * The number of jobs in this topic's queue whose delivery has failed. It is counted only for MQTT bridges,
+   * which send several jobs of a topic at once ("pipelined" order).
+   */
   failed: number;
 }
 
@@ -85,19 +92,28 @@ export class JobTable {
   bytes = 0;
   readyBytes = 0;
   redrivenCount = 0;
-  /** The waiting jobs that may be leased. */
+  /**
+   * The jobs that can be handed out now, oldest first. Jobs that must wait for an earlier job of their topic
+   * are not included.
+   */
   readonly ready = new Heap<JobState>(isOlder);
   readonly open = new Set<JobState>();
   readonly resting = new Heap<JobState>(isDueSooner);
   readonly held = new Heap<JobState>(isHeldLonger);
   readonly dying = new Set<JobState>();
-  /** The positions at which reading of individual topics must resume, keyed by topic id. */
+  /**
+   * The topics that the consumer stopped reading because their job queue was full, keyed by topic id. Each
+   * value is a placeholder job with the stream position at which to resume.
+   */
   readonly bookmarks = new Map<number, JobState>();
-  /** The bookmarks of topics whose job queue is nearly empty and should be refilled. */
+  /**
+   * The topics that the consumer should resume reading, because their once full job queue is now nearly
+   * empty. Each is a placeholder job with the stream position at which to resume.
+   */
   readonly hungry = new Set<JobState>();
   /**
-   * The pages that have changed since the last checkpoint; `null` while the jobs are stored in the consumer's
-   * own record.
+   * Jobs are stored on disk in pages of `PAGE_JOBS`. These are the numbers of the pages that have changed
+   * since the last checkpoint, or `null` while the jobs are still stored inside the consumer's own record.
    */
   changedPages: Set<number> | null = null;
   readonly #jobs = new Map<number, JobState>();
@@ -106,7 +122,10 @@ export class JobTable {
   #lanes: Map<number, Lane> | null = null;
   #reasonBytes = 0;
 
-  /** The number of entries in the table, including bookmarks. */
+  /**
+   * The number of the consumer's jobs, including the placeholders that record where reading of a topic
+   * stopped.
+   */
   get size(): number {
     return this.#jobs.size;
   }
@@ -133,8 +152,9 @@ export class JobTable {
   }
 
   /**
-   * Returns a topic's oldest job, or its bookmark if it has no job. An unordered table does not index jobs by
-   * topic, so it can return only the bookmark.
+   * Returns a topic's oldest job. If there is none, it returns the placeholder that records where reading of
+   * the topic stopped, if any. A consumer without per-topic ordering does not index jobs by topic, so it
+   * finds only the placeholder.
    */
   firstOf(topicId: number): JobState | undefined {
     return this.#lanes?.get(topicId)?.first ?? this.bookmarks.get(topicId);
@@ -144,7 +164,10 @@ export class JobTable {
     return this.#jobs.get(number);
   }
 
-  /** Returns all jobs and bookmarks, oldest first. */
+  /**
+   * Returns all of the consumer's jobs, oldest first, including the placeholders that record where reading of
+   * a topic stopped.
+   */
   all(): Iterable<JobState> {
     return this.#jobs.values();
   }
@@ -183,7 +206,10 @@ export class JobTable {
     this.#count(job, 1);
   }
 
-  /** Records a failed push in `job.blamedFrom`. The job must currently be leased. */
+  /**
+   * Records that pushing a leased job to the endpoint has failed. Once the consumer has completed
+   * `blamedFrom` jobs in total, the endpoint evidently works, and another failure counts against this job.
+   */
   setBlamedFrom(job: JobState, blamedFrom: number): void {
     const isFirstFailure = job.blamedFrom === 0;
     job.blamedFrom = blamedFrom;
@@ -268,8 +294,8 @@ export class JobTable {
   }
 
   /**
-   * Updates the count of failed jobs in a pipelined topic queue. The first failed job blocks the topic's
-   * other jobs, and removing the last one unblocks them.
+   * Adds `sign` to the count of failed jobs in one topic of an MQTT bridge, which normally sends several jobs
+   * of a topic at once. While the count is above 0, the topic's other jobs are blocked.
    */
   #countFailed({ lane: topicId }: ConsumerJob, sign: 1 | -1): void {
     const lane = this.isPipelined ? this.#lanes?.get(topicId) : undefined;
@@ -314,7 +340,8 @@ export class JobTable {
   }
 
   /**
-   * Returns the index that a job belongs in, or `null` if the job is blocked by an earlier job of its topic.
+   * Returns the set or heap that holds the jobs in this job's state, such as leased or ready. Returns `null`
+   * if the job is in none of them, because an earlier job of its topic blocks it.
    */
   #indexOf(job: JobState): Set<JobState> | Heap<JobState> | null {
     if (job.state === "leased") return this.open;
@@ -332,8 +359,9 @@ export class JobTable {
 }
 
 /**
- * Returns whether a job is leased, or is waiting for a retry or for its dead letter. Such a job may not be
- * first in its topic's queue, if topic order was turned on after the job started.
+ * Returns whether processing of a job has begun: it is leased, waits for a retry, or is about to become a
+ * dead letter. Such a job can be in the middle of its topic's queue, if per-topic ordering was turned on
+ * after it began.
  */
 function isUnderWay({ state }: ConsumerJob): boolean {
   return state !== "waiting" && state !== "held";

@@ -17,8 +17,8 @@ import type { CancelDelayCommand, DelayCommand, Occurrence, RecurCommand, Schedu
 /** The largest encoded expiry of a delayed publish: a 32-bit number of seconds, plus 1. */
 const EXPIRY_MAX = 2 ** 32;
 /**
- * The marker byte that announces a schedule. It appears where the embedded publish's command code would
- * otherwise be.
+ * The byte that marks an encoded `delay` command as repeating; the schedule follows it. A one-time `delay`
+ * command has the type code of its embedded `publish` command in this place.
  */
 const HAS_SCHEDULE = 0x60;
 

@@ -9,8 +9,9 @@ export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly kind: "delay";
   readonly key: string;
   /**
-   * The delay in log time, counted from when the command is applied. If it is 0, the publish is due at the
-   * date `atMs`. Either may be 0; see `DELAY_CORRECTION_MS_MAX` for the case that both are set.
+   * How long to wait before publishing, counted on the cluster's replicated clock from when the command is
+   * applied. If it is 0, the messages are published at the wall-clock time `atMs` instead, or at once if that
+   * is 0 too. See `DELAY_CORRECTION_MS_MAX` for the case that both are set.
    */
   readonly delayMs: number;
   readonly atMs: number;
@@ -38,8 +39,8 @@ export interface CronRule {
 
 export type Schedule = ({ readonly everyMs: number } | CronRule) & {
   /**
-   * The initial delay or start time that the publisher requested. It distinguishes registering the same
-   * schedule again from giving it a new start.
+   * The initial delay or start time that the publisher requested for a repeating publish. If the same
+   * schedule is registered again with the same value, it keeps its next due time instead of starting over.
    */
   readonly startMs: number;
 };
@@ -57,8 +58,8 @@ export interface Occurrence {
    */
   readonly nextMs: number;
   /**
-   * The last time before `nextMs` that the cron expression matches, if that differs from `dueMs`. It is
-   * encoded only if `RecurCommand.delaysThroughMs` is set.
+   * The time of the most recent run that a cron schedule has missed, if it missed more than the one at
+   * `dueMs`. It is encoded only if `RecurCommand.delaysThroughMs` is set.
    */
   readonly lastMs?: number;
 }
@@ -69,19 +70,23 @@ export interface Occurrence {
  */
 export interface RecurCommand {
   readonly kind: "recur";
-  /** The occurrences to publish. The list may be empty only if `delaysThroughMs` is set. */
+  /**
+   * The runs of repeating schedules that are due and are to be published. The list may be empty only if the
+   * command publishes overdue one-time messages instead (`delaysThroughMs`).
+   */
   readonly occurrences: readonly Occurrence[];
   /**
-   * The due time up to which one-time delayed publishes are also published. They were held back to stay in
-   * order with late schedules; see `holdsDelays`. Added in cluster version 8.
+   * If set, the command also publishes the one-time delayed messages that were due by this time. After an
+   * outage, those wait for this command so that they stay in order with the overdue runs of repeating
+   * schedules; see `holdsDelays`. Added in cluster version 8.
    */
   readonly delaysThroughMs?: number;
 }
 
 /**
- * The most that a node's clock correction can add to a delay, so that a wrong clock does no harm. If a
- * command has both `delayMs` and `atMs`, then `atMs` is that correction: the due time in log time, as
- * estimated from the node's wall clock.
+ * The most by which a node may lengthen the delay of a delayed publish, so that the message is not early by
+ * the node's wall clock. The limit keeps a wrong wall clock from doing harm. The node passes the adjusted due
+ * time in `atMs`, next to `delayMs`, as a time on the cluster's replicated clock.
  */
 export const DELAY_CORRECTION_MS_MAX = 100;
 

@@ -15,8 +15,8 @@ export interface DelayedView {
    */
   readonly number: number;
   /**
-   * The log time at which the publish, or a schedule's next occurrence, is due. It is 0 once the publish was
-   * published, replaced or cancelled.
+   * When the delayed message is next due to be published, on the cluster's replicated clock. It is 0 once the
+   * message has been published, replaced or cancelled.
    */
   readonly dueMs: number;
   readonly topic: string;

@@ -67,7 +67,10 @@ export class PendingPublish implements DelayedView {
   /** Whether a checkpoint has written the record of this delayed publish. */
   isStored = false;
   sharedIdentity: SharedIdentity | null = null;
-  /** The encoded body, without the identity prefix if `sharedIdentity` holds that. */
+  /**
+   * The encoded content of the delayed publish: the publisher's identity, followed by the options and
+   * messages. The identity is left out here if `sharedIdentity` holds it.
+   */
   #body: string | Uint8Array;
 
   /** Stores a copy of `record.body`. The third argument must be the decoded form of that body. */
@@ -101,8 +104,8 @@ export class PendingPublish implements DelayedView {
   }
 
   /**
-   * Replaces the body's identity prefix with a reference to a shared copy. The body must start with those
-   * same bytes.
+   * Saves memory by dropping this delayed publish's own copy of the publisher's identity, and referring to a
+   * copy that other publishes use too. The encoded body must start with the bytes of `identity`.
    */
   share(identity: SharedIdentity): void {
     this.#body = compactCopy(this.body.subarray(identity.bytes.byteLength));
@@ -183,9 +186,11 @@ class OfTopic extends Map<string, PendingPublish> {
 
 export class DelayedPublishes {
   /**
-   * This process's counts of due messages, by outcome. `unauthorized`: the publisher had lost its permission.
-   * `refused`: the topic could not be created, or the limit on retained messages was reached. `expired`: an
-   * occurrence was late by more than its expiry interval.
+   * Counts what happened to delayed messages when they became due. The counts are local to this process.
+   *
+   * - `unauthorized`: the publisher had lost its permission.
+   * - `refused`: the topic could not be created, or the limit on retained messages was reached.
+   * - `expired`: a run of a repeating schedule was late by more than the message expiry interval.
    */
   readonly tally = { published: 0, unauthorized: 0, refused: 0, expired: 0 };
   readonly quota: DelayQuota;
@@ -241,9 +246,10 @@ export class DelayedPublishes {
   }
 
   /**
-   * The bytes of memory that are reserved but not in use. Each stored record has its own copy of an identity
-   * that is shared in memory, and a schedule may have to create its retained message again while keeping its
-   * own body.
+   * The bytes of memory that delayed publishes do not use now but may need later, for two reasons:
+   *
+   * - Publishes can share one copy of the publisher's identity in memory, but each stored record has its own.
+   * - A repeating publish may have to create its retained message again, while keeping its own copy.
    */
   get reservedBytes(): number {
     return this.#sharedBytes + this.#awaitedBytes;
@@ -283,7 +289,10 @@ export class DelayedPublishes {
     return this.#due.take(nowMs);
   }
 
-  /** Returns whether the quota allows this many additional messages and bytes. */
+  /**
+   * Returns whether the quota for delayed publishes allows this many additional messages and bytes. A publish
+   * that replaces a pending one (`isReplacement`) may exceed the quota slightly.
+   */
   hasCapacity(messages: number, bytes: number, isReplacement: boolean): boolean {
     const factor = isReplacement ? REPLACEMENT_ALLOWANCE : 1;
     const { messagesMax, bytesMax } = this.quota;
@@ -292,8 +301,8 @@ export class DelayedPublishes {
 
   /**
    * Adds a delayed publish, replacing any with the same topic and key. The caller must have checked the
-   * quota. If `continues` is true, a schedule keeps the number of the one it replaces, so that an occurrence
-   * that is already being proposed stays valid.
+   * quota. With `continues`, a repeating publish keeps the id of the one that it replaces. The leader may
+   * already have proposed the next run under that id, and that proposal stays valid.
    */
   put(record: DelayRecord, body: DelayBody, continues = false): void {
     const replaced = this.find(record.topic, record.key);
@@ -412,9 +421,9 @@ export class DelayedPublishes {
   }
 
   /**
-   * Saves memory by sharing a long encoded identity with the previous publish. Comparing with that one is
-   * enough: publishes are added and loaded in order of their numbers, so those of one transaction are
-   * consecutive.
+   * Saves memory by letting consecutive delayed publishes use one copy of their publisher's encoded identity,
+   * if it is long. Only the previous publish is compared. That is enough, because the publishes of one
+   * transaction are always added and loaded one after another.
    */
   #shareIdentity(waiting: PendingPublish, body: Uint8Array): void {
     let identity = this.#lastIdentity;

@@ -9,8 +9,9 @@ const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;
  */
 const LATE_MS = 1_000;
 /**
- * How far the clocks can be set back while repeated occurrences are still suppressed. Without this limit, one
- * occurrence under a clock that was a year ahead would suspend the schedule for a year.
+ * After the wall clock is set back by up to this much, a schedule skips the runs that it has already
+ * published. Without this limit, one run under a clock that was a year ahead would suspend the schedule for a
+ * year.
  */
 const REMEMBERED_MS = 3 * 3_600_000;
 
@@ -78,8 +79,8 @@ export function continues(
   if (before.startMs === schedule.startMs) return true;
   const isPending = old.dueMs <= nowMs;
   if ("cron" in schedule) {
-    // The first due time was computed before the command was committed, so the old schedule may already have
-    // published that occurrence.
+    // The new schedule's first run became due while its command was being committed. The schedule that it
+    // replaces may already have published that run, which must not be published twice.
     if (dueMs <= nowMs) return isPending || old.hasOccurred;
     return isPending && !isPostponed(schedule, dateMs);
   }

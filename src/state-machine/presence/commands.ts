@@ -9,7 +9,10 @@
  */
 export interface HoldPresenceCommand {
   readonly kind: "hold-presence";
-  /** The id of this registration, unique within the submitting process. */
+  /**
+   * The id under which the client's connection is registered as online, and with which it is unregistered
+   * later. It is unique within the broker process that submits the command.
+   */
   readonly hold: number;
   readonly topic: string;
   readonly graceMs: number;

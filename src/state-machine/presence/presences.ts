@@ -23,7 +23,10 @@ import type { Session } from "../sessions/session-view.js";
 const PRESENCE_PREFIX = "v/";
 const CLIENTS_NUMBER = 0;
 
-/** A connection that keeps a presence alive. `hold` is its id, unique within its process. */
+/**
+ * A client connection that keeps a presence topic's retained "online" message in place. `hold` is the id of
+ * this registration, unique within the broker process that serves the connection.
+ */
 interface Holder extends SessionOwner {
   readonly hold: number;
   readonly graceMs: number;
@@ -35,9 +38,16 @@ export class Presence {
   readonly topic: string;
   /** The connections that keep this presence alive, in order of arrival. */
   readonly holders = new Set<Holder>();
-  /** The log time at which the last grace period of the disconnected holders ends. */
+  /**
+   * The earliest time at which the topic's retained "online" message may be cleared, on the cluster's
+   * replicated clock. Each connection that closes has a grace period in which to come back, and this is when
+   * the last of them ends.
+   */
   endsAtMs = 0;
-  /** The log time at which the presence expires: `endsAtMs` if no connection holds it, and otherwise 0. */
+  /**
+   * When the topic's retained "online" message is cleared, on the cluster's replicated clock. It is 0 while
+   * any connection is registered as online on the topic, and otherwise equals `endsAtMs`.
+   */
   dueMs = 0;
 
   constructor(number: number, topic: string) {
@@ -66,7 +76,10 @@ export class PresenceTable {
   readonly clientEvents: ClientConnectionEvent[] = [];
   #announcesClients = false;
   readonly #byTopic = new Map<string, Presence>();
-  /** The connections that hold a presence, keyed by node and then by `keyOf(incarnation, hold)`. */
+  /**
+   * The client connections that are registered as online in a presence topic, grouped by node. The inner key
+   * combines the node's current run with the id of the registration (see `keyOf`).
+   */
   readonly #byNode = new Map<string, Map<string, Holder>>();
   readonly #due = new DueTimes<Presence>();
   /** The presences changed since the last checkpoint, keyed by number. `null` marks a removed presence. */
@@ -75,7 +88,10 @@ export class PresenceTable {
   #topicBytes = 0;
   readonly #stretched: (durationMs: number) => number;
 
-  /** `stretched` converts a real duration to log time, which may run fast. See `State.stretched`. */
+  /**
+   * `stretched` lengthens a duration while the cluster's replicated clock runs fast to catch up, so that a
+   * client's grace period for reconnecting does not end early. See `State.stretched`.
+   */
   constructor(stretched: (durationMs: number) => number) {
     this.#stretched = stretched;
   }
@@ -107,8 +123,8 @@ export class PresenceTable {
   }
 
   /**
-   * Queues a client's connect event (`reason` is `null`) or disconnect event. Call it while the connection is
-   * attached to the session.
+   * Queues an event under `$clients/` that says that a client has connected (`reason` is `null`) or
+   * disconnected. Call it while the session is still marked as connected.
    */
   noteClient(
     { clientId, identity, owner, isPersistent }: Session,
@@ -214,7 +230,10 @@ export class PresenceTable {
     return true;
   }
 
-  /** Checks consistency after the last record is loaded. Throws `FatalError` `store_corrupt`. */
+  /**
+   * Checks, after the last record is loaded, that every loaded id is below `nextSource`, the next id to be
+   * allocated. Throws `FatalError` `store_corrupt` otherwise.
+   */
   loaded(nextSource: number): void {
     for (const { number } of this.all())
       if (number >= nextSource) throw corruptStateError("a presence is newer than the state");

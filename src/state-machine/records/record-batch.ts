@@ -34,7 +34,10 @@ export class RecordBatch {
    * for the next batch.
    */
   recordsMax = Number.POSITIVE_INFINITY;
-  /** Whether the records will be discarded instead of stored, so that writers may skip encoding them. */
+  /**
+   * Whether this batch of state records will be discarded instead of written to disk. If so, the code that
+   * fills the batch may skip encoding them.
+   */
   isDropped = false;
 
   /** `onChunk` receives the collected records whenever they reach `chunkBytes`. */

@@ -24,15 +24,16 @@ export interface StateRecord {
 /** The default format version for writing records. */
 export const RECORD_VERSION = 2;
 /**
- * The record format version for session progress that lists retained messages removed during their delivery
- * (`gone`).
+ * The format version of a session's delivery progress record if it has a `gone` list. That list holds the
+ * retained messages that were replaced or deleted while they were being sent to the client.
  */
 export const RECORD_VERSION_GONE = 3;
 /** The record format version for session progress with an in-flight table. Added in cluster version 3. */
 export const RECORD_VERSION_INFLIGHT = 4;
 /**
- * The record format version for a session with a client identity, and for progress in which a revocation
- * restricted a delivery of retained messages. Added in cluster version 4.
+ * The format version of session records that contain access control data. That is either the client's
+ * identity, or topic filters that were restricted by permissions while retained messages were being sent.
+ * Added in cluster version 4.
  */
 export const RECORD_VERSION_ACCESS = 5;
 /**
@@ -45,7 +46,10 @@ export const RECORD_VERSION_HISTORY = 7;
  * version 6.
  */
 export const RECORD_VERSION_WINDOW = 6;
-/** The format version of the metadata record if it lists former stream tags. */
+/**
+ * The format version of the metadata record after a restore from a backup. A restore changes the tag that is
+ * part of every event id, and this version adds the list of earlier tags.
+ */
 const RECORD_VERSION_RENEWED = 3;
 /**
  * The format version of the metadata record from cluster version 2. Releases that do not support it stop
@@ -53,8 +57,8 @@ const RECORD_VERSION_RENEWED = 3;
  */
 const RECORD_VERSION_CLUSTER_VERSION = 4;
 /**
- * The format version of the metadata record while log time lags behind the wall clock. Added in cluster
- * version 7.
+ * The format version of the metadata record if it includes `lagMs`, the amount by which the cluster's
+ * replicated clock may be behind real time. Added in cluster version 7.
  */
 export const RECORD_VERSION_LAG = 5;
 /**
@@ -150,22 +154,23 @@ export function isFirstVersion(value: Uint8Array): boolean {
 }
 
 /**
- * Works like `openRecord`, for record types whose format version jumped from `newestWithout` directly to
- * `RECORD_VERSION_USERS`.
+ * Checks the format version of a state record that may name the user who owns it, and returns a reader for
+ * the rest. It accepts `RECORD_VERSION_USERS`, and the versions without a user up to `newestWithout`. The
+ * versions in between were never used for such records.
  */
 export function openUsersRecord(value: Uint8Array, newestWithout = RECORD_VERSION): ByteReader {
   return openRecord(value, (value[0] ?? 0) < RECORD_VERSION_USERS ? newestWithout : RECORD_VERSION_USERS);
 }
 
 /**
- * A tag that identified the message stream before a node was started from an older copy of its data
- * directory.
+ * A tag that was part of every event id until the data was restored from an older copy. A restore reuses
+ * message positions, so the stream gets a new tag to tell old event ids from new ones.
  */
 export interface FormerTag {
   readonly tag: string;
   /**
-   * The newest stream position in the restored copy. Later messages that clients read under this tag are
-   * lost.
+   * The position of the newest message in the backup that was restored. An event id with this old tag and a
+   * higher position refers to a message that the restore lost.
    */
   readonly through: number;
 }

@@ -6,8 +6,8 @@ export const WHEN_FULL = ["drop", "refuse"] as const;
 export interface RetentionRule {
   readonly filter: string;
   /**
-   * The maximum age of a message, or `Infinity` to keep messages forever. With `Infinity`, unlike with no
-   * age, every removal by the byte budget counts as premature.
+   * The maximum age of a message, or `Infinity` to keep messages forever. `Infinity` differs from omitting
+   * the age: every message that is deleted to stay within `bytes` then counts as deleted too early.
    */
   readonly ageMs?: number | undefined;
   /**
@@ -38,8 +38,8 @@ export interface BudgetUse {
   /** The bytes in use: the leader's last measurement, plus an estimate for each message published since. */
   readonly usedBytes: number;
   /**
-   * The running total of the estimated sizes of all published messages. It shows how much was added after a
-   * measurement began.
+   * A running total of the estimated bytes published to the retention rule's topics. Its increase shows how
+   * much was published while the leader was measuring their disk usage.
    */
   readonly addedBytes: number;
 }

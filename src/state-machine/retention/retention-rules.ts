@@ -34,7 +34,10 @@ export class RetentionRules {
   /** The estimated memory use of all retention rules, in bytes. See footprint.ts. */
   memoryBytes = 0;
   readonly #byFilter = new Map<string, Entry>();
-  /** The rules changed since the last checkpoint, keyed by number. `null` marks a removed rule. */
+  /**
+   * The retention rules that have changed since the last checkpoint, keyed by rule id. `null` marks a removed
+   * rule.
+   */
   readonly #changed = new Map<number, Entry | null>();
   #current: RuleSet | null = null;
   #refusing = 0;

@@ -33,7 +33,7 @@ interface Ranked extends RuleMatch {
 }
 
 export class RuleSet {
-  /** All rules, sorted by filter. */
+  /** All retention rules, sorted by topic filter. */
   readonly all: readonly RetentionRule[];
   readonly #trie = new TopicTrie<Ranked>();
   readonly #none: RuleMatch = { set: Symbol(), rule: undefined };

@@ -74,21 +74,23 @@ export interface OpenSessionCommand {
    */
   readonly withoutTopic?: true;
   /**
-   * The log time at which the CONNECT packet reached its node. A delayed CONNECT cannot take over a
-   * connection that arrived later. Added in cluster version 7.
+   * When the CONNECT packet reached its node, on the cluster's replicated clock. A CONNECT that is committed
+   * late cannot take the client id over from a connection that arrived after it. Added in cluster version 7.
    */
   readonly arrivedMs?: number;
   /**
-   * The log time of the last entry that the node had applied when it submitted this command. A new leader may
-   * resume from an earlier time than that node's clock showed in `arrivedMs`. A CONNECT that waited for a new
-   * leader therefore cannot take over a connection that another node accepted after `seenMs`.
+   * The timestamp of the last log entry that the node had applied when it submitted this CONNECT. If the
+   * leader changes before the commit, the cluster's clock may resume from an earlier time, which makes
+   * `arrivedMs` unreliable. The CONNECT then cannot take over a connection that another node accepted after
+   * `seenMs`.
    */
   readonly seenMs?: number;
 }
 
 /**
- * Identifies the connection that sent a command. If `epoch` is not that of the session's current connection,
- * the command fails with `session_displaced`.
+ * Identifies the MQTT connection that sent a command. `session` is the session's id, and `epoch` counts that
+ * session's connections. If a newer connection has replaced this one, the command fails with
+ * `session_displaced`.
  */
 export interface OfSession {
   readonly session: number;
@@ -106,7 +108,8 @@ export interface CloseSessionCommand extends OfSession {
   /** The Session Expiry Interval from the DISCONNECT packet, or `null` to keep the current interval. */
   readonly expirySeconds: number | null;
   /**
-   * The stream position up to which live messages of any QoS were sent on this connection, or 0 if none were.
+   * The stream position of the last message, of any QoS, that was sent on this connection, or 0 if none was.
+   * Retained messages and shared subscriptions do not count.
    */
   readonly sentThrough: number;
   /**
@@ -155,31 +158,42 @@ export interface ReleaseCommand extends OfSession {
 }
 
 /**
- * Reports a session's delivery progress for one source of messages. `received` and `done` list QoS 1 and 2
- * deliveries.
+ * Reports which messages an MQTT client has been sent and has acknowledged. One report covers either its
+ * ordinary subscriptions, the retained messages for one SUBSCRIBE, or one shared subscription. `received` and
+ * `done` list QoS 1 and 2 deliveries.
  */
 export interface SessionProgress extends OfSession {
   /**
-   * The source of the messages: 0 for the live stream, and otherwise the id of a `RetainedPass` or of a
-   * shared subscription.
+   * Says which of the session's messages are being acknowledged. 0 means those of its ordinary subscriptions.
+   * Any other value is the id of a shared subscription, or of the delivery of retained messages for one
+   * SUBSCRIBE (`RetainedPass`).
    */
   readonly source: number;
   /**
-   * The stream position up to which all of the source's deliveries are complete. A `RetainedPass` is finished
-   * when this reaches its `asOf`. It is 0 if unchanged, and always for a shared subscription.
+   * A cumulative acknowledgement: delivery to the client is complete for all messages up to this stream
+   * position. It is 0 if it has not advanced, and always 0 for a shared subscription. A delivery of retained
+   * messages is finished when this reaches its end position, `RetainedPass.asOf`.
    */
   readonly through: number;
-  /** The highest stream position that was sent or skipped, at any QoS, or 0 if unchanged. */
+  /**
+   * The stream position of the newest message, of any QoS, that the node has sent to the client or skipped.
+   * It is 0 if it has not advanced since the node last reported it.
+   */
   readonly sentThrough: number;
   /**
-   * The positions above `through` for which PUBREC has arrived, in any order. Only PUBREL is resent for them.
+   * The stream positions of the QoS 2 messages for which the client has sent PUBREC, in any order. Only
+   * PUBREL is resent for them. Positions that the cumulative acknowledgement `through` covers are left out.
    */
   readonly received: readonly number[];
-  /** The positions above `through` for which PUBACK or PUBCOMP has arrived, or which will never be sent. */
+  /**
+   * The stream positions of the messages that the client has acknowledged with PUBACK or PUBCOMP, or that
+   * will never be sent. Positions that the cumulative acknowledgement `through` covers are left out.
+   */
   readonly done: readonly number[];
   /**
-   * The new list of the session's in-flight deliveries from this source, which replaces the stored list.
-   * Added in cluster version 3.
+   * The messages that were sent to the client and are not fully acknowledged, with their packet identifiers.
+   * The list replaces the one that the session has stored for the same `source` id. Added in cluster version
+   * 3.
    */
   readonly inflight?: InflightTable;
   /**
@@ -188,15 +202,17 @@ export interface SessionProgress extends OfSession {
    */
   readonly window?: number;
   /**
-   * The positions of a shared subscription's messages that this connection has started to deliver. The
-   * session's other assigned messages are returned for reassignment. Added in cluster version 6.
+   * Set to give unsent messages back to a shared subscription. It lists the stream positions of the messages
+   * that this connection has started to send, which the session keeps. Its other messages can then go to
+   * other subscribers. Added in cluster version 6.
    */
   readonly begun?: readonly number[];
 }
 
 /**
- * The unacknowledged deliveries from one source up to position `through`. All other deliveries up to there
- * are complete. For a shared subscription, it lists only QoS 2 deliveries, and `through` is 0.
+ * Lists the messages up to stream position `through` that an MQTT client has not fully acknowledged. Any
+ * message up to there that is not listed counts as delivered. For a shared subscription, only QoS 2 messages
+ * are listed, and `through` is 0.
  */
 export interface InflightTable {
   readonly through: number;
@@ -248,8 +264,9 @@ export interface NodeDownCommand {
 }
 
 /**
- * Registers an edge node and assigns it an incarnation, unless it is already registered. A `node-down`
- * command unregisters it. Added in cluster version 6.
+ * Registers an edge node, which serves clients but is not a Raft member, unless it is already registered. The
+ * node gets a unique number that distinguishes this run from its earlier ones. A `node-down` command
+ * unregisters it. Added in cluster version 6.
  */
 export interface AdmitEdgeCommand {
   readonly kind: "admit-edge";

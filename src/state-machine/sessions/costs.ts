@@ -36,8 +36,8 @@ export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[])
   let bytes = 0;
   for (const { filter, share, subscriptionId, within } of subscriptions) {
     bytes += COSTS.subscription + textCost(filter);
-    // Charge for a separate options object, because such options can rarely be shared with other
-    // subscriptions.
+    // Subscriptions with equal options normally share one options object. One with a Subscription Identifier
+    // or with filters restricted by permissions rarely can, so count an object of its own.
     if (subscriptionId !== 0 || within !== undefined) bytes += COSTS.subscription;
     if (share !== "") bytes += COSTS.member + textCost(share);
     if (within !== undefined) for (const part of within) bytes += textCost(part);
@@ -51,8 +51,8 @@ export function passCost({
   readonly subscriptions: readonly Pick<SubscriptionOptions, "filter" | "within">[];
 }): number {
   let bytes = COSTS.pass;
-  // Count the filter's text, because each delivery of retained messages has its own copy of a long filter
-  // that the client has subscribed to again.
+  // Count the text of a long topic filter here too. If a client subscribes to it repeatedly, each SUBSCRIBE
+  // starts a delivery of retained messages that keeps its own copy of the text.
   for (const { filter, within } of subscriptions) {
     bytes += Math.max(COSTS.passFilter, textCost(filter));
     if (within !== undefined) for (const part of within) bytes += textCost(part);

@@ -1,6 +1,7 @@
 /**
- * Tracks a session's delivery progress for one source of messages, including acknowledgements that arrive out
- * of order.
+ * Tracks which messages an MQTT client has acknowledged, including acknowledgements that arrive out of order.
+ * A session has one tracker for its ordinary subscriptions, and one for each unfinished delivery of retained
+ * messages.
  */
 import { firstIndex } from "../../../common/search.js";
 import type { SubscriptionOptions } from "./commands.js";
@@ -9,7 +10,9 @@ import type { DeliveryState, RetainedPass } from "./session-view.js";
 const NONE: readonly number[] = Object.freeze([]);
 
 /**
- * An update to the delivery progress for one source of messages. Positions at or below `through` are ignored.
+ * New acknowledgements from an MQTT client, as stream positions. `through` acknowledges all messages up to
+ * that position. `received` (PUBREC) and `done` (PUBACK or PUBCOMP) list individual later messages; earlier
+ * ones are ignored.
  */
 export interface ProgressUpdate {
   readonly through: number;
@@ -29,8 +32,8 @@ export class DeliveryProgress implements DeliveryState {
   }
 
   /**
-   * The stream position up to which deliveries are complete or in the in-flight table. `done` and `received`
-   * hold only higher positions.
+   * The stream position up to which acknowledgements need not be tracked individually in `done` and
+   * `received`. Every message up to here is either delivered or in the session's list of in-flight messages.
    */
   protected get floor(): number {
     return Math.max(this.through, this.inflightThrough);
@@ -99,12 +102,13 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
   }
 
   /**
-   * Records that a retained message that this delivery includes at QoS 2 was replaced or deleted. Returns
-   * whether the progress changed.
+   * Records that the retained message at stream position `position` was replaced or deleted while it was due
+   * to be sent to the client at QoS 2. The client may already have it and still need a PUBREL. Returns
+   * whether anything was recorded.
    */
   lose(position: number): boolean {
-    // A replay of history needs no such record, because all its unfinished deliveries are in the in-flight
-    // table.
+    // When stored messages are being replayed, there is no need to remember a deleted retained message. Every
+    // unacknowledged message of a replay is already in the session's list of in-flight messages.
     if (this.historyAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;
@@ -116,7 +120,10 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
     return true;
   }
 
-  /** Drops the highest position from `gone`. */
+  /**
+   * Drops the newest entry from `gone`, the list of retained messages that were replaced or deleted before
+   * the client acknowledged them. It is used to keep that list within its limit.
+   */
   forgetGone(): void {
     this.gone = this.gone.length <= 1 ? NONE : Object.freeze([...this.gone].slice(0, -1));
   }

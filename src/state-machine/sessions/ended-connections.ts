@@ -1,7 +1,12 @@
 /**
- * Remembers the connections that the cluster has closed while their publishes may still be in transit. Such a
- * publish is applied unless it would come after the connection's will message on the same topic, or after a
- * publish from the client's next connection. Added in cluster version 7. The state record is:
+ * Remembers the client connections that the cluster has recently closed, because their publishes may still be
+ * on the way to the Raft log. Such a late publish is still applied, except in two cases that would reorder
+ * messages:
+ *
+ * - The connection's will message has already been published to the same topic.
+ * - The client's next connection has already published.
+ *
+ * Added in cluster version 7. The state record is:
  *
  *     l/<session>/<epoch>   session epoch clientId dueMs willTopic
  */
@@ -34,7 +39,7 @@ interface Connection {
 }
 
 interface Ended extends Connection {
-  /** The log time at which this entry expires, or 0 once it has been removed. */
+  /** When this closed connection is forgotten, on the cluster's replicated clock, or 0 once it has been. */
   dueMs: number;
   /** The topic of the connection's will message, or "" until that message is published. */
   willTopic: string;
@@ -48,7 +53,7 @@ export class EndedConnections {
   readonly #changed = new Set<string>();
   #memoryBytes = 0;
 
-  /** The estimated memory use of the remembered connections, in bytes. See footprint.ts. */
+  /** The estimated memory use of the list of recently closed connections, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }

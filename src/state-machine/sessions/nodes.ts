@@ -129,10 +129,13 @@ export class Origins {
   readonly #changed = new Set<string>();
 
   /**
-   * Decides whether to apply a proposal, and records it if so. A higher incarnation restarts at sequence 1.
-   * Proposals from a lower incarnation count as duplicates, because their process is gone and no caller is
-   * waiting. So do proposals from an unregistered edge, since a delayed copy of its first proposal would
-   * otherwise be applied again.
+   * Decides whether a Raft proposal from the node `origin` is next in that node's sequence, and records it if
+   * so. `incarnation` increases each time the node starts, and `sequence` then restarts at 1. Besides real
+   * retries, two cases count as duplicates:
+   *
+   * - Proposals from before the node's restart, because no caller is waiting for them.
+   * - Proposals from a non-member (edge) node that is not registered, because a delayed copy of its first
+   *   proposal would otherwise be applied again.
    */
   admit(origin: string, incarnation: number, sequence: number): Applied["outcome"] {
     const known = this.#byName.get(origin);
@@ -160,7 +163,10 @@ export class Origins {
     this.#changed.add(origin);
   }
 
-  /** Resets every node's last proposal, so that any incarnation is accepted again. */
+  /**
+   * Forgets which proposals have been applied for each node. In a restored cluster, a new node with an old
+   * node's id could otherwise have its proposals dropped as duplicates.
+   */
   reset(): void {
     for (const origin of this.#byName.keys()) {
       this.#byName.set(origin, NEVER);

@@ -20,8 +20,8 @@ interface OpenPass {
 export class OpenPasses {
   readonly #sessions: Sessions;
   /**
-   * All unfinished deliveries of retained messages, sorted by `source`. That also sorts them by `asOf`, since
-   * both only increase.
+   * The unfinished deliveries of retained messages to all sessions, in the order in which they began. They
+   * are thus sorted both by id (`source`) and by the stream position at which the client subscribed (`asOf`).
    */
   #oldestFirst: OpenPass[] = [];
   #memoryBytes = 0;
@@ -37,7 +37,10 @@ export class OpenPasses {
     return this.#memoryBytes;
   }
 
-  /** Starts a delivery of retained messages to a session. `pass` must be newer than all existing passes. */
+  /**
+   * Registers `pass`, the delivery of retained messages that follows a session's SUBSCRIBE. Deliveries must
+   * be registered in the order in which they were created.
+   */
   begin(session: SessionState, pass: PassProgress): void {
     session.passes = [...session.passes, pass];
     this.#add(session, pass);
@@ -89,7 +92,8 @@ export class OpenPasses {
     if (message.qos < 2) return;
     const passes = this.#oldestFirst;
     /**
-     * The sessions that have reached the limit on recorded removals (`gone`). Their newer passes are skipped.
+     * The sessions that already remember the maximum number of deleted, unacknowledged retained messages. The
+     * loop records nothing more for them.
      */
     const full = new Set<SessionState>();
     for (let i = firstIndex(passes, ({ pass }) => pass.asOf >= message.position); i < passes.length; i += 1) {
@@ -121,10 +125,12 @@ export class OpenPasses {
 }
 
 /**
- * Limits the removed retained messages (`gone`) that a session records to `unsettledMax`, and returns the
- * pass from which the excess entry was dropped, if any. This is safe because passes are delivered in order
- * and a connection has at most that many unfinished deliveries, so the client cannot have received a later
- * message.
+ * Enforces the limit (`unsettledMax`) on how many deleted, unacknowledged retained messages a session
+ * remembers, by dropping the last one. Returns the delivery that it belonged to, or `null` if nothing was
+ * dropped.
+ *
+ * The client cannot have received the dropped message: messages are sent in order, and a connection never has
+ * more than `unsettledMax` unacknowledged ones.
  */
 function forgetBeyond({ passes }: SessionState): PassProgress | null {
   let count = 0;

@@ -205,7 +205,8 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
     encodePass(writer, pass, version);
     if (version >= RECORD_VERSION_GONE) encodePositions(writer, pass.gone, pass.through);
   }
-  // Sort the identifiers, so that equal states have equal bytes regardless of insertion order.
+  // Sort the packet identifiers of the client's unreleased QoS 2 publishes, so that equal states encode to
+  // equal bytes regardless of insertion order.
   const incoming = [...session.incoming].sort((a, b) => a - b);
   writer.varint(incoming.length);
   for (const packetId of incoming) writer.varint(packetId);
@@ -229,7 +230,8 @@ function progressVersion({ inflight, passes }: SessionState): number {
 
 export function decodeProgress(value: Uint8Array): ProgressRecord {
   const version = value[0] ?? 0;
-  // Progress records never used format version 6, so reject it.
+  // Reject format version 6, which was never used for a session's delivery progress. Versions up to 5, and
+  // version 7, are valid.
   const reader = openRecord(
     value,
     version < RECORD_VERSION_HISTORY ? RECORD_VERSION_ACCESS : RECORD_VERSION_HISTORY,
@@ -308,7 +310,10 @@ function decodeState(reader: ByteReader, state: DeliveryProgress): DeliveryProgr
   return state;
 }
 
-/** Encodes a list of stream positions as offsets from `through`. */
+/**
+ * Encodes a list of message positions compactly, by writing each as its distance from the base position
+ * `through`.
+ */
 function encodePositions(writer: ByteWriter, positions: readonly number[], through: number): void {
   writer.varint(positions.length);
   for (const position of positions) writer.varint(position - through);
@@ -371,7 +376,7 @@ function qosOf(reader: ByteReader, value: number): 0 | 1 | 2 {
 export interface OriginRecord {
   readonly incarnation: number;
   readonly sequence: number;
-  /** Whether the proposal missed its `Deadline`. */
+  /** Whether the node's last batch of commands reached the Raft log after its deadline. */
   readonly isLate?: true;
 }
 

@@ -15,7 +15,8 @@ const NONE: readonly never[] = Object.freeze([]);
 const NO_IDS: ReadonlySet<number> = new Set();
 
 /**
- * The bits of `SessionState.marks`, which determine the records that the next checkpoint writes or deletes.
+ * The flag bits in a session's `marks` field. They tell the next checkpoint which of the session's records to
+ * write to disk or delete.
  */
 export const CHANGED_SESSION = 1;
 export const CHANGED_PROGRESS = 2;
@@ -61,14 +62,14 @@ export class SessionState implements Session {
   sinceMs = 0;
   will: Will | null = null;
   /**
-   * The log time at which the will message is published unless the client reconnects. It is 0 while the
-   * client is connected or has no will.
+   * When the will message is published unless the client reconnects, on the cluster's replicated clock. It is
+   * 0 while the client is connected or has no will.
    */
   willAtMs = 0;
   subscriptions: readonly StoredSubscription[] = NONE;
   /**
-   * The memory last charged for `subscriptions`. It is stored instead of recomputed, because their options
-   * can change in place.
+   * The bytes of memory that were last added to the usage totals for this session's subscriptions. The number
+   * is kept so that the same amount is subtracted later, even if their options have changed in place.
    */
   subscriptionsBytes = 0;
   live: DeliveryProgress;
@@ -114,13 +115,19 @@ export class SessionState implements Session {
     return memberships.length === 0 ? NONE : memberships.flatMap((member) => [...member.items()]);
   }
 
-  /** Replaces the session's in-flight deliveries for one source of messages. */
+  /**
+   * Replaces part of the session's list of sent but unacknowledged messages. `source` selects the part: 0 for
+   * ordinary subscriptions, or the id of a shared subscription or of a delivery of retained messages.
+   */
   setInflight(source: number, exchanges: readonly OpenExchange[]): void {
     const all = [...(this.inflight ?? NONE).filter((it) => it.source !== source), ...exchanges];
     this.inflight = all.length === 0 ? NONE : all;
   }
 
-  /** The earlier of `willAtMs` and `endsAtMs`; 0 for never. */
+  /**
+   * When the session's next timer fires: the publication of its will message or its expiry, whichever is
+   * earlier. It is 0 if neither is pending.
+   */
   get dueMs(): number {
     if (this.willAtMs === 0 || this.endsAtMs === 0) return this.willAtMs + this.endsAtMs;
     return Math.min(this.willAtMs, this.endsAtMs);

@@ -18,44 +18,57 @@ export interface SessionSubscription extends SubscriptionOptions {
   readonly until: number;
 }
 
-/** A session's delivery progress for one source of messages: the live stream or a `RetainedPass`. */
+/**
+ * Records which messages an MQTT client has acknowledged. It covers either the session's ordinary
+ * subscriptions, or the retained messages for one SUBSCRIBE (`RetainedPass`).
+ */
 export interface DeliveryState {
-  /** The cursor: every delivery up to this position is complete. */
+  /**
+   * A cumulative acknowledgement: delivery to the client is complete for all messages up to this stream
+   * position.
+   */
   readonly through: number;
   /**
-   * The position up to which all deliveries are complete, except those in the session's in-flight table. It
-   * is 0 unless it is above `through`.
+   * A cumulative acknowledgement with exceptions. All messages up to this stream position have been
+   * delivered, except those that `Session.inflight` lists as unacknowledged. It is 0 unless it reaches
+   * further than `through`, which allows no exceptions.
    */
   readonly inflightThrough: number;
   /**
-   * The positions above `through` and `inflightThrough` that were acknowledged out of order, sorted
-   * ascending.
+   * The stream positions of the messages that the client has acknowledged out of order, sorted ascending.
+   * Positions that the cumulative acknowledgements `through` and `inflightThrough` cover are left out.
    */
   readonly done: readonly number[];
   /**
-   * The positions above `through` and `inflightThrough` for which PUBREC has arrived but PUBCOMP has not, in
-   * the order of the PUBRECs.
+   * The stream positions of the QoS 2 messages for which the client has sent PUBREC but not PUBCOMP, in the
+   * order of the PUBRECs. Positions that the cumulative acknowledgements `through` and `inflightThrough`
+   * cover are left out.
    */
   readonly received: readonly number[];
 }
 
-/** An unfinished delivery of the retained messages up to `asOf`, in position order. */
+/**
+ * An unfinished delivery of retained messages to a client after a SUBSCRIBE. The messages are sent oldest
+ * first, up to `asOf`, the newest stream position when the client subscribed.
+ */
 export interface RetainedPass extends DeliveryState {
   readonly source: number;
   readonly asOf: number;
   /**
-   * The subscriptions that this delivery serves. If it replays history, an UNSUBSCRIBE removes the
-   * subscription. Every change replaces the array.
+   * The subscriptions for which retained messages are being sent. If stored messages are being replayed too,
+   * an UNSUBSCRIBE removes its subscription from this list. The array is replaced on every change, never
+   * modified.
    */
   readonly subscriptions: readonly SubscriptionOptions[];
   /**
-   * The stream position after which all stored messages are replayed too, or `undefined` to deliver only
-   * retained messages.
+   * If set, the new subscriptions also receive all stored messages after this stream position. If
+   * `undefined`, they receive only the retained messages.
    */
   readonly historyAfter: number | undefined;
   /**
-   * The positions of unacknowledged QoS 2 messages above `through` that are no longer retained, sorted
-   * ascending. The client may have received one of them and be waiting for its PUBREL.
+   * The stream positions of retained QoS 2 messages that were replaced or deleted before the client
+   * acknowledged them, sorted ascending. They are remembered because the client may have received one and be
+   * waiting for its PUBREL.
    */
   readonly gone: readonly number[];
 }
@@ -85,18 +98,21 @@ export interface Session {
   readonly owner: SessionOwner | null;
   readonly expirySeconds: number;
   /**
-   * The log time at which the session expires unless the client reconnects. It is 0 while the client is
-   * connected, or if the session never expires.
+   * When the session expires unless the client reconnects, on the cluster's replicated clock. It is 0 while
+   * the client is connected, or if the session never expires.
    */
   readonly endsAtMs: number;
   readonly createdAtMs: number;
-  /** The log time at which the current connection began or, for an offline session, the last one ended. */
+  /**
+   * When the client connected or, if it is offline, when it disconnected. It is a time on the cluster's
+   * replicated clock.
+   */
   readonly sinceMs: number;
   readonly will: Will | null;
   /**
-   * Whether the session is persistent: it began with an expiry interval above 0, so its subscriptions and
-   * progress are replicated. Other sessions keep these in their connection, and replicate only shared
-   * subscriptions.
+   * Whether the session was created with a Session Expiry Interval above 0. If so, its subscriptions and
+   * acknowledgements are replicated. For any other session, only shared subscriptions are replicated, and the
+   * rest stays on the node that the client is connected to.
    */
   readonly isPersistent: boolean;
   /**
@@ -106,8 +122,8 @@ export interface Session {
   readonly subscriptions: readonly SessionSubscription[];
   readonly live: DeliveryState;
   /**
-   * The unfinished deliveries of retained messages, oldest first. Each is sent before any live message with a
-   * position above its `asOf`.
+   * The deliveries of retained messages that the client's SUBSCRIBE packets started and that are not
+   * finished, oldest first. Each is sent before any message that was published after its SUBSCRIBE.
    */
   readonly passes: readonly RetainedPass[];
   /**
@@ -117,13 +133,14 @@ export interface Session {
   readonly shared: readonly SharedItem[];
   readonly memberships: readonly SharedMembership[];
   /**
-   * The in-flight table: the recorded unfinished deliveries from all sources. It is `null` for a session from
-   * before cluster version 3, until a table is first reported.
+   * The QoS 1 and 2 messages that were sent to the client and are not fully acknowledged, with their packet
+   * identifiers. For a session from before cluster version 3, it is `null` until the client's node first
+   * reports such a list.
    */
   readonly inflight: readonly OpenExchange[] | null;
   /**
-   * The newest stream position when the current connection began. QoS 0 messages up to this position are no
-   * longer sent.
+   * The position of the newest message in the stream at the moment the client connected. QoS 0 messages that
+   * were published before that moment are not sent to it.
    */
   readonly openedAt: number;
   /** The newest stream position when the last connection ended. */

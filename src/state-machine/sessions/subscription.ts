@@ -13,8 +13,8 @@ export interface SubscriptionTerms extends Omit<SubscriptionOptions, "filter"> {
 }
 
 /**
- * The size of the cache of shared options objects, which is indexed by their flags. A miss only costs one
- * more object.
+ * The number of slots in the cache that lets subscriptions with equal options share one options object. The
+ * slot is computed from the options. A cache miss only costs one more object.
  */
 const TERM_SLOTS = 1024;
 const recentTerms: (SubscriptionTerms | undefined)[] = new Array(TERM_SLOTS).fill(undefined);

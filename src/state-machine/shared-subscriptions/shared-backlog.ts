@@ -28,7 +28,7 @@ export interface UnassignedMessage {
 interface Chunk {
   readonly number: number;
   items: UnassignedMessage[];
-  /** The index of the first remaining item. Earlier items have been dequeued. */
+  /** The index in `items` of the first message that is still queued. Earlier ones have been dequeued. */
   start: number;
 }
 
@@ -37,14 +37,20 @@ export class SharedBacklog {
   #chunks: Chunk[] = [];
   #size = 0;
   #nextChunk = 1;
-  /** The numbers of the chunks that were changed or removed since the last checkpoint. */
+  /**
+   * A shared subscription's queue of messages is stored in numbered chunks. These are the numbers of the
+   * chunks that were changed or removed since the last checkpoint.
+   */
   readonly #changed = new Set<number>();
 
   get size(): number {
     return this.#size;
   }
 
-  /** Number that the next chunk gets; set once, before anything is loaded. */
+  /**
+   * The id for the next chunk of the shared subscription's message queue, which is stored in chunks. When the
+   * state is loaded, it is set once, before the chunks are.
+   */
   get nextChunk(): number {
     return this.#nextChunk;
   }

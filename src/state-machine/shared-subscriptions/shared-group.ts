@@ -39,11 +39,14 @@ export interface SharedTally {
   readonly backlogMax: number;
   readonly waitingMax: number;
   /**
-   * Returns whether the global limits affect the largest shared subscriptions first, as they do from cluster
-   * version 7.
+   * Returns whether the message limits that all shared subscriptions have in common restrict the
+   * subscriptions with the most messages first. They do from cluster version 7.
    */
   readonly isFair: () => boolean;
-  /** Drops messages from the largest backlogs, to bring the total below `waitingMax`. */
+  /**
+   * Drops queued messages from the shared subscriptions with the longest queues, until all queues together
+   * are below the limit `waitingMax`.
+   */
   readonly shedLargest: () => void;
   held: number;
   waiting: number;
@@ -58,8 +61,8 @@ export interface SharedTally {
    */
   ended: number;
   /**
-   * The number of messages dropped because no subscriber was available, and either the message or all
-   * subscribers had QoS 0.
+   * The number of messages that shared subscriptions dropped, instead of queuing them, when no subscriber was
+   * available. That happens if the message has QoS 0, or if all subscribers do.
    */
   unheard: number;
 }
@@ -188,8 +191,9 @@ export class SharedGroup {
   }
 
   /**
-   * Moves the messages that were assigned but never sent to a member back to the backlog, including QoS 2
-   * messages. The member keeps them if no subscriber is left.
+   * Takes back the messages that the shared subscription assigned to a subscriber but that were never sent,
+   * even at QoS 2, and queues them again. `begun` lists the stream positions of those that were sent. Does
+   * nothing if no subscriber is left to take them.
    */
   takeBackUnsent(member: SharedMember, begun: readonly number[]): void {
     if (!this.hasSubscribers) return;
@@ -287,7 +291,11 @@ export class SharedGroup {
     this.#write(out);
   }
 
-  /** Assigns a message to the next subscriber in the round robin. Returns false if none can accept it. */
+  /**
+   * Assigns a message to the shared subscription's next subscriber in round-robin order, or returns false if
+   * none can accept it. With `acknowledges`, subscribers with QoS 0 are skipped. `asOf` is the position of
+   * the newest message in the stream.
+   */
   #give(
     item: Omit<UnassignedMessage, "qos"> & { readonly qos: 0 | 1 | 2 },
     asOf: number,

@@ -25,8 +25,9 @@ const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
  */
 const FIRST_WINDOW = 1;
 /**
- * The fraction of `waitingMax` that is freed at once when that limit is reached, because finding the largest
- * backlogs scans every shared subscription.
+ * When the queues of all shared subscriptions together reach their limit (`waitingMax`), this fraction of the
+ * limit is dropped at once. Dropping one message at a time would be slow, because finding the longest queues
+ * scans every shared subscription.
  */
 const SHED_PART = 1 / 1_000;
 
@@ -48,7 +49,10 @@ export class SharedGroups {
   readonly #byKey = new Map<string, SharedGroup>();
   /** The shared subscriptions that have subscribers, indexed by topic filter. */
   readonly #byFilter = new TopicTrie<SharedGroup>();
-  /** Caches the matches of `#byFilter` by topic id; cleared whenever that changes. */
+  /**
+   * Caches the shared subscriptions that match each topic, keyed by topic id. It is cleared whenever a topic
+   * filter is added to or removed from `#byFilter`.
+   */
   readonly #byTopic = new Map<number, readonly SharedGroup[]>();
   readonly #changed = new Set<SharedGroup>();
   /**
@@ -62,14 +66,14 @@ export class SharedGroups {
    */
   readonly #left = new Set<SessionState>();
   /**
-   * Whether the global limit on unacknowledged messages (`heldMax`) was reached during the current batch of
-   * commands.
+   * Whether all shared subscriptions together reached their limit on unacknowledged messages (`heldMax`)
+   * during the current batch of commands.
    */
   #wasFull = false;
 
   /**
-   * `takeNumber` allocates the id of each shared subscription, which must be unique among all of a session's
-   * message sources.
+   * `takeNumber` allocates the id of each new shared subscription. Acknowledgements refer to deliveries of
+   * retained messages by the same kind of id, so the two must never collide.
    */
   constructor(ceilings: SharedGroupLimits, takeNumber: () => number, clusterVersion: () => number) {
     this.#tally = {
@@ -135,8 +139,8 @@ export class SharedGroups {
   }
 
   /**
-   * Assigns backlog messages to the session if it is the last subscriber. Call it before applying an
-   * UNSUBSCRIBE.
+   * If the session is the last subscriber of a shared subscription, assigns it queued messages, which would
+   * be dropped once it leaves. Call it before applying an UNSUBSCRIBE.
    */
   beforeLeave(
     session: SessionState,
@@ -332,7 +336,7 @@ export class SharedGroups {
     return group;
   }
 
-  /** Starts or stops matching messages for the group. */
+  /** Starts (`listens` is true) or stops routing newly published messages to a shared subscription. */
   #listen(group: SharedGroup, listens: boolean): void {
     if (listens) this.#byFilter.add(group.filter, group);
     else this.#byFilter.remove(group.filter, group);
@@ -348,7 +352,10 @@ export class SharedGroups {
     return groups;
   }
 
-  /** Marks the group as changed, and removes it if its last member has left. */
+  /**
+   * Marks a shared subscription to be written by the next checkpoint, and removes it if its last member has
+   * left.
+   */
   #tidy(group: SharedGroup): void {
     this.#changed.add(group);
     this.#toDrain.add(group);
@@ -359,9 +366,9 @@ export class SharedGroups {
   }
 
   /**
-   * Drops backlog messages to get below the global limit. The users with the most waiting messages are cut to
-   * a common level, starting with each user's largest backlogs. The result does not depend on iteration
-   * order.
+   * Drops queued messages until all shared subscriptions together are below their limit. The users with the
+   * most queued messages lose messages first, until they all have the same number. Within one user, the
+   * longest queues are cut first. The result does not depend on iteration order.
    */
   #shedLargest(): void {
     const users = new Map<string, { size: number; readonly groups: SharedGroup[] }>();

@@ -55,8 +55,8 @@ export class SharedMember implements HoldingMembership {
   }
 
   /**
-   * Records a PUBREC, after which only PUBREL is sent, and only to this session (MQTT-4.8.2-4). Returns
-   * whether anything changed.
+   * Records the subscriber's PUBREC for the QoS 2 message at stream position `position`. From then on only
+   * PUBREL is sent for it, and only to this session (MQTT-4.8.2-4). Returns whether anything changed.
    */
   receive(position: number): boolean {
     const item = this.#sent.get(position);
@@ -98,8 +98,9 @@ export class SharedMember implements HoldingMembership {
   }
 
   /**
-   * Removes and returns the assigned messages that were never sent. `begun` lists the positions sent on the
-   * current connection, and the `again` flag marks those from earlier connections.
+   * Removes and returns the messages that were assigned to this subscriber but never sent. `begun` lists the
+   * stream positions that were sent on the current connection. Messages that were given to an earlier
+   * connection also count as sent.
    */
   takeUnsent(begun: readonly number[]): HeldItem[] {
     const isBegun = new Set(begun);
@@ -124,14 +125,21 @@ export class SharedMember implements HoldingMembership {
 }
 
 /**
- * Round robin over the members that can take a message, by session number. The next turn depends only on the
- * members and `last`, so a restarted node picks the same member as its peers.
+ * Chooses which subscriber of a shared subscription gets the next message, in round-robin order of session
+ * id. The choice depends only on who is available and who was chosen last, so a restarted node chooses the
+ * same subscriber as its peers.
  */
 export class SharedRing {
-  /** The number of the session that was chosen last, or 0 if none has been. */
+  /**
+   * The id of the session that the shared subscription's round robin chose last, or 0 if it has chosen none
+   * yet.
+   */
   last = 0;
   readonly #members: SharedMember[] = [];
-  /** The number of available members whose granted QoS is above 0. */
+  /**
+   * The number of the shared subscription's subscribers that can take a message now and subscribed with QoS 1
+   * or 2.
+   */
   #acknowledging = 0;
   /**
    * The members whose flow control window is full. They can still receive QoS 0 messages, which flow control

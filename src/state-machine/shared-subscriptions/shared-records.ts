@@ -32,7 +32,10 @@ const SHARED_GROUP_KEY_LENGTH = recordKey("g", 0).length;
 export interface SharedGroupKey {
   readonly share: number;
   readonly part: "share" | "member" | "chunk";
-  /** The number of the member's session or of the chunk, or 0 for the shared subscription's own record. */
+  /**
+   * The id at the end of a shared subscription's record key. It is a session id for a subscriber's record, a
+   * chunk id for a part of the message queue, and 0 for the subscription's main record.
+   */
   readonly number: number;
 }
 
@@ -85,7 +88,9 @@ export function decodeSharedGroup(value: Uint8Array): SharedGroupRecord {
 }
 
 /**
- * An assigned message whose delivery is not complete. `messageQos` is needed if it returns to the backlog.
+ * A message that a shared subscription has assigned to a subscriber, and that is not fully acknowledged.
+ * `messageQos` is the QoS with which it was published, which is needed if it is queued again for another
+ * subscriber.
  */
 export interface HeldItem extends SharedItem {
   readonly qos: 1 | 2;
@@ -102,7 +107,10 @@ const WAITING_BITS = MESSAGE_QOS_2 | HOLDER;
 /** The minimum encoded size of an assigned or waiting message, used to validate counts during decoding. */
 const ITEM_BYTES_MIN = 3;
 
-/** The flow control window of a member to which only the general per-member limit applies. */
+/**
+ * Means that a subscriber of a shared subscription has no limit of its own on unacknowledged messages. The
+ * broker's limit for every subscriber still applies.
+ */
 export const NO_WINDOW = Number.POSITIVE_INFINITY;
 
 export interface MemberRecord {

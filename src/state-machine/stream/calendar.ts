@@ -1,7 +1,8 @@
 /**
- * Converts between log time and wall-clock dates. Log time never jumps while the cluster runs, so that
- * durations keep their length. A clock correction changes only the offset between the two, starting at its
- * log entry. Added in cluster version 8. The state record is:
+ * Converts between wall-clock dates and the cluster's replicated clock, which timestamps the Raft log
+ * entries. The replicated clock never jumps while the cluster runs, so that durations keep their length.
+ * Correcting the wall clock changes only the offset between the two, from that log entry on. Added in cluster
+ * version 8. The state record is:
  *
  *     y   count (fromMs idleMs offset)...
  *
@@ -13,21 +14,36 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { openRecord, type StateRecord } from "../records/records.js";
 
-/** A span of log time during which the wall-clock date did not jump. */
+/**
+ * A period during which the cluster ran without an outage or a correction of the wall clock. Within it,
+ * wall-clock time and the cluster's replicated clock differ by a constant offset.
+ */
 interface Era {
   readonly fromMs: number;
-  /** The length of the downtime directly before this era, which log time skipped over. */
+  /**
+   * How long the cluster was down directly before this period of operation. The cluster's replicated clock
+   * jumped forward by this much.
+   */
   readonly idleMs: number;
-  /** The wall-clock date minus log time, according to the clocks during this era. */
+  /**
+   * Wall-clock time minus the cluster's replicated clock, according to what the nodes' wall clocks showed
+   * during this period.
+   */
   readonly offsetMs: number;
 }
 
-/** An `Era` whose dates have been adjusted for all later clock corrections. */
+/**
+ * A period between outages or wall-clock corrections (an `Era`), with its dates adjusted for all corrections
+ * that were made later.
+ */
 interface Placed {
   readonly fromMs: number;
   readonly runMs: number;
   offsetMs: number;
-  /** The upper bound on this era's dates, which is the date at which the next era begins. */
+  /**
+   * The wall-clock date at which the next period of the cluster's history begins. Dates in this period are
+   * capped at it, so that they never run backwards after a clock correction.
+   */
   latestMs: number;
 }
 
@@ -40,18 +56,19 @@ export type Dates = Pick<Calendar, "dateOf">;
 const KEY = "y";
 const RECORD_VERSION = 8;
 /**
- * The shortest gap between log entries that counts as downtime. A running leader writes an entry every
- * minute.
+ * The shortest gap between the timestamps of two Raft log entries that counts as cluster downtime. A running
+ * leader writes an entry every minute, even when idle.
  */
 const IDLE_MS_MIN = 120_000;
 /**
- * The maximum number of stored eras (spans between restarts or clock corrections). It is enough for a
- * computer without a battery-backed clock that is switched off every night for ten years.
+ * The maximum number of periods in the history that converts stored timestamps to wall-clock dates. Each
+ * outage or clock correction starts a new period. The limit is enough for a computer without a battery-backed
+ * clock that is switched off every night for ten years.
  */
 const ERAS_MAX = 4_096;
 /**
- * The number of most recent eras that are never merged away, because the next clock correction may have to
- * undo one of their jumps.
+ * When the history of outages and wall-clock corrections is full, old entries are merged. This many of the
+ * newest entries are never merged, because the next correction may have to undo one of their clock jumps.
  */
 const ERAS_KEPT = 16;
 /**
@@ -59,8 +76,9 @@ const ERAS_KEPT = 16;
  */
 const CLOCKS_AGREE_MS = 2_000;
 /**
- * The fraction of a backward clock jump that a later forward jump must reach to count as undoing it. The
- * forward jump is smaller if the clock was fast before, or is set only roughly.
+ * If the wall clock jumps back and later forward by at least this fraction of that amount, the second jump
+ * counts as undoing the first. It can be smaller than the first if the clock was fast to begin with, or is
+ * set only roughly.
  */
 export const UNDO_JUMP_RATIO = 0.9;
 const FIRST: Era = { fromMs: 0, idleMs: 0, offsetMs: 0 };
@@ -72,27 +90,36 @@ export function dateIn(placed: Calendar["placed"], timeMs: number): number {
 }
 
 export class Calendar {
-  /** The current wall-clock date minus log time. */
+  /** The offset that currently has to be added to the cluster's replicated clock to get wall-clock time. */
   offsetMs = 0;
   #eras: Era[] = [FIRST];
-  /** The eras with their corrected dates. The list is empty if the clock has never been corrected. */
+  /**
+   * The table that converts stored timestamps to wall-clock dates, with one entry for each period between
+   * outages or clock corrections. It is empty if the wall clock has never been corrected.
+   */
   #placed: readonly Placed[] = [];
   #isChanged = false;
 
   /**
-   * Converts a log time to a wall-clock date. The conversion is monotonic, so message dates follow stream
-   * order.
+   * Converts a time on the cluster's replicated clock to a wall-clock date. The conversion is monotonic, so a
+   * later message never gets an earlier date.
    */
   dateOf(timeMs: number): number {
     return dateIn(this.#placed, timeMs);
   }
 
-  /** The conversion table as plain data, which another thread can pass to `dateIn`. */
+  /**
+   * The table that converts times on the cluster's replicated clock to wall-clock dates. It is plain data, so
+   * another thread can receive it and convert times with `dateIn`.
+   */
   get placed(): readonly Readonly<Placed>[] {
     return this.#placed;
   }
 
-  /** Returns the earliest log time whose wall-clock date is at or after `dateMs`. */
+  /**
+   * Converts a wall-clock date to a time on the cluster's replicated clock. It returns the earliest time
+   * whose date is at or after `dateMs`.
+   */
   logTimeOf(dateMs: number): number {
     const placed = this.#placed;
     const at = lowerBound(placed.length, (i) => (placed[i]?.latestMs ?? 0) >= dateMs);
@@ -103,17 +130,18 @@ export class Calendar {
   }
 
   /**
-   * Returns the log time before which messages are older than `ageMs`, both in log time and by date. Both are
-   * required because a clock that is set forward ages only the dates, and a clock that was ahead at startup
-   * ages only log time.
+   * Returns the timestamp before which messages are older than `ageMs`. A message must be that old both on
+   * the cluster's replicated clock and by wall-clock date, because either can overstate its age. Dates do so
+   * after the wall clock is set forward. The replicated clock does so if the wall clock was ahead at startup.
    */
   cutoffOf(nowMs: number, ageMs: number): number {
     return Math.min(nowMs - ageMs, this.logTimeOf(this.dateOf(nowMs) - ageMs));
   }
 
   /**
-   * Returns how far the last clock correction set the date back, or 0 once the date has caught up with its
-   * value before the correction.
+   * Returns how far the wall clock was set back by its last correction, for as long as it is repeating times
+   * that it has shown before. For example, after it is set back by an hour, the result is one hour for the
+   * next hour, and then 0.
    */
   setBackMs(nowMs: number): number {
     const at = this.#eras.findLastIndex(({ offsetMs }) => offsetMs !== this.offsetMs);
@@ -125,8 +153,8 @@ export class Calendar {
   }
 
   /**
-   * Returns the cluster's total downtime since log time `sinceMs`. Outages shorter than `IDLE_MS_MIN` are not
-   * recorded.
+   * Returns the cluster's total downtime since `sinceMs`, a time on its replicated clock. Outages shorter
+   * than `IDLE_MS_MIN` are not recorded.
    */
   downtimeSince(sinceMs: number): number {
     const later = this.#eras.slice(
@@ -136,8 +164,9 @@ export class Calendar {
   }
 
   /**
-   * Records an advance of log time, and starts a new era after downtime. The first call also starts one, so
-   * that the dates from a clock that was wrong from the beginning can be corrected too.
+   * Notes that the cluster's replicated clock moved from `fromMs` to `toMs`. A long gap is an outage, and
+   * starts a new period in the history that converts timestamps to dates. The first call also starts a
+   * period, so that dates can be corrected even if the wall clock was wrong from the beginning.
    */
   advance(fromMs: number, toMs: number): void {
     const idleMs = toMs - fromMs;
@@ -206,8 +235,9 @@ export function readOffset(reader: ByteReader): number {
 }
 
 /**
- * Computes non-overlapping dates for all eras. An era keeps its dates unless they overlap those of a later
- * era, because the current clock is trusted. Each call starts from the originally recorded dates, so a wrong
+ * Builds the table that converts stored timestamps to wall-clock dates. `eras` are the periods between
+ * outages and clock corrections. If the clock was set back, two periods claim the same dates, and the overlap
+ * is resolved by trusting the current clock. Each call starts from the originally recorded dates, so a wrong
  * clock shifts history only while it is wrong.
  */
 function place(eras: readonly Era[]): Placed[] {
@@ -219,15 +249,16 @@ function place(eras: readonly Era[]): Placed[] {
   const newestFirst = placed.toReversed();
   newestFirst.reduce((next, era, at) => {
     let overlapMs = endOf(era) - startOf(next);
-    // Repeat until no overlap is left, because a clock may have been corrected in several steps.
+    // This period's dates overlap those of the next, so move later periods forward if their wall clock was
+    // behind. Repeat while an overlap is left, because the clock may have been corrected in several steps.
     while (overlapMs > 0) {
       const behind = erasBehind(newestFirst, at, overlapMs);
       if (behind === null) break;
       for (const later of behind.eras) later.offsetMs += behind.byMs;
       overlapMs -= behind.byMs;
     }
-    // Shift the era back only if all of it overlaps. If only its end does, its clock merely drifted, and its
-    // earlier dates stay.
+    // If this whole period is dated after the start of the next one, its wall clock was ahead, so move its
+    // dates back. If only its end is, the clock merely drifted, and its earlier dates stay.
     if (overlapMs > era.runMs) era.offsetMs -= overlapMs;
     return era;
   });
@@ -239,9 +270,12 @@ function place(eras: readonly Era[]): Placed[] {
 }
 
 /**
- * Finds the eras after the one at index `at` whose clock was behind, and how far to shift them forward. A
- * later forward jump must leave a gap for them, and they must have run for less time than the earlier eras
- * whose dates they overlap. Returns `null` if there are none.
+ * Detects that the wall clock was wrongly set back and later put right. The clock jumped back by `overlapMs`
+ * after the period at index `at`. Returns the following periods that ran with the wrong clock and how far to
+ * move their dates forward, or `null` unless both of these hold:
+ *
+ * - A later forward jump left a gap in the dates into which they can move.
+ * - They lasted less time than the earlier periods whose dates they overlap.
  */
 function erasBehind(
   newestFirst: readonly Placed[],
@@ -251,8 +285,8 @@ function erasBehind(
   const eras = [] as Placed[];
   const [first] = newestFirst.slice(at - 1, at);
   let leftMs = 0;
-  // Sum the overlap over all earlier eras. One in between may also have had a clock that was behind, and so
-  // overlap nothing.
+  // Add up how long the cluster had already run at dates later than the one to which the wall clock was set
+  // back. Check every earlier period: one in between may add nothing because its own clock was behind too.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {
@@ -275,7 +309,10 @@ function endOf(era: Placed): number {
   return startOf(era) + era.runMs;
 }
 
-/** Returns the index of the era whose dates would change least if it were merged into the previous era. */
+/**
+ * Chooses the entry to drop when the history of outages and wall-clock corrections is full. Returns the index
+ * of the period whose dates would change least if it were merged into the period before it.
+ */
 function leastMissed(eras: readonly Era[]): number {
   const harms = eras.slice(1, -ERAS_KEPT).map(({ fromMs, offsetMs }, before) => {
     const lengthMs = (eras[before + 2]?.fromMs ?? 0) - fromMs;

@@ -9,20 +9,21 @@ export interface GenesisCommand {
   /** The new stream tag: four characters from [a-z0-9] that become part of every event id. */
   readonly streamTag: string;
   /**
-   * The tag to replace when a node starts from an older copy of its data directory. The command has no effect
-   * unless this is the current tag.
+   * Set when a node starts from an older copy of its data directory, and so needs a new tag for its event
+   * ids. It names the old tag, and the command has no effect unless that tag is still in use.
    */
   readonly renews?: string;
   /**
-   * The newest stream position in the restored copy, at which the old tag ends. Messages that became due
-   * after startup must get the new tag. Added in cluster version 7.
+   * The position of the newest message in the restored backup. Event ids keep the old tag up to this
+   * position. Later messages get the new tag, including delayed messages that were published between startup
+   * and this command. Added in cluster version 7.
    */
   readonly through?: number;
 }
 
 /**
- * A command that only advances log time, so that due will messages, delayed publishes and expiries are
- * processed.
+ * A command that does nothing except advance the cluster's replicated clock, so that due will messages,
+ * delayed publishes and expiries are processed.
  */
 export interface TickCommand {
   readonly kind: "tick";
@@ -38,8 +39,8 @@ export interface AdoptClusterVersionCommand {
 }
 
 /**
- * Records that the clocks of a majority of members were changed. From this entry on, the date is log time
- * plus `offsetMs`. Added in cluster version 8.
+ * Records that the wall clocks of a majority of Raft members were changed. From this log entry on, wall-clock
+ * time is the cluster's replicated clock plus `offsetMs`. Added in cluster version 8.
  */
 export interface CorrectDatesCommand {
   readonly kind: "correct-dates";
@@ -47,12 +48,16 @@ export interface CorrectDatesCommand {
 }
 
 /**
- * Accounts for downtime that the clocks did not show when the cluster started. It takes effect once per
+ * Reports an outage that went unnoticed at startup, because the nodes' wall clocks had stopped too. Expiries
+ * and delays that were running during the outage are shortened by its length. It takes effect once per
  * outage. Added in cluster version 9.
  */
 export interface CountDowntimeCommand {
   readonly kind: "count-downtime";
-  /** The log time of the last entry before the outage. All later entries have a later time. */
+  /**
+   * The timestamp of the last Raft log entry before the outage. All entries after the outage have a later
+   * timestamp.
+   */
   readonly stoppedMs: number;
   readonly lengthMs: number;
   /**

@@ -1,8 +1,10 @@
 /**
- * Tracks downtime that is missing from log time because the cluster restarted with clocks that had stopped.
- * Log time cannot jump afterwards without cutting new durations short, so older durations are shortened
- * instead. Stored messages are not rewritten; readers get their adjusted expiry from `current`. Added in
- * cluster version 9. The state record is:
+ * Tracks outages that the cluster noticed only after it had restarted, because the nodes' wall clocks had
+ * stopped too. Moving the cluster's replicated clock forward at that point would cut short the timers started
+ * since the restart. The timers from before the outage are shortened instead.
+ *
+ * Stored messages are not rewritten; `current` adjusts their expiry when they are read. Added in cluster
+ * version 9. The state record is:
  *
  *     downtime   count (stoppedMs lengthMs)...
  */
@@ -23,29 +25,33 @@ const RECORD_VERSION = 9;
 const STOPS_MAX = 4_096;
 
 /**
- * Returns the end time of a duration that began before an outage, moved earlier by the outage's length. An
- * end of 0 means never, and is unchanged.
+ * Moves a timer's end time earlier by the length of an outage that the cluster's clock did not count. The
+ * timer must have started before the outage. An end time of 0 means never, and is unchanged.
  */
 export function shortened(endMs: number, { stoppedMs, lengthMs }: Stop): number {
   return Math.min(endMs, Math.max(stoppedMs + 1, endMs - lengthMs));
 }
 
 export class MissedDowntime {
-  /** The outages that are missing from log time, oldest first. */
+  /**
+   * The outages that the cluster's replicated clock did not count, because they were noticed only after the
+   * restart. The oldest comes first.
+   */
   #stops: readonly Stop[] = [];
   #isChanged = false;
 
   /**
-   * The log time of the most recent recorded outage, or 0 if there is none. When it changes, the expiry times
-   * of cached messages are out of date.
+   * The start time of the latest outage that the cluster's replicated clock did not count, or 0 if there is
+   * none. Such an outage shortens message expiries, so cached messages are out of date when this value
+   * changes.
    */
   get lastStopMs(): number {
     return this.#stops.at(-1)?.stoppedMs ?? 0;
   }
 
   /**
-   * Returns stored messages with their expiry adjusted for missed downtime. A message must not be adjusted
-   * twice.
+   * Returns stored messages with their expiry times moved earlier by the outages that the cluster's clock did
+   * not count. A message must not be adjusted twice.
    */
   current(messages: readonly StoredMessage[]): readonly StoredMessage[] {
     if (this.#stops.length === 0) return messages;

@@ -31,10 +31,14 @@ const PUBLISH_SAME_TOPIC = 0x08;
 const PUBLISH_AUTO_CREATE = 0x10;
 const PUBLISH_IDEMPOTENT = 0x20;
 /**
- * The flag for a publish with a count and several messages. Without it, there is one message and no count.
+ * The flag bit for an encoded `publish` command with several messages, which are preceded by their count.
+ * Without it, exactly one message follows.
  */
 const PUBLISH_SEVERAL = 0x40;
-/** The flag for a publish that has a `publisher` or a QoS 2 `receipt`. */
+/**
+ * The flag bit for an encoded `publish` command that includes the id of the publishing session or a QoS 2
+ * packet identifier.
+ */
 const PUBLISH_SESSION = 0x80;
 const PUBLISH_BITS = 0xf8;
 

@@ -47,15 +47,16 @@ export interface PublishCommand {
   /** Number of the session that publishes, for No Local (MQTT 5.0, 3.8.3.1); 0 without a session. */
   readonly publisher: number;
   /**
-   * The publishing connection's number within its session, which keeps a delayed publish from overtaking
-   * those of a later connection. It is encoded only in a batch with a deadline.
+   * Says which of the MQTT session's successive connections sent this publish. It keeps a publish that was
+   * slow to commit from being stored after those of the client's next connection. It is encoded only if the
+   * batch of commands has a deadline.
    */
   readonly epoch?: number | undefined;
   /**
-   * Identifies a QoS 2 publish from a persistent session, and is otherwise `null`. The message is appended
-   * only if the packet identifier is not in use, and the identifier is then stored until a `release` command
-   * (MQTT 5.0, 4.3.3, method B). The publish fails with `session_displaced` if `epoch` is not the session's
-   * current one.
+   * Deduplicates a QoS 2 publish from a persistent session; it is `null` for any other publish. The message
+   * is appended only if `packetId` is not in use, and `packetId` then stays in use until the client's PUBREL
+   * (MQTT 5.0, 4.3.3, method B). `epoch` identifies the connection. If a newer one has replaced it, the
+   * publish fails with `session_displaced`.
    */
   readonly receipt: { readonly epoch: number; readonly packetId: number } | null;
 }
@@ -84,9 +85,11 @@ export interface UpdateTopicCommand {
 export interface DeleteTopicCommand {
   readonly kind: "delete-topic";
   /**
-   * The name of the topic to delete. If it does not exist, the command fails, but still erases the dead
-   * letters from an earlier topic of this name that was removed when empty. A prefix followed by `ANY_SUFFIX`
-   * does that for all names with the prefix.
+   * The name of the topic to delete.
+   *
+   * If the topic does not exist, the command fails. It still erases the dead letters that came from a topic
+   * of this name, which may have been removed automatically when it became empty. A prefix followed by
+   * `ANY_SUFFIX` erases them for all such topics with that prefix.
    */
   readonly topic: string;
 }

@@ -1,7 +1,7 @@
 /**
- * Keeps a hash and the last position of each removed empty topic after `PastTopics` has dropped its name. A
- * reader that waits for the last message of a nonexistent topic can thus learn whether the messages are gone
- * or yet to come. Added in cluster version 7. The state records are:
+ * Remembers topics that were removed long ago for being empty, as a hash of the name and the position of the
+ * last message. (`PastTopics` keeps the recent ones by name.) A client that asks for a nonexistent topic can
+ * thus learn whether its messages are gone or yet to come. Added in cluster version 7. The state records are:
  *
  *     f/<bucket>   (hash position)...   in 4 and 6 bytes, the oldest first
  */
@@ -34,7 +34,10 @@ function placeOf(name: string): { readonly number: number; readonly hash: number
 }
 
 export class ForgottenNames {
-  /** The total size of the buckets, which are allocated outside the V8 heap. See footprint.ts. */
+  /**
+   * The total size of the buffers that hold the hashed names of removed topics. They are allocated outside
+   * the V8 heap. See footprint.ts.
+   */
   outsideBytes = 0;
   readonly #buckets = new Map<number, Buffer>();
   readonly #changed = new Set<number>();

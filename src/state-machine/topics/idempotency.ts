@@ -1,7 +1,7 @@
 /**
  * Stores each idempotency key with its original result, so that a repeated request returns that result
- * without being applied again. Keys expire by log time. A full table evicts the oldest key of the user with
- * the most keys, identically on every node.
+ * without being applied again. Keys expire by the cluster's replicated clock. A full table evicts the oldest
+ * key of the user with the most keys, identically on every node.
  */
 import type { Published } from "../effects.js";
 import { COSTS, keyCost } from "../footprint.js";
@@ -18,8 +18,8 @@ import { encodeIdempotency, type IdempotencyRecord, idempotencyRecordKey } from 
 const EXPIRED_PER_ENVELOPE_MAX = 512;
 
 /**
- * The placeholder topic id for the idempotency keys of delayed publishes and transactions, whose topics need
- * not exist yet. Such a key is prefixed with its topic's name, if it has one.
+ * Idempotency keys are stored by topic id. This id is used for delayed publishes and transactions, whose
+ * topics may not exist yet. If such a request has a topic, the topic's name is prefixed to the key instead.
  */
 export const NO_TOPIC_ID = 0;
 
@@ -27,7 +27,7 @@ type OriginalResult = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "us
   Pick<Published, "places">;
 
 export class IdempotencyTable {
-  /** The number that the next entry gets. */
+  /** The sequence number that the next stored idempotency key gets. */
   nextNumber = 1;
   readonly #keysMax: number;
   readonly #ageMs: number;
@@ -38,7 +38,10 @@ export class IdempotencyTable {
   readonly #byTopic = new Map<number, KeyList>();
   readonly #queues = new KeyQueues();
   #keyBytes = 0;
-  /** The oldest entry that no checkpoint has written yet. All newer entries are unwritten too. */
+  /**
+   * The oldest idempotency key that has not been written to disk yet. The next checkpoint must write it and
+   * all newer keys.
+   */
   #unwritten: KeyEntry | undefined;
   /** The record keys of removed entries, which the next checkpoint must delete. */
   readonly #forgotten: string[] = [];

@@ -20,9 +20,12 @@ export function keyEntryNameOf(topicId: number, key: string): string {
  * not do in a declared field.
  */
 export class KeyEntry implements IdempotencyRecord {
-  /** The entry's sequence number. The oldest entry has the lowest number. */
+  /** The idempotency key's sequence number. Keys are numbered in the order in which they were stored. */
   readonly number: number;
-  /** Whether the entry's record is stored next to the other keys of its user. See `idempotencyRecordKey`. */
+  /**
+   * Whether this idempotency key is stored on disk in the newer layout, which keeps the keys of one user next
+   * to each other. See `idempotencyRecordKey`.
+   */
   readonly isGrouped: boolean;
   readonly name: string;
   readonly topicId: number;

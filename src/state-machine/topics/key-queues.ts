@@ -2,14 +2,18 @@
 import { DueTimes } from "../due-times.js";
 import { type KeyEntry, KeyList } from "./key-lists.js";
 
-/** A user's entry in the eviction heap, which is ordered by lowest `dueMs` and then by lowest `number`. */
+/**
+ * A user's entry in the heap that decides whose idempotency key is evicted next. The user with the most keys
+ * comes first, and a tie goes to the user with the oldest key.
+ */
 interface Rank {
   readonly queue: Queue;
   /** The sequence number of the user's oldest idempotency key. */
   readonly number: number;
   /**
-   * The heap priority, which is not a time here: the negated count of the user's keys, or 0 once this entry
-   * is stale.
+   * The number of the user's idempotency keys, negated so that the user with the most comes first, or 0 once
+   * this heap entry is outdated. It is not a time; it has this name because the timer heap is reused for
+   * sorting.
    */
   dueMs: number;
 }
@@ -26,7 +30,10 @@ export class KeyQueues {
     return this.#byUser.size;
   }
 
-  /** Appends a key to its user's queue. Its number must be higher than all earlier ones. */
+  /**
+   * Appends an idempotency key to its user's eviction queue. Keys must be added in order of their sequence
+   * numbers.
+   */
   add(entry: KeyEntry): void {
     const queue = this.#byUser.get(entry.user) ?? new Queue("user");
     if (queue.size === 0) this.#byUser.set(entry.user, queue);

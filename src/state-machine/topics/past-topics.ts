@@ -1,7 +1,8 @@
 /**
- * Remembers the topics that were removed when empty, so that a re-created topic never reuses an offset and a
- * resuming reader learns of the gap. Only the most recent are kept by name. Older ones are merged into one
- * highest offset and position, which bounds the memory.
+ * Remembers the topics that were removed automatically when they became empty. A topic that is created again
+ * thus never reuses a message offset, and a resuming subscriber learns that it missed messages. To bound
+ * memory, only recently removed topics are kept by name. For all older ones together, only the highest offset
+ * and stream position are kept.
  */
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
@@ -20,7 +21,7 @@ const FORGOTTEN = 0;
 const NOTHING: PastTopic = Object.freeze({ name: "", nextOffset: 0, newestPosition: 0 });
 
 export class PastTopics {
-  /** The remembered topics, numbered from 1 in the order in which they were removed. */
+  /** The topics that were recently removed for being empty, numbered from 1 in the order of their removal. */
   readonly #byNumber = new Map<number, PastTopic>();
   readonly #numbers = new Map<string, number>();
   readonly #tree = new TopicTree();
@@ -29,7 +30,10 @@ export class PastTopics {
   #bytes = 0;
   readonly #changed = new Set<number>();
 
-  /** The estimated memory use of the remembered topics, in bytes. See footprint.ts. */
+  /**
+   * The estimated memory use of the list of topics that were recently removed for being empty, in bytes. See
+   * footprint.ts.
+   */
   get memoryBytes(): number {
     return this.#bytes + this.#tree.memoryBytes;
   }
@@ -49,8 +53,8 @@ export class PastTopics {
   }
 
   /**
-   * Returns the highest message position among the remembered topics that match any of the filters, or 0 if
-   * none matches.
+   * Searches the topics that were recently removed for being empty. Returns the stream position of the newest
+   * message that any topic matching `filters` had, or 0 if none matches.
    */
   newestOf(filters: readonly string[]): number {
     if (this.#byNumber.size === 0) return 0;

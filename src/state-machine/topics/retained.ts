@@ -15,7 +15,10 @@ import { RetainedMessage } from "./retained-message.js";
 import { encodeRetained } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
-/** The cost of one lookup in a trie of filters, measured in steps through the topic tree. */
+/**
+ * The estimated cost of matching one topic name against a trie of filters, where one step through the tree of
+ * topic names costs 1. It is used to choose the cheaper way to find the retained messages for many filters.
+ */
 const STEPS_PER_MATCH = 8;
 
 /**
@@ -29,14 +32,14 @@ interface Expiring extends Due {
 }
 
 /**
- * If more than one in this many retained messages match a query, scanning all of them in order is cheaper
- * than sorting the matches.
+ * Decides how the retained messages that match a query are put in order. If more than 1/8 of all retained
+ * messages match, filtering the full list, which is already in order, is cheaper than sorting the matches.
  */
 const FULL_SCAN_DIVISOR = 8;
 
 /**
- * The fraction of the limits on retained messages from which expired ones are deleted eagerly. Below it, no
- * user can have reached its quota.
+ * Once retained messages reach this fraction of their count or byte limit, expired ones are deleted eagerly,
+ * so that they do not count against per-user quotas. Below this fraction, no user can have reached its quota.
  */
 const EAGER_EXPIRY_RATIO = 0.8;
 /**
@@ -112,8 +115,9 @@ export class RetainedMessages {
   }
 
   /**
-   * Returns an approximate upper bound on the memory that retaining a message adds, as `chargedBytesOf`
-   * counts it. `topicId` is `undefined` if the topic does not exist yet.
+   * Returns roughly the most memory that retaining `message` on the topic `name` can add, in bytes. It
+   * includes the copy that is made when the state is saved (see `chargedBytesOf`). `topicId` is `undefined`
+   * if the topic does not exist yet.
    */
   growthBy(topicId: number | undefined, name: string, message: Sized): number {
     if (message.payload.byteLength === 0) return 0;
@@ -141,8 +145,9 @@ export class RetainedMessages {
   }
 
   /**
-   * Deletes expired messages, earliest expiry first, until the new message fits within the limits. Returns
-   * whether it fits. `nowMs` must be log time, so that every node deletes the same messages.
+   * Deletes expired retained messages, earliest expiry first, until `message` fits within the limits on
+   * retained messages. Returns whether it fits. `nowMs` must come from the cluster's replicated clock, so
+   * that every node deletes the same messages.
    */
   ensureCapacity(
     topicId: number | undefined,
@@ -248,9 +253,10 @@ export class RetainedMessages {
   }
 
   /**
-   * Returns the ids of the topics with a retained message that match any of the filters. A filter such as
-   * `+/+/x` traverses the whole tree, and there may be 50,000 of them. Once that gets too costly, each topic
-   * is matched against the remaining filters instead.
+   * Returns the ids of the topics that have a retained message and match any of the filters. It starts by
+   * searching the topic tree once per filter. That can be slow: `+/+/x` visits the whole tree, and there may
+   * be 50,000 such filters. After too many steps, it instead tests each topic once against all remaining
+   * filters.
    */
   #idsMatching(filters: readonly string[]): Set<number> {
     const ids = new Set<number>();
@@ -266,7 +272,10 @@ export class RetainedMessages {
     return ids;
   }
 
-  /** Reports each message that is replaced or deleted, until the returned function is called. */
+  /**
+   * Calls `onGone` with each retained message that is replaced or deleted. Returns a function that removes
+   * this listener.
+   */
   watch(onGone: (message: StoredMessage) => void): () => void {
     this.#watchers.add(onGone);
     return () => void this.#watchers.delete(onGone);

@@ -1,16 +1,20 @@
 /**
- * Reports one process's per-user usage to the node's ledger (usage-ledger.ts).
+ * Reports how much each user consumes on this process, so that per-user limits apply across all processes of
+ * a node. The node's main process adds up the reports (usage-ledger.ts).
  *
- * A new connection or subscription waits for the ledger's response, so those limits are exact. A publish
- * never waits: the process charges its local copy of the user's rate limit, reports the total shortly
- * afterwards, and learns from the response what the other processes have used.
+ * A new connection or subscription waits for the response, so those limits are exact. A publish never waits:
+ * the process charges its local copy of the user's rate limit, reports the total shortly afterwards, and
+ * learns from the response what the other processes have used.
  */
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { type Counts, fits, NONE, type UsageSharing, type UserAccount } from "../usage.js";
 import type { UsageReport, UsageResponse } from "./usage-ledger.js";
 
 export interface UsageReporterOptions extends Pick<UsageSharing, "limited" | "rowsElsewhere"> {
-  /** Sends usage reports to the ledger and resolves with one response per report. */
+  /**
+   * Sends per-user usage reports to the node's main process, which adds up the usage of all processes.
+   * Resolves with one response per report.
+   */
   readonly send: (reports: readonly UsageReport[]) => Promise<readonly UsageResponse[]>;
   readonly clock: Clock;
 }
@@ -24,7 +28,10 @@ interface Claim {
 
 type Round = readonly (readonly [UserAccount, readonly Claim[]])[];
 
-/** The delay during which publishes are batched before they are reported to the ledger. */
+/**
+ * How long this process accumulates its users' publishes before it reports them to the node's main process
+ * for rate limiting.
+ */
 const SPENT_REPORT_MS = 20;
 /**
  * The delay before rechecking a request that exceeded a limit. A reconnecting client may reach a new worker
@@ -32,24 +39,31 @@ const SPENT_REPORT_MS = 20;
  */
 const SECOND_LOOK_MS = 100;
 const RETRY_MS = 250;
-/** The maximum number of user reports per batch. The main process needs about a millisecond for this many. */
+/**
+ * The maximum number of users whose usage is reported to the node's main process in one batch. The main
+ * process needs about a millisecond to handle this many.
+ */
 const REPORTS_MAX = 500;
 
 export class UsageReporter implements UsageSharing {
   readonly limited: UsageSharing["limited"];
   readonly rowsElsewhere: UsageSharing["rowsElsewhere"];
   readonly #options: UsageReporterOptions;
-  /** The accounts to include in the next report, oldest first, each with its waiting capacity requests. */
+  /**
+   * The users whose usage must be reported to the node's main process next, oldest first. Each maps to the
+   * user's requests for new connections or subscriptions, which wait for the response.
+   */
   readonly #due = new Map<UserAccount, Claim[]>();
   /**
-   * The accounts that must not be evicted, each with the number of pending reports and requests that refer to
-   * it.
+   * For each user, the number of usage reports and limit checks that are still in progress. While there are
+   * any, the user's usage counters must not be evicted from memory.
    */
   readonly #awaited = new Map<UserAccount, number>();
   readonly #lastElsewhere = new WeakMap<UserAccount, Counts>();
   /**
-   * Whether a batch of reports is in flight. Only one is allowed at a time, so that each report reflects the
-   * decisions on the capacity that the previous report requested.
+   * Whether a batch of usage reports awaits its response from the node's main process. Only one batch is sent
+   * at a time, so that the next one already counts the connections and subscriptions that this response
+   * allows.
    */
   #isSending = false;
   #isUrgent = false;
@@ -119,8 +133,9 @@ export class UsageReporter implements UsageSharing {
   };
 
   /**
-   * Applies the ledger's responses and decides the waiting requests. If a response is missing, the previous
-   * response is used and the counts are reported again.
+   * Handles the responses to a batch of usage reports. Each says how much a user consumes on the node's other
+   * processes, which decides the user's pending requests to connect or subscribe. If a response is missing,
+   * the previous one is used and the user's usage is reported again.
    */
   #onResponses(round: Round, responses: readonly UsageResponse[]): void {
     for (const [at, [account, claims]] of round.entries()) {
@@ -131,8 +146,8 @@ export class UsageReporter implements UsageSharing {
         account.applyNodeUsage(response.debtMs, response.spenders);
       }
       for (const claim of claims) this.#decide(account, claim);
-      // Report again immediately: the ledger keeps the requested capacity reserved until it learns how much
-      // was used.
+      // Report this user's usage again immediately. The node's main process keeps the requested connections
+      // and subscriptions reserved until it learns how many were really opened.
       if (claims.length > 0) this.#add(account, true);
       this.#await(account, -1);
     }

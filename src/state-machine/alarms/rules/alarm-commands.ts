@@ -67,8 +67,8 @@ export function applyWatch(
   const { filter } = rule.settings;
   for (const reading of command.readings) {
     const topic = topics.byName(reading.topic);
-    // Accept a nonexistent topic if the filter names exactly that topic, so that the rule can report a topic
-    // that never receives a message.
+    // Skip topics that the alarm rule's filter does not match. A topic that does not exist is accepted only
+    // if the filter is exactly its name. That allows an alarm for a topic that never receives a message.
     if (
       topic === undefined
         ? reading.topic !== filter || !isStoredName(filter)

@@ -53,7 +53,8 @@ export const ALARMS = {
     "watch-topics": {
       ...MANAGED,
       codec: WATCH_TOPICS_CODEC,
-      // No memory check is needed, because `set-alarm` already reserved memory for these topics.
+      // Adding existing topics to an alarm rule needs no memory check. The `set-alarm` command that created
+      // the rule already reserved memory for them.
       growth: { ...NO_GROWTH, disk: () => "takes" },
       apply: withRule(applyWatch),
     },

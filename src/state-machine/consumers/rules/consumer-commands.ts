@@ -57,8 +57,9 @@ interface ConsumerRules<Kind extends OfConsumer> extends Omit<CommandRules<Kind>
 }
 
 /**
- * Wraps a command's `apply` so that it receives the consumer that the command names. Afterwards, the wrapper
- * completes a deferred deletion of the dead-letter topic if the topic is no longer needed.
+ * Wraps a command's `apply` function so that it is passed the consumer that the command names. The wrapper
+ * also deletes the consumer's dead-letter topic if that deletion was waiting for redeliveries from the topic,
+ * and they have now ended.
  */
 export function withConsumer<Kind extends Exclude<ConsumerCommand, PutConsumerCommand>>(
   rules: ConsumerRules<Kind>,
@@ -109,7 +110,8 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   }
   if (settings.destination !== consumer.settings.destination) consumer.endFailing();
   if (settings.destination !== consumer.settings.destination || isPaused === true) consumer.link = null;
-  // Extend the backlog to the newest message, because new filters may match later messages.
+  // If the consumer is behind, make it read up to the newest message of the whole stream. Its topic filters
+  // may be changing, and the new ones may match messages that the old ones did not.
   if (consumer.backlog !== null) consumer.newest = head;
   consumers.configure(consumer, settings);
   consumer.refreshPermissions(state.access);
@@ -170,8 +172,8 @@ export function applyAck(
 }
 
 /**
- * Adds a page of backlog jobs to a consumer. A page that was read with other settings or from another cursor
- * is rejected, so a repeated command adds no job twice.
+ * Adds jobs to a consumer for stored messages that the leader has read. The command is rejected if the
+ * consumer's settings or read position have changed since, so a repeated command adds no job twice.
  */
 export function applyFill(
   { head, timeMs, topics }: State,
@@ -189,7 +191,8 @@ export function applyFill(
 }
 
 /**
- * Refills per-topic job queues from their bookmarks. Each refill replaces its bookmark, so a repeated command
+ * Adds jobs for topics that a consumer had stopped reading because their job queues were full. Each refill
+ * names the placeholder job that records where reading stopped, and removes it. A repeated command therefore
  * adds no job twice.
  */
 export function applyFillLanes(
@@ -266,15 +269,16 @@ export function applyReceive(
   origin: SessionOwner,
   effects: EffectList,
 ): CommandResult {
-  // Reject messages from a former leader, which would be stored after the newer messages from its successor.
+  // Accept a bridge's incoming message only from the process that now runs the bridge. A late message from a
+  // former leader would be stored after newer messages that its successor received.
   if (!isSameOwner(consumer.owner, origin)) return CHANGED;
   const refuse = (problem: string): CommandResult => {
     consumer.counts.refused += 1;
     consumer.note(describeRejectedMessage(command.topic, problem).toWellFormed(), state.timeMs);
     return DONE;
   };
-  // Deliberately do not check `isPaused`. If a pause rejected this message and then ended, the next message
-  // would be stored before it.
+  // Store a bridge's incoming message even if the bridge is paused. If a short pause rejected this message,
+  // the next one would be stored before it. Missing permissions do reject it.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
   let result = applyPublish(state, bridgePublishOf(command), effects);
@@ -331,8 +335,9 @@ export function applyReport(
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
-  // Reset the failure timer, because an unreachable endpoint is not the fault of any message. A bridge that
-  // was connected is the exception, since a message may have caused the disconnect.
+  // An unreachable endpoint is not the fault of any message, so reset the timer after which a failing job
+  // becomes a dead letter. Keep the timer if a bridge was connected until now, since a message may have
+  // caused the disconnect.
   if (endpoint === "down" && consumer.link === null) consumer.failingSinceMs = 0;
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;

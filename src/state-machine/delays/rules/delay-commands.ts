@@ -92,13 +92,14 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
   const { offsetMs } = state.calendar;
   if (schedule !== undefined && delayMs === 0 && atMs > 0) {
     if ("everyMs" in schedule) return nextOnGrid(atMs, schedule.everyMs, state.dateMs) - offsetMs;
-    // Keep the first due time even if it passed before the commit, because the commit time does not match the
-    // cron expression.
+    // Keep a cron schedule's first due time even if it passed while the command was being committed. Moving
+    // it to the present would give a time that the cron expression does not match.
     if (state.clusterVersion >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
   }
   const endsMs = state.timeMs + state.stretched(delayMs);
-  // With a delay, treat `atMs` only as a small correction. The node's clock may be far ahead of a cluster
-  // that restarted with an earlier time.
+  // If the command has a relative delay, let its absolute time `atMs` postpone the publish only slightly.
+  // `atMs` comes from the submitting node's clock, which may be far ahead if the cluster has since restarted
+  // with an earlier time.
   const isCorrection = delayMs > 0 && state.clusterVersion >= DEADLINES_SINCE;
   // Return at least 1, because a due time of 0 means "never".
   return Math.max(

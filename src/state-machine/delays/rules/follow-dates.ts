@@ -20,14 +20,16 @@ export function followDates(state: State, stepMs: number): void {
 }
 
 /**
- * Returns whether a publish is due at a date, rather than after a duration. `stepMs` is a clock correction
- * that was just made and that the due time does not reflect yet.
+ * Returns whether a delayed publish is due at a wall-clock time ("at 09:00") rather than after a duration
+ * ("in 5 minutes"). If the wall clock was just corrected and the due time is not adjusted yet, pass the size
+ * of the correction as `stepMs`.
  */
 export function waitsForDate({ calendar }: State, waiting: PendingPublish, stepMs = 0): boolean {
   if (!(waiting instanceof RepeatingPublish)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
-  // An interval schedule was started at a date if its due date is a whole number of intervals from `startMs`.
+  // `startMs` holds either a wall-clock start time or an initial delay. Treat it as a wall-clock time if the
+  // schedule's next run is a whole number of intervals away from it.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 

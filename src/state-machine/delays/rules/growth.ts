@@ -1,6 +1,6 @@
 /**
- * Estimates, for admission control, the resources that a delayed publish needs: its stored body now, and its
- * messages later.
+ * Estimates the memory, disk space and quota that a delayed publish needs, so that a node can reject one that
+ * does not fit. It covers both storing the messages now and publishing them later.
  */
 import { OPEN_IDENTITY } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -104,8 +104,8 @@ export function checkDelay(state: State, command: DelayWithActor, needs: Needs):
 
 function refusalOfTime({ timeMs, dateMs }: State, { delayMs, atMs }: DelayCommand): Failed | null {
   const nowMs = delayMs > 0 ? timeMs : dateMs;
-  // Compare whole days, because a node's clock correction can push the longest allowed delay slightly over
-  // the limit.
+  // Round the delay down to whole days before comparing it with the limit. The submitting node may add some
+  // milliseconds to allow for clock differences, and that must not get the longest allowed delay rejected.
   return Math.floor(Math.max(delayMs, atMs - nowMs) / DAY_MS) > limits.delayDaysMax ? TOO_FAR : null;
 }
 
@@ -122,8 +122,9 @@ function memoryOf(command: DelayCommand, bodyBytes: number, replaced: PendingPub
 }
 
 /**
- * Returns the extra bytes charged for copies of a body. A large body is counted twice, and so is the retained
- * message that exists alongside a schedule's own body. See `chargedBytesOf`.
+ * Returns the extra bytes of memory to reserve for copies of a delayed publish's content. Large content needs
+ * one copy, for when the state is saved (see `chargedBytesOf`). A repeating publish that also leaves a
+ * retained message needs two more: that message, and its copy when saved.
  */
 function copiesOf(bodyBytes: number, hasRetainedCopy: boolean): number {
   return bodyBytes * (Number(bodyBytes > INLINE_BYTES_MAX) + 2 * Number(hasRetainedCopy));

@@ -17,7 +17,10 @@ const DELAYS_PER_COMMAND = { messages: 1_024, bytes: 1024 * 1024 } as const;
 
 interface PendingOccurrence {
   readonly waiting: RepeatingPublish;
-  /** The most recent scheduled time that has already passed. */
+  /**
+   * The most recent time at which the repeating publish should have run. After an outage, it is the last of
+   * the missed runs.
+   */
   readonly lastMs: number;
   readonly followingMs: number;
 }
@@ -65,8 +68,8 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
 function occur(state: State, waiting: RepeatingPublish, dueMs: number, effects: EffectList): void {
   const { clusterVersion, calendar, delays } = state;
   const { schedule } = waiting;
-  // Exclude interval schedules without an explicit start, for which `waitsForDate` is true only by
-  // coincidence.
+  // Detect a schedule that simply repeats at an interval, with no explicit start time. It is not tied to the
+  // wall clock, although `waitsForDate` may say so by coincidence.
   const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
   if (clusterVersion >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);
@@ -84,8 +87,8 @@ function pendingOccurrenceOf(
   const waiting = delays.schedules.get(number);
   if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) return null;
   const { schedule } = waiting;
-  // Ignore the proposal if its next time has passed too, because that would produce a second late message.
-  // The leader will propose again.
+  // The leader computed `nextMs`, the cron schedule's following run. If that time has passed too, publish
+  // nothing now, because a second late message would follow at once. The leader will propose this run again.
   if ("cron" in schedule)
     return nextMs > timeMs ? { waiting, lastMs: Math.min(lastMs, timeMs), followingMs: nextMs } : null;
   const { everyMs } = schedule;
@@ -123,8 +126,8 @@ function exceedsBudget({ retention }: State, { topic }: RepeatingPublish): boole
 }
 
 /**
- * The leader's access to the schedules. The queue of due times affects no replicated result, so taking from
- * it does not change the state.
+ * The interface through which the leader finds the repeating publishes that are due. Removing one from the
+ * queue of due times is a local operation, which does not change the replicated state.
  */
 export interface SchedulesView {
   byNumber(number: number): RepeatingPublish | undefined;

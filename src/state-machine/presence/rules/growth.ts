@@ -19,11 +19,12 @@ export const HOLD_GROWTH: GrowthRules<HoldPresenceCommand> = {
     needs.writes.push({ topic: name, autoCreate, messages: [], isBrokerInitiated: true });
     const quotedBytes = Buffer.byteLength(JSON.stringify([actor?.identity?.user, info]));
     needs.causedBytes += quotedBytes;
-    // Count the payload twice, as for any large message body. See `chargedBytesOf`.
+    // Count the payload of the retained "online" message twice, as for any large payload, because saving the
+    // state copies it. See `chargedBytesOf`.
     needs.grow("session", MESSAGE_COST + 2 * quotedBytes);
     if (topic !== undefined) return;
-    // Count a new topic as permanent growth, as for a retained will message, because the topic outlives the
-    // connection.
+    // Count the memory of the new topic as permanent, because the topic remains after the client disconnects.
+    // The topic of a retained will message is counted the same way.
     needs.grow("lasting", newTopicCost(name));
     if (autoCreate) demandTopic(state, name, needs);
   },

@@ -19,8 +19,8 @@ export const RETENTION = {
       isAuthorized: isAdmin,
       growth: {
         ...FREES_DISK,
-        // Count a new rule as temporary growth, which is accepted for longer when memory is low. A rule that
-        // empties topics is a way to free memory.
+        // Count the memory of a new retention rule as temporary, so that a node that is low on memory keeps
+        // accepting the command for longer. A rule that empties topics is a way to free memory.
         check({ retention }, { rule: { filter } }, needs) {
           if (retention.get(filter) === undefined) needs.grow("passing", retentionRuleCost(filter));
         },

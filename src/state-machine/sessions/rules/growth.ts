@@ -17,9 +17,9 @@ import { willPublishOf } from "./session-lifecycle.js";
 import { subscriptionKeyOf } from "./subscription-commands.js";
 
 /**
- * The memory that a session's unfinished deliveries of retained messages may use before admission control
- * counts it. Each repeated SUBSCRIBE may start such a delivery, but they accumulate only if the client
- * acknowledges nothing.
+ * Repeating a SUBSCRIBE needs no memory check while the session's unfinished deliveries of retained messages
+ * use less than this many bytes. Each SUBSCRIBE may start such a delivery, but they accumulate only if the
+ * client acknowledges nothing.
  */
 const FEW_PASSES_BYTES = 16 * 1024;
 
@@ -27,8 +27,9 @@ export const OPEN_SESSION_GROWTH: GrowthRules<OpenSessionCommand> = { disk: () =
 export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = { disk: () => "takes", check: checkSubscribe };
 
 /**
- * Adds the resources that a new connection needs. The will message's topic is not listed as a write: it is
- * not created yet, and a client may connect even when the node is at its topic limit.
+ * Adds to `needs` the memory, disk space and quota that an MQTT CONNECT requires. The will message's topic is
+ * left out of `needs.writes`, because it is not created yet. A client may thus connect even when the node is
+ * at its topic limit.
  */
 function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): void {
   const { clientId, will, identity } = command;
@@ -45,8 +46,9 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
     { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
     { pool: "willBytes", more, used: sessions.willBytes, max: willBytesMax },
   );
-  // Give a resumed persistent session the higher quota, so that a device that reconnects with its will
-  // message can still reach its backlog.
+  // Treat resuming a persistent session as routine operation (`isWork`), for which a user has a higher quota
+  // than for new data. A device that reconnects and sets its will message again can then still fetch its
+  // queued messages.
   for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isPersistent === true });
 }
 
@@ -68,8 +70,9 @@ function memoryOfOpen(
   if (isNewlyPersistent) return { kind: "lasting", bytes };
   if (will === null || isHarmless(state, will))
     return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
-  // Count a will message for a new topic as permanent growth. A client that kept reconnecting with new will
-  // topics could otherwise fill the memory reserved for connections with topics.
+  // If the will message would create a new topic, count its memory as permanent, because the topic outlives
+  // the connection. A client that kept reconnecting with new will topics could otherwise use up the memory
+  // that is reserved for connections.
   const leavesTopic = !known?.isPersistent && state.topics.byName(will.topic) === undefined;
   const more = bytes - freedBytes(state, known?.will ?? null);
   return more > 0 ? { kind: leavesTopic ? "lasting" : "session", bytes: more } : null;
@@ -109,14 +112,14 @@ function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): 
   if (session === undefined) return;
   needs.user = session.identity.user;
   const permissions = state.access.permissionsOf(session.identity, session.clientId);
-  // Measure the filters after restricting them to the user's permissions, because even a one-character filter
-  // is stored with each grant that it covers.
+  // Restrict the topic filters to what the user may read before estimating their memory. Even a filter as
+  // short as `#` is stored with a copy of every permitted filter that it covers.
   const asked = command.subscriptions.map((options) => permissions.narrow(options));
   const standing = new Map(
     session.subscriptions.filter((it) => it.stands).map((it) => [subscriptionKeyOf(it.filter, it.share), it]),
   );
-  // Count only new and changed subscriptions, because many clients resubscribe on every connection. A
-  // subscription with changed options is stored alongside the old one for a while.
+  // Only new and changed subscriptions need memory; many clients repeat the same ones on every connection. A
+  // subscription with changed options needs it because the old version is kept for a while too.
   const added = asked.filter(({ filter, share }) => !standing.has(subscriptionKeyOf(filter, share)));
   const changed = asked.filter((options) => {
     const present = standing.get(subscriptionKeyOf(options.filter, options.share));

@@ -57,7 +57,9 @@ export class SessionLoader implements Loader {
   #takeSession(loaded: LoadedSession): void {
     const { clientId, subscriptions, will } = loaded.session;
     this.#sessions.push(loaded);
-    // Exclude the will message's body, which is outside the heap and is counted once the session is loaded.
+    // Count the decoded session towards the memory limit while it waits for the other records to be read.
+    // Leave out its will payload, which is outside the V8 heap and is counted once the session is fully
+    // loaded.
     this.#loading.waits(
       sessionCost(clientId) + subscriptionsCost(subscriptions) + willCost(will) - willBytesOf(will),
     );

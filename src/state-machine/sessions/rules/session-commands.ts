@@ -68,8 +68,9 @@ export function applyOpen(
   if (!state.access.admits(identity))
     return { kind: "failed", code: identity.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, identity, command.cleanStart)) return FOREIGN_SESSION;
-  // Reject a CONNECT whose arrival time is in the future. It waited at its node while the cluster restarted
-  // with an earlier time, so it cannot be ordered against other connections.
+  // Reject a CONNECT whose arrival time is ahead of the cluster's clock. This happens if it was queued at its
+  // node while the cluster restarted with an earlier time. There is then no way to tell whether it is newer
+  // than the client's other connections.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
   const isSameClock = isSameOwner(known?.owner ?? null, node.owner);
@@ -110,10 +111,13 @@ export function applyOpen(
 }
 
 /**
- * Returns the latest arrival time of a connection on another node that this CONNECT may take over. The
- * receiving node's clock may be ahead of the others by as much as log time lags real time, or by any amount
- * if the leader has changed since. `seenMs`, the time of the node's last entry, precedes the arrival on every
- * clock. No tolerance is added to it, because uncounted downtime may follow directly after it.
+ * Returns the cutoff time for a session takeover. This CONNECT may replace the client's connection on another
+ * node only if that connection arrived by the cutoff.
+ *
+ * The cutoff is the CONNECT's own arrival time, minus how far its node's clock may be ahead of the others:
+ * `state.lagMs`, or any amount after a leader change. It need not go back beyond `seenMs`, the timestamp of
+ * the last log entry that the node had applied, which precedes the arrival on every clock. `seenMs` gets no
+ * tolerance, because an outage that the cluster's clock did not count may follow directly after it.
  */
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
@@ -123,9 +127,9 @@ function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }:
 }
 
 /**
- * Publishes a client's deferred will message when the client reconnects. Otherwise its "offline" message
- * would follow the new connection's "online". The node already checked the capacity when it admitted the
- * CONNECT.
+ * When a client reconnects, publishes its previous will message if that is still queued, for example because
+ * the disks were full. Otherwise the old "offline" message would follow the new connection's "online". The
+ * node already checked for disk space when it accepted the CONNECT.
  */
 function publishWaitingWill(state: State, clientId: string, effects: EffectList): void {
   const waiting = state.delays.wills.get(willKeyOf(clientId));
@@ -250,8 +254,8 @@ function takeLive(state: State, session: SessionState, entry: SessionProgress): 
 }
 
 /**
- * Applies a progress report to one of the session's deliveries of retained messages. Returns false if the
- * report is for another source.
+ * Applies a client's acknowledgements of the retained messages that it was sent after a SUBSCRIBE. Returns
+ * false if `entry` does not belong to any such unfinished delivery of the session.
  */
 function takePass(state: State, session: SessionState, entry: SessionProgress): boolean {
   const pass = session.passes.find(({ source }) => source === entry.source);

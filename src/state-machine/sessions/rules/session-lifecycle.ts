@@ -70,7 +70,10 @@ export function replaceConnection(state: State, session: SessionState, effects: 
   if (session.will?.delaySeconds === 0) publishWill(state, session, effects);
 }
 
-/** Emits an effect that makes the owning node close the session's connection, if there is one. */
+/**
+ * Tells the node that the session's client is connected to that it must close the connection. Does nothing if
+ * the client is offline.
+ */
 export function displace(
   state: State,
   session: SessionState,
@@ -122,7 +125,10 @@ export function settle(state: State, session: SessionState, effects: EffectList)
   return true;
 }
 
-/** Separates the session from its connection. */
+/**
+ * Marks an MQTT session as offline, and stops shared subscriptions from assigning messages to it. Does
+ * nothing if it is offline already.
+ */
 function detach(state: State, session: SessionState): void {
   if (session.owner === null) return;
   state.nodes.get(session.owner.node)?.sessions.delete(session);

@@ -1,6 +1,6 @@
 /**
- * Applies the subscribe and unsubscribe commands. A subscription covers a range of stream positions, so a
- * replaced or removed subscription is kept for earlier messages until the session's cursor has passed them.
+ * Applies the subscribe and unsubscribe commands. A subscription that is replaced or removed still applies to
+ * the messages published before that moment, so it is kept until those have been delivered.
  */
 
 import { areSameParts } from "../../../base/access/filters.js";
@@ -25,7 +25,8 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   const { historyAfter } = command;
-  // Replaying history requires the session's in-flight table, which records each such delivery.
+  // Stored messages can be replayed only to a session that keeps a replicated list of its in-flight messages,
+  // because the replay is tracked in that list. Sessions from old cluster versions may not have one yet.
   if (historyAfter !== undefined && (state.clusterVersion < HISTORY_SINCE || session.inflight === null))
     return UPGRADE_PENDING;
   const change = new SubscriptionChange(state, session, historyAfter);
@@ -105,42 +106,46 @@ class SubscriptionChange {
   readonly #pastAfter: number | undefined;
   readonly #records: StoredSubscription[];
   /**
-   * The subscriptions to remove from `#records` in one step at the end. Removing them one by one would take
-   * seconds for a gateway's large UNSUBSCRIBE.
+   * The subscriptions to remove from the session's list (`#records`), all at once when the command finishes.
+   * Removing them one by one would take seconds for an UNSUBSCRIBE with very many filters.
    */
   readonly #dropped = new Set<StoredSubscription>();
   /**
-   * The index in `#records` at which to resume searching for an ended QoS 0 subscription. There is none
-   * before it.
+   * The index in the session's subscription list (`#records`) at which to resume searching for one to evict.
+   * Only QoS 0 subscriptions that the client has removed or replaced can be evicted, and there is none before
+   * this index.
    */
   #droppableFrom = 0;
   readonly #standing = new Map<string, StoredSubscription>();
   readonly #stoodBefore: number;
   /**
-   * The number of ended QoS 0 subscriptions. They guarantee no delivery, so they can be dropped when space is
-   * needed.
+   * The number of QoS 0 subscriptions that the client has removed or replaced, and that are kept only to
+   * deliver earlier messages. QoS 0 guarantees no delivery, so they can be dropped when space is needed.
    */
   #droppable = 0;
   #isChanged = false;
   /**
-   * The total size of the session's permission-restricted filters (`within`), in its subscriptions and its
-   * deliveries of retained messages.
+   * The total size of the extra topic filters that the session stores because of its permissions. For
+   * example, a subscription to `#` also stores `a/#` (in `within`) if the client may read only that. The
+   * copies kept for delivering retained messages count too.
    */
   #narrowedBytes: number;
   /** This command's subscriptions that ask for retained or stored messages, by filter. */
   readonly #asking = new Map<string, SubscriptionOptions>();
   /**
-   * The number of earlier subscriptions that are still waiting for their retained or stored messages. A
-   * delivery with no subscriptions left counts as one.
+   * The number of the session's subscriptions, from before this command, whose retained or replayed messages
+   * are still being sent. A replay whose subscriptions have all been removed still counts as one.
    */
   readonly #waiting: number;
   /**
-   * The filters that are still waiting for their retained or stored messages. The set is built on first use.
+   * The session's topic filters for which the retained or replayed messages that follow a SUBSCRIBE are still
+   * being sent. The set is built on first use.
    */
   #waitingFor: Set<string> | null = null;
   readonly #max: number;
   /**
-   * The limit on current and ended subscriptions together; at the limit, ended ones with QoS 0 are dropped.
+   * The maximum number of subscriptions that a session stores. It includes removed subscriptions that are
+   * kept to deliver earlier messages. At the limit, removed ones with QoS 0 are dropped.
    */
   readonly #recordsMax: number;
 
@@ -191,9 +196,10 @@ class SubscriptionChange {
   }
 
   /**
-   * Restricts a subscription to the client's current permissions. Earlier messages keep the old filters, so
-   * that a resumed session derives the same packet identifiers. If the session is at its limits, the
-   * subscription is changed in place and can only lose topics.
+   * Restricts a subscription to the topics that the client may now read. The old version is kept for messages
+   * that are already published, so that a resumed session derives the same packet identifiers. If the session
+   * has no space for both versions, the subscription is changed in place, and can then lose topics but not
+   * gain any.
    */
   narrow(present: StoredSubscription, permissions: Permissions): void {
     const options = permissions.narrow({ ...present.terms, filter: present.filter });
@@ -227,8 +233,8 @@ class SubscriptionChange {
     if (!this.#isChanged) return;
     const isFirst = session.subscriptions.length === 0 && live.received.length === 0;
     if (isFirst && session.isPersistent) {
-      // Move the cursor to the newest message. The session had no subscriptions, so it cannot miss anything
-      // before that.
+      // Mark all messages published so far as delivered to this session. It had no subscriptions until now,
+      // so none of them is meant for it.
       live.take({ through: this.#head, received: [], done: [] });
       sessions.touch(session, CHANGED_PROGRESS);
     }
@@ -246,8 +252,8 @@ class SubscriptionChange {
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isPersistent) return "invalid_request";
-    // A resubscription can be accepted at the limit if the filter's retained messages are already being
-    // delivered.
+    // Only a limited number of a session's subscriptions may be waiting for their retained messages. Accept a
+    // repeated subscription even at that limit if its filter is one of them.
     const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
     if (!this.#mayAsk && this.#asksForPass(options, present !== undefined) && !isServed())
       return "too_many_subscriptions";
@@ -256,7 +262,10 @@ class SubscriptionChange {
     return grows && !this.#hasPlace ? "too_many_subscriptions" : null;
   }
 
-  /** Whether the session is below its limit on subscriptions that are waiting for retained messages. */
+  /**
+   * Whether the session may request retained messages for one more subscription. There is a limit on how many
+   * of its subscriptions may be waiting for their retained messages at once.
+   */
   get #mayAsk(): boolean {
     return this.#waiting + this.#asking.size < this.#max;
   }
@@ -269,8 +278,9 @@ class SubscriptionChange {
   }
 
   /**
-   * Reserves space for a subscription's permission-restricted filters (`within`). Returns false if they
-   * exceed the session's limit.
+   * Counts the size of `options.within` against the session's limit, and returns false if it does not fit.
+   * `within` lists the parts of the subscribed filter that the client may read, such as `a/#` for a
+   * subscription to `#`.
    */
   #takeNarrowed(options: SubscriptionOptions): boolean {
     const bytes = narrowedBytes([options]);
@@ -324,7 +334,10 @@ class SubscriptionChange {
     }
   }
 
-  /** Drops the oldest ended subscription with QoS 0. */
+  /**
+   * Frees space in the session by dropping the oldest QoS 0 subscription that the client has already removed
+   * or replaced. It was kept only to deliver earlier messages.
+   */
   #dropOldestEnded(): void {
     for (; this.#droppableFrom < this.#records.length; this.#droppableFrom += 1) {
       const record = this.#records[this.#droppableFrom];

@@ -12,7 +12,10 @@ import {
   SHARED_GROUP_PREFIX,
 } from "../shared-records.js";
 
-/** The stored unacknowledged messages of one session in one shared subscription. */
+/**
+ * A record loaded from disk that lists the messages that a shared subscription has assigned to one session,
+ * and that the session has not acknowledged.
+ */
 interface Held extends MemberRecord {
   readonly session: number;
 }
@@ -76,8 +79,9 @@ export class SharedLoader implements Loader {
     const { sessions, shares } = this.#state;
     for (const session of sessions.all()) {
       for (const subscription of session.subscriptions) {
-        // Skip a shared subscription that is suspended for lack of permission (`within` is set). It rejoins
-        // when the permission is granted again.
+        // Skip ordinary subscriptions, and shared ones that the client has lost permission to read, which
+        // have `within` set. The session rejoins such a shared subscription when the permission is granted
+        // again.
         if (subscription.share === "" || subscription.within !== undefined) continue;
         if (!shares.loadSubscription(session, subscription)) {
           throw corruptStateError(

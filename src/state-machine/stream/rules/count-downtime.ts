@@ -1,4 +1,7 @@
-/** Counts missed downtime against the expiries and delays that were running when the cluster stopped. */
+/**
+ * Handles an outage that the cluster noticed only after it had restarted. The expiries and delays that were
+ * running when the cluster stopped are shortened by the outage's length.
+ */
 import { MAJORITY_TIME_SINCE } from "../../cluster-version.js";
 import { type PendingPublish, RepeatingPublish } from "../../delays/delays.js";
 import { waitsForDate } from "../../delays/rules/follow-dates.js";

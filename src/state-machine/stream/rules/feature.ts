@@ -1,5 +1,6 @@
 /**
- * Declares the feature for stream-wide commands. Apart from the calendar and missed downtime, its state is in
+ * Registers the commands that affect the whole cluster: its clock, its cluster version and the tag in its
+ * event ids. Clock corrections and outages are stored in records of their own. The rest of this state is in
  * the metadata record, which `Machine` itself writes and loads.
  */
 
@@ -48,8 +49,8 @@ export const STREAM = {
       apply: () => DONE,
     },
     "adopt-behaviour": {
-      // The leader bypasses this version check for the first upgrade, once every member can decode the
-      // command.
+      // The command that raises the cluster version itself requires version 2. To upgrade from version 1, the
+      // leader bypasses this check once every member can decode the command.
       since: () => FIRST_CLUSTER_VERSION + 1,
       codec: ADOPT_CODEC,
       isAuthorized: isAdmin,

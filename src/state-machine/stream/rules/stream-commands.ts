@@ -47,8 +47,8 @@ export function applyGenesis(
   }
   if (state.streamTag !== renews) return DONE;
   if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
-  // Release all presences after a restore, so that their grace periods count from the startup of the new
-  // cluster.
+  // After a restore, treat all clients in presence topics as having just disconnected. Their grace periods
+  // for reconnecting then count from the startup of the new cluster.
   else if (state.clusterVersion >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   retireTag(state, through);
   state.streamTag = streamTag;
@@ -56,8 +56,9 @@ export function applyGenesis(
 }
 
 /**
- * Moves the current stream tag to `formerTags`, valid up to position `through`, and leaves the stream without
- * a tag.
+ * Stops using the current stream tag, which is part of every event id and changes after a restore. The tag is
+ * kept in `formerTags`, so that event ids up to position `through` stay valid. The stream has no tag until a
+ * new one is set.
  */
 export function retireTag(state: State, through = state.head): void {
   if (state.streamTag === "") return;

@@ -34,7 +34,8 @@ export function checkCapacity(state: State, needs: Needs): Failed | null {
     const isMissing = topics.byName(write.topic) === undefined;
     const ofTopic = isMissing ? refusalOfNewTopic(state, write) : null;
     const ofDelay = write.delay?.refusal ?? null;
-    // Keep the precedence of the topic error and the delay error the same as in earlier releases.
+    // If both the topic and the due time are invalid, a transaction reports the topic and a single delayed
+    // publish reports the due time. Earlier releases did the same, so this order must stay.
     const refusal =
       (needs.hasParts ? (ofTopic ?? ofDelay) : (ofDelay ?? ofTopic)) ??
       (exceedsBudget(state, write) ? BUDGET_FULL : null);
@@ -73,8 +74,9 @@ function delaysFit({ delays }: State, { writes }: Needs): boolean {
     bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
     onlyReplaces &&= replaced !== undefined;
   }
-  // Count deferred will messages only by their bytes, so that a mass disconnect of devices does not block new
-  // delayed publishes.
+  // Will messages that could not be published at once are queued as delayed publishes. Count them against the
+  // byte limit but not the message limit, so that a mass disconnect of devices does not block new delayed
+  // publishes.
   return count + bytes === 0 || delays.hasCapacity(count - delays.wills.size, bytes, onlyReplaces);
 }
 
@@ -84,7 +86,8 @@ function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: 
     const message = delay === undefined ? lastRetained(messages) : undefined;
     if (message === undefined || message.payload.byteLength === 0) continue;
     const id = topics.byName(topic)?.id;
-    // Outside a transaction, the write can reuse the space of an expired message that it replaces.
+    // A command that is not a transaction sets only one retained message. Check it directly, which lets it
+    // reuse the space of the topic's current retained message even if that has expired.
     if (!hasParts) return retained.ensureCapacity(id, message, timeMs);
     const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
     if (presentBytes === 0) more.messages += 1;
