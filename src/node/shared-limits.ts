@@ -1,6 +1,6 @@
 /**
- * Shares per-user limits, password brute-force protection and the authentication service between a node's
- * main process and its workers. This file contains only wiring.
+ * Connects a node's worker processes to its main process for three things that must work across the whole
+ * node: per-user quotas, the limit on password guesses, and calls to the external authentication service.
  */
 
 import { authenticationLimits } from "../base/limits/limits.js";
@@ -47,9 +47,10 @@ interface OwnProcess {
 }
 
 /**
- * Makes the main process handle its workers' usage reports and authentication requests. Call this before any
- * worker connects. The main process also reports its own usage, because it serves clients while no worker is
- * available.
+ * Makes the main process handle two kinds of requests from its workers: checking a client's credentials, and
+ * recording how much of each user's quota a worker uses. Call this before any worker connects.
+ *
+ * The main process records its own quota usage too, because it serves clients while no worker is available.
  */
 export function serveSharedLimits({
   nodeId,
@@ -78,7 +79,8 @@ export function serveSharedLimits({
   feeds.handle("login", async ({ question }) => ({
     params: await toAuthenticationResponse(() => verdicts?.verdictOn(question as LoginQuestion) ?? null),
   }));
-  // Omit a worker that does not respond, as the other listings do.
+  // Fetch a worker's per-user quota usage. If the worker does not respond, leave it out rather than fail the
+  // whole list.
   const rowsAt = (worker: string): Promise<readonly UsageRow[]> =>
     feeds.ask(worker, "usage-rows").then(
       ({ params }) => params["rows"] as readonly UsageRow[],

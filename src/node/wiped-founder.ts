@@ -24,7 +24,10 @@ export class WipedFounderGuard {
   readonly #raft: () => RaftNode;
   readonly #marker: string;
 
-  /** `raft` is a getter, because the Raft node is created after the transport that calls this guard. */
+  /**
+   * `raft` is a function because the Raft node does not exist yet. It is created after the peer transport,
+   * which already needs this object.
+   */
   constructor(parts: NodeParts, raft: () => RaftNode) {
     this.#parts = parts;
     this.#raft = raft;
@@ -32,8 +35,8 @@ export class WipedFounderGuard {
   }
 
   /**
-   * Called when a peer knows this node's id with a different data directory. Stops this node if it has
-   * bootstrapped a cluster of its own.
+   * Called when a peer lists this node as a cluster member, but with a different data directory. If this node
+   * has bootstrapped a new one-member cluster, it has lost its original data, so it is stopped.
    */
   readonly onOtherDirectoryExpected = ({ id, address }: PeerIdentity): void => {
     if (!this.#isLoneFounder()) return;
@@ -51,9 +54,11 @@ export class WipedFounderGuard {
   };
 
   /**
-   * Delays serving clients, so that members of a previous cluster have time to connect and reveal that this
-   * node lost its data. The delay applies only at a directory's first startup, and after this guard has
-   * stopped the node. Otherwise each automatic restart would briefly accept writes.
+   * Delays the startup of a new one-member cluster, in case this node belongs to an existing cluster and has
+   * lost its data. That cluster's members then have time to connect, which stops this node.
+   *
+   * The delay applies at the first startup with a data directory. It also applies after such a stop, or each
+   * automatic restart would briefly accept writes.
    */
   async waitForFormerPeers(): Promise<void> {
     const { config, directory, lifecycle } = this.#parts;

@@ -1,6 +1,6 @@
 /**
- * The entry point of a worker process. A worker is an edge that receives its settings, certificate and client
- * connections from the node's main process.
+ * The entry point of a worker: a child process that serves clients from a copy of the replicated state. It
+ * receives its settings, certificate and client connections from the node's main process.
  */
 import type { Server, Socket } from "node:net";
 import { asError } from "../../common/errors.js";

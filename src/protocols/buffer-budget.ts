@@ -5,7 +5,10 @@
  */
 import type { Clock } from "../base/runtime/clock.js";
 
-/** The fraction of the buffer limit above which `SendQueue` writes output in small chunks. */
+/**
+ * Buffer memory counts as scarce once all connections together use more than this fraction of its limit.
+ * `SendQueue` then writes output in small chunks.
+ */
 const TIGHT_RATIO = 0.25;
 /**
  * The fraction of the buffer limit at which eviction of connections stops. It is below 1 so that the search
@@ -24,11 +27,17 @@ export const BUFFERS_FULL = {
 } as const;
 
 export interface BufferOwner {
-  /** Drops the buffers and closes the connection. It may be called during any connection's read or write. */
+  /**
+   * Closes this connection and discards its buffered data, because the process's buffer memory limit is
+   * exceeded. The call can come in the middle of a read or write on any connection.
+   */
   evict(): void;
 }
 
-/** One connection's entry in the `BufferBudget`. Only the budget changes `usage` and `isClosed`. */
+/**
+ * Records how much buffer memory one connection uses, so that `BufferBudget` can limit the total of all
+ * connections. Only `BufferBudget` changes `usage` and `isClosed`.
+ */
 export class BufferAccount {
   /** The connection's user name, or "" until the client has authenticated. */
   user = "";
@@ -45,7 +54,10 @@ export class BufferAccount {
 interface Usage {
   /** The number of buffered bytes that are not shared with another connection. */
   ownBytes: number;
-  /** The memory blocks that the connection keeps alive, each with its reference count. */
+  /**
+   * The `ArrayBuffer`s that this connection's buffered data points into, each with the connection's number of
+   * references to it. Other connections may share them.
+   */
   blocks: Map<ArrayBufferLike, number> | null;
   progressMs: number;
   bytesSinceProgress: number;
@@ -54,7 +66,10 @@ interface Usage {
 /** A connection that may be closed to free buffer memory. */
 interface Candidate {
   readonly account: BufferAccount;
-  /** The connection's unshared bytes, plus its proportional part of each shared memory block. */
+  /**
+   * The buffer memory attributed to this connection. A buffer that several connections share is divided
+   * equally among them.
+   */
   readonly bytes: number;
   readonly isStalled: boolean;
 }
@@ -64,7 +79,10 @@ export class BufferBudget {
   readonly #clock: Pick<Clock, "monotonicMs">;
   /** The connections that currently buffer data, in the order in which they started buffering. */
   readonly #active = new Map<BufferAccount, Usage>();
-  /** The number of accounts that hold each block. A block counts once, however many share it. */
+  /**
+   * The number of connections that reference each `ArrayBuffer`. A buffer counts towards the memory limit
+   * only once, however many connections share it.
+   */
   readonly #holders = new Map<ArrayBufferLike, number>();
   #bytes = 0;
 
@@ -81,7 +99,10 @@ export class BufferBudget {
     return this.#bytes > TIGHT_RATIO * this.bytesMax;
   }
 
-  /** Counts bytes that belong to this connection alone. A negative number releases them. */
+  /**
+   * Adds `bytes` to a connection's recorded buffer memory, or subtracts them if negative. Use it for memory
+   * that no other connection shares.
+   */
   add(account: BufferAccount, bytes: number): void {
     if (bytes === 0 || account.isClosed) return;
     const usage = this.#usageOf(account);
@@ -118,7 +139,10 @@ export class BufferBudget {
     usage.progressMs = this.#clock.monotonicMs();
   }
 
-  /** Releases all that the account holds. Later calls for it do nothing. */
+  /**
+   * Stops counting a closed connection's buffers towards the memory limit. Later calls that pass the same
+   * `account` do nothing.
+   */
   close(account: BufferAccount): void {
     const { usage } = account;
     account.isClosed = true;
@@ -156,8 +180,8 @@ export class BufferBudget {
     const ranked: (Candidate & { readonly olderBytes: number })[] = [];
     for (const candidate of this.#candidates()) {
       const { account, bytes } = candidate;
-      // Rank a connection by the bytes of its user's older connections only, so that a nearly complete upload
-      // is not penalized for its own size.
+      // Rank each connection for closing by how much the same user's earlier connections have buffered. Its
+      // own bytes are left out, so that a nearly complete upload is not closed because of its size.
       const olderBytes = bytesByUser.get(account.user) ?? 0;
       bytesByUser.set(account.user, olderBytes + bytes);
       if (bytes >= leastBytes) ranked.push({ ...candidate, olderBytes });
@@ -205,7 +229,10 @@ export class BufferBudget {
   }
 }
 
-/** Changes a reference count, and returns the new one. */
+/**
+ * Adds `change` to a buffer's reference count in `counts`, and returns the new count. The entry is deleted at
+ * zero.
+ */
 function count(counts: Map<ArrayBufferLike, number>, block: ArrayBufferLike, change: 1 | -1): number {
   const references = (counts.get(block) ?? 0) + change;
   if (references === 0) counts.delete(block);

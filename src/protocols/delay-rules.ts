@@ -9,7 +9,10 @@ import { DAY_MS, readDuration, type Warn } from "../config/units.js";
 import { nextOccurrence, warningOfCron } from "../services/schedules/cron.js";
 import type { DelayCommand, Schedule } from "../state-machine/command.js";
 
-/** Describes a valid delay for error messages. Like the other rules here, it completes "The value is ...". */
+/**
+ * The text that tells a client, in an error message, which values are valid for a publish delay. Like
+ * `KEY_RULE` and `EVERY_RULE`, it completes the sentence "The value is ...".
+ */
 export const DELAY_RULE = `a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to ${limits.delayDaysMax} days`;
 export const KEY_RULE = `1 to ${limits.delayKeyBytesMax} bytes without control characters`;
 export const EVERY_RULE = `${DELAY_RULE}, and at least 1s`;
@@ -18,7 +21,10 @@ const EVERY_MS_MIN = 1_000;
 
 export type DelayTiming = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
 
-/** Parses a delay into milliseconds. Returns `undefined` if the text violates `DELAY_RULE`. */
+/**
+ * Parses a publish delay such as `600` (seconds) or `1h30m` into milliseconds. Returns `undefined` if it is
+ * malformed or too long. `label` names the option in warnings.
+ */
 export function delayMsOf(text: string, label: string, warn: Warn): number | undefined {
   const rule = { plain: "s", mostMs: limits.delayDaysMax * DAY_MS } as const;
   return readDuration(text, rule, (warning) => warn(`${label} ${warning}`));
@@ -66,14 +72,14 @@ export function scheduleOf(
 }
 
 /**
- * Returns the timing fields of a delay command, resolving a cron expression to its first occurrence. That
- * search can take milliseconds, so call this only after authenticating the publisher. `nowMs` is wall-clock
- * time. Throws `invalid_request`.
+ * Returns when a delayed message is first due. For a cron schedule, this computes the first occurrence, which
+ * can take milliseconds, so authenticate the publisher first. `nowMs` is wall-clock time. Throws
+ * `invalid_request`.
  */
 export function timingAt({ delayMs, atMs, schedule }: DelayTiming, nowMs: number): DelayTiming {
   if (schedule === undefined) return { delayMs, atMs };
-  // Pass a time that is too far in the future through unchanged, so that the state machine rejects it with
-  // the accurate reason.
+  // Skip the cron calculation if the requested start is far beyond the maximum delay. The state machine then
+  // rejects that start time, with a more accurate error.
   if (!("cron" in schedule) || atMs - nowMs > 2 * limits.delayDaysMax * DAY_MS)
     return { delayMs, atMs, schedule };
   return { delayMs: 0, atMs: nextOccurrence(schedule, Math.max(nowMs + delayMs, atMs - 1)), schedule };

@@ -1,11 +1,15 @@
-/** Rejects ambiguous durations, such as `1M`, for which other inputs only produce a warning. */
+/**
+ * Turns the warning about an ambiguous duration, such as `1M` (a minute or a month), into an error that
+ * rejects the request.
+ */
 
 import { invalid } from "../base/errors.js";
 import type { Warn } from "../config/units.js";
 
 /**
- * Returns a `Warn` callback that throws `invalid_request` for an ambiguous duration. Use it only for inputs
- * that have never accepted ambiguous durations, so that no existing client breaks.
+ * Returns a callback for the duration parser that throws `invalid_request` instead of warning about an
+ * ambiguous value such as `1M`. `label` names the field in the error. Do not add it to a field that already
+ * accepts such values, because existing clients would break.
  */
 export function refuseAmbiguous(label: string): Warn {
   return (warning) => {

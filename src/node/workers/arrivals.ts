@@ -12,8 +12,8 @@ import type { FromWorker } from "./messages.js";
 export type Tell = (message: FromWorker, then?: () => void, server?: Server) => void;
 
 /**
- * The delay for batching connection count updates to the main process. `FLOOD_REPORT_MS` applies instead
- * during a connection storm.
+ * How long a worker waits before sending its changed connection counts to the main process, so that one
+ * message covers many changes. `FLOOD_REPORT_MS` applies instead during a burst of new connections.
  */
 const REPORT_MS = 20;
 const FLOOD_REPORT_MS = 100;
@@ -23,7 +23,8 @@ export class Arrivals implements ConnectionReceiver {
   readonly #tell: Tell;
   readonly #uses = new Map<PortName, PortUse>();
   /**
-   * The listening servers borrowed from the main process. Like `#accepted`, it is keyed by listener number.
+   * The listening sockets that the main process has lent to this worker, so that it can accept connections
+   * directly. The key, as in `#accepted`, is the number that the main process gave the socket.
    */
   readonly #borrowed = new Map<number, Server>();
   readonly #accepted: Record<number, number> = {};
@@ -43,8 +44,8 @@ export class Arrivals implements ConnectionReceiver {
   }
 
   /**
-   * Accepts a connection from the main process. `socket` is undefined if the operating system could not
-   * transfer it.
+   * Starts serving a client connection that the main process has passed to this worker. `socket` is undefined
+   * if the operating system could not transfer it. `waitedMs` is how long it waited in the main process.
    */
   take(port: PortName, socket: Socket | undefined, waitedMs: number): void {
     if (socket === undefined) this.#noteClosed();

@@ -35,8 +35,9 @@ export class Child implements DispatchTarget, Borrower {
   #given = 0;
   #accepted: Readonly<Record<number, number>> = {};
   /**
-   * The number of connections that the worker accepted directly, minus all its closed connections. Adding
-   * `#given` yields its open connections.
+   * One part of the worker's open connection count, which is `#given + #balance`. `#given` counts the
+   * connections that the main process passed to the worker. This field adds those that the worker accepted
+   * itself, and subtracts every connection that has closed.
    */
   #balance = 0;
   #onTaken: ((isTaken: boolean) => void) | null = null;

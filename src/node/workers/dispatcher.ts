@@ -76,7 +76,10 @@ export class Dispatcher implements ConnectionDispatcher {
     this.#loans[listener]?.returned(server);
   }
 
-  /** Updates the dispatcher. Call this whenever a worker starts or stops serving. */
+  /**
+   * Passes waiting client connections to the workers that are now available, and takes listening sockets back
+   * if a worker that borrowed them has stopped. Call this whenever a worker starts or stops serving.
+   */
   workersChanged(): void {
     for (const loan of this.#loans) loan.check();
     this.#dispatch();

@@ -14,7 +14,10 @@ export interface Borrower {
   readonly isServing: boolean;
   readonly hasEnded: boolean;
   readonly connections: number;
-  /** Returns the total number of connections that the worker has accepted directly on this listener. */
+  /**
+   * Returns how many connections the worker has accepted so far on a listening socket that it borrowed from
+   * the main process. `listener` is that socket's number.
+   */
   acceptedAt(listener: number): number;
   /**
    * Sends a listening server to the worker. Calls `done` once it has been sent, after which this process may
@@ -37,12 +40,17 @@ export interface LoanOptions {
 
 const LOOK_MS = 250;
 const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
-/** The number of connections per second at which a connection storm begins. It ends below half this rate. */
+/**
+ * The rate of new connections per second at which the main process lets its workers accept connections
+ * directly. It resumes accepting them itself below half this rate.
+ */
 const FLOOD = 50;
 /**
- * The tolerated difference between two workers' connection counts. Workers stop accepting directly when the
- * difference exceeds both this number and the fraction `DRIFT_RATIO` of the higher count. They may resume
- * below half that threshold.
+ * How far the workers' connection counts may differ while the workers accept connections directly. The actual
+ * limit is this number or `DRIFT_RATIO` times the highest count, whichever is larger.
+ *
+ * Above the limit, the main process distributes new connections itself. Below half of it, the workers may
+ * accept directly again.
  */
 const DRIFT = 200;
 const DRIFT_RATIO = 0.15;
@@ -67,8 +75,8 @@ export class Loan {
   }
 
   /**
-   * Takes the listening socket back if a worker that borrowed it no longer serves. Call this whenever a
-   * worker stops serving.
+   * Takes the listening socket back into the main process if a worker that borrowed it has stopped serving
+   * clients. Call this whenever a worker stops serving.
    */
   check(): void {
     if (this.#phase === "lent" && !this.#borrowers.every(({ isServing }) => isServing)) this.#askBack();
@@ -77,8 +85,8 @@ export class Loan {
   }
 
   /**
-   * Handles a listening socket that a worker has sent back. Every worker returns its handle; the first is
-   * kept and the others are closed.
+   * Resumes accepting connections in the main process, on a listening socket that a worker has sent back.
+   * Every worker sends back its own handle to that socket, so only the first is kept.
    */
   returned(received: Server): void {
     // Listen again with our own backlog, because Node.js reset it to the default when it received the socket.
@@ -153,8 +161,9 @@ export class Loan {
   }
 
   /**
-   * Tries to bind the port again. This succeeds if the lent socket was closed with the last worker that had
-   * it, or never reached a worker. Otherwise the next periodic check retries.
+   * Tries to reopen the port in the main process when the workers have not returned its listening socket.
+   * They may have exited, or never received it. Binding fails while a worker still has the socket open, and
+   * the next periodic check then retries.
    */
   #listenAgain(): void {
     if (this.#isOpening) return;
@@ -174,7 +183,10 @@ export class Loan {
   }
 }
 
-/** Returns the spread of the workers' connection counts, as a fraction of the tolerated spread. */
+/**
+ * Measures how unevenly connections are distributed among the workers. Returns the difference between the
+ * highest and lowest count, divided by the tolerated difference, so a result above 1 means too uneven.
+ */
 function driftOf(workers: readonly Borrower[]): number {
   const counts = workers.map(({ connections }) => connections);
   const most = Math.max(...counts);

@@ -16,15 +16,16 @@ export interface PrivateAddress {
 }
 
 /**
- * The purpose of a worker's connection to the main process. "edge" relays the connection of an edge that
- * reached the worker.
+ * What a worker uses a connection to its main process for. "edge" means that an edge node has connected to
+ * the worker, which relays that connection to the main process.
  */
 export type PrivatePurpose = Purpose | "edge";
 
 const SECRET_LENGTH = 64;
 /**
- * The size of the first message on a connection. It holds the secret, the purpose and a client's address,
- * padded with spaces.
+ * The fixed size of the first message that a worker sends when it connects to the main process. The message
+ * holds the workers' shared secret, the connection's `PrivatePurpose` and a client's address, padded with
+ * spaces.
  */
 const GREETING_BYTES = 192;
 const UNPROVED = { socketsMax: 1_024, waitMsMax: 30_000 };

@@ -33,8 +33,9 @@ export function workerCount({ workers }: Pick<ServeConfig, "workers">): number {
 }
 
 /**
- * Returns a worker's configuration. `--admission-rate` applies to the whole node, so it is divided among the
- * workers. `--login-url` is cleared, because only the main process calls it.
+ * Derives a worker process's configuration from the node's. The limit on new connections per second is
+ * divided among the workers. The authentication service's URL is cleared, because only the main process calls
+ * it.
  */
 export function workerConfig(config: ServeConfig): ServeConfig {
   const { admissionsPerSecond: rate } = config;
@@ -82,8 +83,8 @@ export function heapFlags({ heapBytes, totalBytes }: GivenMemory): readonly stri
 }
 
 /**
- * Returns the memory that a worker will have: the result of `ownMemory` in a process started with
- * `heapFlags`.
+ * Predicts the total memory and heap limit of each worker process. The result matches what `ownMemory` will
+ * return inside the worker.
  */
 export function workerMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
   const { heapBytes, totalBytes } = ownMemory(config);

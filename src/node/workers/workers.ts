@@ -38,8 +38,8 @@ export interface WorkersNode {
   /** Records in the replicated state that a worker is down and its clients are disconnected. */
   readonly end: (name: string) => void;
   /**
-   * Returns the reason why the cluster cannot admit workers, if it may persist (such as a full disk).
-   * Otherwise returns `null`.
+   * Returns a description of a lasting problem that keeps worker processes from starting, such as a full
+   * disk. Returns `null` if there is none.
    */
   readonly obstacle: () => string | null;
   readonly stopTimeoutMs: number;
@@ -136,7 +136,10 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     this.#cancelWatch = clock.every(WATCH_MS, () => this.#watch(node));
   }
 
-  /** Makes `start` reject, unless it has resolved. */
+  /**
+   * Aborts the startup of the worker processes: a pending `start()` call rejects with `error`. Has no effect
+   * once that call has resolved.
+   */
   abortStart(error: Error): void {
     this.#failure ??= error;
   }

@@ -48,8 +48,11 @@ export function maskedAddress(url: string): string {
 }
 
 /**
- * Parses a broker URL and separates the credentials from it. A URL with a masked query is resolved against
- * `present`, the bridge's current URLs. Throws `invalid_request`.
+ * Parses the URL of a bridge's remote broker, and splits off its user name and password. Throws
+ * `invalid_request`.
+ *
+ * API responses mask a URL's query string. If a client sends such a masked URL back, the real query is
+ * restored from `present`, the bridge's current URLs.
  */
 export function parseBrokerAddress(
   field: string,

@@ -22,11 +22,15 @@ import { checkedAuthorities, checkedPair } from "./pem.js";
 type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 
 /**
- * Separates the default of `maxRate` from the bridge-only defaults, because webhooks also have that field.
+ * The defaults of the bridge settings that cluster version 7 added. `maxRate` is split off because it also
+ * applies to webhooks.
  */
 const { maxRate: NO_RATE, ...LATER_FIELDS } = VERSION_7_DEFAULTS;
 
-/** The default values of the bridge-only fields. The address, `to`, has no default. */
+/**
+ * The default values of the settings that only MQTT bridges have. The remote broker's URL is absent, because
+ * it has no default.
+ */
 const UNSET: Fields = {
   fallbacks: [],
   prefix: "",

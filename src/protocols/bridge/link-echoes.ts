@@ -56,7 +56,8 @@ export class Echoes {
   }
 
   /**
-   * Consumes one expected echo of the message with this fingerprint. Returns false if no echo was expected.
+   * Stops expecting the remote broker to send back one copy of a message that the bridge published.
+   * `fingerprint` is the hash of the message's topic and payload. Returns false if no copy was expected.
    */
   take(fingerprint: string): boolean {
     const expected = this.#live(fingerprint);

@@ -58,15 +58,15 @@ interface PendingAck {
   /** Called with the reason code of the PUBACK, SUBACK or UNSUBACK. */
   readonly onResponse: (code: number) => void;
   /**
-   * The message's fingerprint, if the remote broker is expected to echo it. The expectation is cancelled if
-   * no PUBACK arrives, because the echo may then never arrive either.
+   * The hash of the published message, set if the bridge expects the remote broker to send that message back.
+   * If no PUBACK arrives, the bridge stops expecting the copy, because it may never arrive either.
    */
   readonly fingerprint?: string | undefined;
 }
 
 export function createDialer(parts: ConnectParts): Dialer {
-  // Track expected echoes per bridge, not per connection, because the remote broker may send a message back
-  // after a reconnect.
+  // Remember each bridge's sent messages, to recognize those that the remote broker sends back. This outlives
+  // a connection, because a message may come back after a reconnect.
   const echoes = new WeakMap<BridgeSettings, Echoes>();
   return {
     open(settings, url, listener) {
@@ -138,8 +138,8 @@ class MqttLink implements BridgeLink {
       if (code === NO_SUBSCRIBERS && fingerprint !== undefined) this.#echoes.take(fingerprint);
       if (code === 0 && fingerprint !== undefined && peer.dialect === "5.0") this.#testNoLocal();
       if (code === 0 || code === NO_SUBSCRIBERS) done("");
-      // Close the connection to preserve message order. Later messages could otherwise be accepted before
-      // this one, once the remote broker has capacity again.
+      // The remote broker rejected this message because a quota is exceeded. Close the connection to preserve
+      // order: later messages could otherwise be accepted before this one is resent.
       else if (code === QUOTA_EXCEEDED)
         this.#end({
           reason: `${this.#remoteAddress} did not accept a message: ${describeReasonCode(code)}`,
@@ -220,11 +220,12 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Tests whether the remote broker honours No Local, by sending a ping after a PUBACK. A broker that ignores
-   * No Local echoes the message before the PINGRESP, or shortly afterwards as its next message.
+   * Tests whether the remote broker honours No Local, by sending a ping after a published message's PUBACK. A
+   * broker that ignores the option sends the message back before the PINGRESP, or as its next message shortly
+   * afterwards.
    *
-   * The result is needed quickly: while an echo is expected, an identical message from another client is
-   * discarded.
+   * The result is needed quickly. Until then, the bridge may discard another client's identical message as a
+   * copy of its own.
    */
   #testNoLocal(): void {
     const echoes = this.#echoes;
@@ -261,17 +262,20 @@ class MqttLink implements BridgeLink {
     this.#fail(`cannot connect to ${this.#remoteAddress}: ${cause}`);
   }
 
-  /** Closes the connection because of a failure that no published message caused. */
+  /**
+   * Closes the connection to the remote broker after a general failure, such as a timeout. The failure is not
+   * treated as a rejection of any message that the bridge published.
+   */
   #fail(reason: string): void {
     this.#end({ reason, mayBeRefusal: false });
   }
 
   /**
-   * Connects with the newest protocol version that the remote broker supports.
+   * Connects to the remote broker, trying MQTT versions from newest to oldest.
    *
-   * Some brokers reject an unsupported version by closing the connection. A broker that is starting does the
-   * same, and falling back would then lose message properties needlessly. After such a close, an older
-   * version is therefore used only if a second negotiation has the same result.
+   * A broker that simply closes the connection may not support the version, or may still be starting. Falling
+   * back by mistake would lose MQTT 5 message properties. So in that case, the newer versions are tried once
+   * more before an older one is used.
    */
   async #negotiate(): Promise<void> {
     const dialects = DIALECTS[this.#settings.protocol];
@@ -351,9 +355,11 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Pings the remote broker twice per keep-alive period, and fails after three silent half periods. Any
-   * received byte counts as activity, because PINGRESP may be queued behind a backlog. Silence is not counted
-   * while reading is paused.
+   * Pings the remote broker every half keep-alive period, and closes the connection after 1.5 periods of
+   * silence. `silentHalves` counts the silent half periods so far.
+   *
+   * Any received byte counts as activity, because PINGRESP may be queued behind other packets. Silence is not
+   * counted while the bridge has paused reading.
    */
   #keepAlive(peer: Peer, periodMs: number, silentHalves: number): void {
     const { bytesRead } = peer.client;

@@ -15,7 +15,10 @@ function refuse(field: string, detail: string): never {
   throw new JangadaError("invalid_filter", `${field}: ${detail}`);
 }
 
-/** Returns the local topic filters of the mappings that forward messages in the direction `way`. */
+/**
+ * Returns the topic filters that a bridge's topic mappings cover on this broker. `way` selects the mappings
+ * that send to the remote broker ("out") or receive from it ("in").
+ */
 export function mappedFilters(mappings: readonly Mapping[], way: "out" | "in"): string[] {
   return mappings
     .filter(({ direction }) => direction === way || direction === "both")

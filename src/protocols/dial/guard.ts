@@ -10,14 +10,14 @@ export type AddressCheck = (address: string) => string | null;
 const isLinkLocal = inNetworks(["169.254.0.0/16", "fe80::/10"]);
 /** Matches the cloud metadata services that are not link-local. They serve an instance's credentials. */
 const isMetadata = inNetworks([
-  "100.100.100.200", // Alibaba Cloud
-  "168.63.129.16", // Azure
-  "192.0.0.192", // Oracle Cloud
-  "fd00:c1::a9fe:a9fe", // Oracle Cloud
-  "fd00:ec2::/32", // AWS
-  "fd20:ce::254", // Google Cloud
-  "fd00:42::42", // Scaleway
-  "fd00:a9fe:a9fe::1", // Akamai
+  "100.100.100.200", // Alibaba Cloud's metadata service
+  "168.63.129.16", // Azure's platform service for virtual machines
+  "192.0.0.192", // Oracle Cloud's metadata service
+  "fd00:c1::a9fe:a9fe", // Oracle Cloud's metadata service over IPv6
+  "fd00:ec2::/32", // AWS's metadata service over IPv6
+  "fd20:ce::254", // Google Cloud's metadata service over IPv6
+  "fd00:42::42", // Scaleway's metadata service over IPv6
+  "fd00:a9fe:a9fe::1", // Akamai's metadata service over IPv6
 ]);
 /** Matches loopback addresses, and the unspecified addresses, which also reach the local host. */
 const isLoopback = inNetworks(["127.0.0.0/8", "0.0.0.0", "::1", "::"]);
@@ -76,7 +76,8 @@ function embeddedIn(address: string): readonly string[] {
     ...(is6to4(address) ? [at(2, 3, 4, 5)] : []),
     ...(isTeredo(address) ? [[...bytes.subarray(12)].map((byte) => byte ^ 0xff).join(".")] : []),
   ];
-  // Drop results that start with 0. They come from unused zero bytes, as in ::1, and are not real addresses.
+  // Drop extracted IPv4 addresses of the form 0.x.x.x. They are only the zero bytes of an IPv6 address such
+  // as ::1, not real addresses.
   return found.filter((embedded) => !embedded.startsWith("0."));
 }
 

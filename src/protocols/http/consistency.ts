@@ -13,7 +13,10 @@ import type { HttpContext } from "./context.js";
  */
 export const POSITION_HEADER = "Jangada-Position";
 
-/** The schema of the header that `positionHeader` makes. */
+/**
+ * The OpenAPI schema of the `Jangada-Position` response header, which identifies the newest message that this
+ * node has applied.
+ */
 export const positionHeaderSchema = {
   [POSITION_HEADER]: z.string().describe("The event id of the newest message that this node has applied."),
 };
@@ -27,8 +30,9 @@ export const consistency = z
   );
 
 /**
- * The query objects of requests that have already passed a read barrier. A queued request passes the barrier
- * before it enters the queue, and need not repeat it.
+ * The linearizable read requests for which this node has already caught up with the leader, identified by
+ * their parsed query object. This keeps a request from waiting twice, once before it is queued and again in
+ * its handler.
  */
 const AWAITED = new WeakSet<object>();
 

@@ -66,8 +66,8 @@ export interface MemberAccess {
   /** Opens a connection to a cluster member. Rejects with the reason if none is reachable. */
   connect(): Promise<Socket>;
   /**
-   * Whether this process is a worker. Unlike an edge, a worker also forwards requests about the node as a
-   * whole.
+   * True in a node's worker process, and false in a standalone edge node. A worker also forwards requests
+   * such as `GET /metrics`, which must cover the whole node, whereas an edge node serves those itself.
    */
   readonly isWorker: boolean;
 }
@@ -75,8 +75,8 @@ export interface MemberAccess {
 /** Handles the HTTP upgrade requests with which edge nodes connect to this member. */
 export interface EdgeGate {
   /**
-   * Returns why the edge must be rejected and how to fix that, or `null` if the request may be passed to
-   * `take`.
+   * Checks an edge node's request to connect to this cluster member. Returns `null` if it is allowed, or else
+   * an error message with the reason and the fix.
    */
   refusalOf(request: IncomingMessage): string | null;
   take(request: IncomingMessage): void;
@@ -95,8 +95,9 @@ export interface Monitoring {
   expose(): ReturnType<Metrics["expose"]>;
   facts(): NodeFacts;
   /**
-   * Returns the member's storage status. An edge or worker returns what its member last reported, or `null`
-   * before the first report.
+   * Returns the status of this node's storage, such as disk problems. Edge nodes and worker processes store
+   * no log, so they return the last status received from the cluster member that they connect to, or `null`
+   * if none has arrived.
    */
   memberFacts(): Promise<MemberFacts | null>;
 }
@@ -109,8 +110,8 @@ export interface MemberServices {
   /** Lists the edges and workers of the whole cluster. */
   allEdges(): Promise<readonly EdgeView[]>;
   /**
-   * Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the
-   * first `send`.
+   * Streams a backup of this node's applied state by calling `send` for each chunk. `eventId` identifies the
+   * newest message in that state. The backup's contents are fixed before the first chunk is sent.
    */
   backup(eventId: string, send: (bytes: Uint8Array) => Promise<void>): Promise<void>;
 }
@@ -125,8 +126,8 @@ export interface NodeServices {
   readonly requests: Pick<Requests, "send" | "abandon">;
   readonly monitoring: Monitoring;
   /**
-   * Returns the member-only services. Throws on an edge or worker, which forwards the routes that need them
-   * to its member.
+   * Returns the services that exist only on a Raft cluster member, such as backup and retention. Throws on an
+   * edge node or worker process, which must forward such requests to a member instead.
    */
   readonly ofMember: () => MemberServices;
 
@@ -197,8 +198,8 @@ export interface ForwardedRequest extends Pick<HttpContext, "listensBeyondLoopba
 export const FORWARDED_REQUESTS = new WeakMap<IncomingMessage, ForwardedRequest>();
 
 /**
- * Returns whether the request arrived on a port that other hosts can reach, either on this node or on the
- * edge that forwarded it.
+ * Returns whether the request could have come from another machine. That is the case if this node, or the
+ * edge node that forwarded the request, listens on more than loopback.
  */
 export function isExposed(context: HttpContext, request: IncomingMessage): boolean {
   return context.listensBeyondLoopback || FORWARDED_REQUESTS.get(request)?.listensBeyondLoopback === true;

@@ -22,9 +22,9 @@ const OUTER_SPACES = /^[ \t]+|(?<![ \t])[ \t]+$/g;
 const BROKEN_OFF = new Error("the node broke the stream off");
 
 /**
- * A substitute for `request.socket` on HTTP/2. Like a keep-alive HTTP/1.1 connection, it serves one stream
- * after another and keeps its cached identity. Queueing on it or destroying it does not affect the
- * connection's other streams.
+ * Stands in for `request.socket` in an HTTP/2 request. Each concurrent stream has its own instance, so
+ * delaying or aborting one request does not affect the others. Later streams reuse the instance, so the
+ * authentication cached for it lasts as it does on an HTTP/1.1 keep-alive connection.
  */
 export class StreamSocket {
   readonly encrypted = true;
@@ -107,7 +107,8 @@ export class Http2Request extends Readable {
       if (!this.push(chunk)) stream.pause();
     });
     stream.on("end", () => {
-      // Check for a reset, because Node emits `end` for a reset stream too.
+      // Treat the request body as complete only if the HTTP/2 stream was not reset. Node emits `end` in both
+      // cases.
       if (!stream.aborted && !stream.rstCode) this.#ended();
     });
   }
@@ -210,7 +211,8 @@ export class Http2Response extends EventEmitter {
   write(bytes: Uint8Array | string, done?: (error?: Error | null) => void): boolean {
     this.flushHeaders();
     if (this.stream.writable) return this.stream.write(bytes, done);
-    // Discard the bytes. Node has already ended the stream if the response has no body, as for HEAD.
+    // The HTTP/2 stream is no longer writable, so discard the bytes. This is not always an error: Node ends
+    // the stream itself for a response without a body, as for HEAD.
     if (done !== undefined) process.nextTick(done, this.#isOpen() ? null : BROKEN_OFF);
     return false;
   }

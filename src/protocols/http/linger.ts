@@ -24,8 +24,11 @@ function shouldReconnect({ headers }: IncomingMessage, { status }: HttpProblem):
 }
 
 /**
- * Makes a stream client reconnect. An `EventSource` gives up at any status but 200 (WHATWG HTML, 9.2.3), and
- * proxies turn a broken connection into 502, so it gets an empty stream. Other clients are disconnected.
+ * Turns away an event stream request in a way that makes the client try again.
+ *
+ * A browser's `EventSource` gets an empty 200 response. It would give up after any other status (WHATWG HTML,
+ * 9.2.3), including the 502 that a proxy sends for a broken connection. Other clients are simply
+ * disconnected.
  */
 function makeReconnect(
   request: IncomingMessage,
@@ -66,8 +69,8 @@ export function refuseUnread(
   if (response.headersSent || response.destroyed) return;
   const extra = refusalHeaders(cors, request, problem);
   if (shouldReconnect(request, problem)) {
-    // Close the connection. Otherwise an HTTP/2 client would reuse it for the retry, and a load balancer
-    // could not choose another node.
+    // This node is unavailable, so close the whole connection. Otherwise an HTTP/2 client would retry on it,
+    // and a load balancer could not choose another node.
     if (problem.status !== 429) response.shouldKeepAlive = false;
     makeReconnect(request, response, extra);
     return;
@@ -93,8 +96,8 @@ export function refuseUnread(
 }
 
 /**
- * Refuses a pipelined request. The connection closes a second after the response, since any number of
- * requests may follow.
+ * Sends an error response to a pipelined request, and closes the connection a second later. The client may
+ * still be sending further requests, so closing at once could cause a TCP reset that discards the response.
  */
 export function refuseWaiting(
   clock: Clock,

@@ -13,8 +13,9 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReading } from "./context.js";
 
 /**
- * The default pause after an expensive request, as a fraction of its duration. A commit takes several event
- * loop turns, and without the pause each turn could be delayed by another expensive request.
+ * How long the queue pauses between expensive requests by default, as a fraction of the last one's duration.
+ * The pause lets Raft commits proceed. A commit takes several event loop turns, and another expensive request
+ * could otherwise delay each of them.
  */
 const PAUSE_RATIO = 0.25;
 const PAUSE_MS_MIN = 5;
@@ -61,7 +62,8 @@ export class RequestQueue {
     user: string,
     response: ServerResponse,
     work: () => Promise<Result>,
-    // Writes use the submit timeout, so that a change is not made long after its client has given up.
+    // A write request may wait in the queue only as long as the timeout for committing a command. Otherwise
+    // its change could be made long after the client has given up.
     waitMs: number = isReading(response.req.method) ? limits.httpTurnWaitMs : limits.submitTimeoutMs,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {

@@ -10,9 +10,11 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 /** Responses up to this size are exempt from the memory budget. The connection limit bounds their total. */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
 /**
- * How long a response may stay unread before it can be dropped, and how long a request waits for memory. The
- * two are equal so that freed memory goes to later requests, not to the rest of the burst that included the
- * unread response.
+ * The timeout for two things when the memory for responses is full: an unread response may be dropped after
+ * it, and a request that waits for memory fails after it.
+ *
+ * They are equal on purpose. The rest of a burst of requests has thus failed by the time its unread response
+ * is dropped, so the freed memory goes to later requests.
  */
 const TIMEOUT_MS = 10_000;
 
@@ -132,7 +134,10 @@ export class ResponseBudget {
     this.#cancelRetry = this.#clock.after(TIMEOUT_MS + 1 - ageMs, () => this.#admit());
   }
 
-  /** Reserves the bytes if they fit, dropping long-unread responses as needed. */
+  /**
+   * Reserves `bytes` of memory for a response, and returns false if that would exceed the limit. To make
+   * space, it first disconnects clients that have left a response unread for longer than `TIMEOUT_MS`.
+   */
   #take(bytes: number): boolean {
     while (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) {
       const [oldest] = this.#unread;
@@ -155,7 +160,8 @@ export class ResponseBudget {
 
   #free(bytes: number): void {
     this.#bytes -= bytes;
-    // Admit waiting requests asynchronously, so that the response that was just built is counted first.
+    // Wake the requests that wait for memory, but not synchronously. A response that has just been built
+    // frees its estimated size here, and must get to reserve its actual size first.
     if (this.#waiting.size > 0) this.#clock.soon(() => this.#admit());
   }
 }

@@ -8,8 +8,8 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { AdaptiveLifo } from "./adaptive-lifo.js";
 
 /**
- * The token bucket's burst capacity, in milliseconds' worth of tokens. It keeps a late timer from lowering
- * the rate.
+ * The connection rate limiter saves up unused allowance for at most this long. That lets it catch up after a
+ * timer fires late, instead of falling below the configured rate.
  */
 const BURST_MS = 100;
 /** The expected queue wait above which a warning is logged, because some clients time out by then. */
@@ -49,7 +49,10 @@ export class ConnectionRateLimiter {
     this.#tokensPerMs = options.perSecond / 1_000;
   }
 
-  /** Consumes a token and returns true if a connection may proceed without queueing. */
+  /**
+   * Returns true, and counts one new connection against the rate limit, if that connection may proceed
+   * immediately. Returns false if the limit is reached or other connections are already queued.
+   */
   takeToken(): boolean {
     if (this.#isStepping || !this.#hasToken()) return false;
     this.#tokens -= 1;
@@ -72,8 +75,8 @@ export class ConnectionRateLimiter {
   }
 
   /**
-   * Admits at most one queued connection and schedules the next step, so that a burst of tokens does not
-   * block the event loop.
+   * Lets one queued connection proceed if the rate limit allows it, and reschedules itself while more are
+   * waiting. Handling only one per call keeps a burst of connections from blocking the event loop.
    */
   readonly #step = (): void => {
     const { clock } = this.#options;

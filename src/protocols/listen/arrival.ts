@@ -19,7 +19,10 @@ import type { HandshakeListener, TlsService } from "./tls-service.js";
 export interface ConnectionTarget {
   readonly name: string;
   readonly clock: Clock;
-  /** Sockets that have not reached the protocol server yet. */
+  /**
+   * The accepted sockets that have not been passed to the MQTT or HTTP server yet, for example because their
+   * TLS handshake is unfinished.
+   */
   readonly arriving: Set<Socket>;
   /** The response to send to a client that speaks plaintext on the TLS port. */
   readonly plainResponse: Uint8Array | string;
@@ -100,8 +103,9 @@ export class Arrival implements HandshakeListener {
   };
 
   /**
-   * Handles a client that disconnects early. This is reported only if it was queued for a TLS handshake,
-   * because load balancer health checks routinely connect and close without sending.
+   * Handles a client that disconnects before its socket is passed to the MQTT or HTTP server. This counts as
+   * a failure only if it was queued for a TLS handshake, because load balancer health checks routinely
+   * connect and close without sending.
    */
   readonly #left = (): void => {
     if (this.#step === "queue" && this.#tls !== null)
@@ -135,17 +139,19 @@ export class Arrival implements HandshakeListener {
     const length = RECORD_HEADER_BYTES + bytes.readUInt16BE(3);
     if (!isTlsStart(bytes)) {
       this.#report(misdirectionOf(bytes) ?? "tls_expected");
-      // Respond, but keep reading until the timeout. Closing now could send a TCP reset that discards the
-      // response.
+      // The client sent plaintext to the TLS port. Send it an error, but keep reading until the handshake
+      // timeout. Closing the socket now could send a TCP reset that discards the error.
       this.#socket.end(this.#to.plainResponse);
     } else if (length > limits.tlsHelloBytesMax) this.#fail("tls_failed", "the first record is too long");
     else if (bytes.length >= length) this.#enqueue(tls);
   }
 
   /**
-   * Returns whether to stop reading from a queued socket. It is read in order to notice a client that gives
-   * up. If admitted later, that client's stale CONNECT would take over the session from its next connection,
-   * and publish the will message of a healthy device.
+   * Returns whether to stop reading from a new connection that is waiting to be served. That is the case once
+   * it has sent too many bytes, or a packet such as PUBLISH that must be processed anyway.
+   *
+   * Until then, reading reveals a client that gives up and reconnects. Its old CONNECT must not be processed:
+   * it would take over the session from the new connection, and trigger a healthy device's will message.
    */
   #hasReadEnough(): boolean {
     const bytes = this.#bytes;
@@ -156,8 +162,8 @@ export class Arrival implements HandshakeListener {
   #enqueuePlain(): void {
     this.#step = "queue";
     this.#cancel?.();
-    // Wait two turns of the real event loop to detect a closed connection. Node reads the pending bytes in
-    // the first, and the end of input in the second.
+    // The socket has waited so long that its client may have closed it. Allow two event loop turns to find
+    // out: Node reads the pending bytes in the first, and the end of input in the second.
     if (this.#mayHaveLeft) systemClock.soon(() => systemClock.soon(() => this.#awaitTurn()));
     else this.#awaitTurn();
   }
@@ -193,8 +199,8 @@ export class Arrival implements HandshakeListener {
   #deadline(afterMs: number): Cancel {
     const { clock } = this.#to;
     return clock.after(afterMs, () => {
-      // Allow one more event loop turn, because after a long turn the client's bytes may have arrived but not
-      // been read.
+      // Wait one more event loop turn before timing the connection out. If this process was busy, the
+      // client's bytes may have arrived in time but not been read yet.
       this.#cancel = clock.soon(() => {
         if (this.#step === "header" && this.#bytes.length > 0) this.#fail("proxy_header_invalid");
         else if (this.#tls === null) this.#enqueuePlain();
@@ -240,8 +246,8 @@ export class Arrival implements HandshakeListener {
 }
 
 /**
- * The PINGREQ packet type (MQTT 5.0, 2.1.2). Packets of this type and higher need no processing once their
- * client has disconnected.
+ * The MQTT packet type number of PINGREQ (MQTT 5.0, 2.1.2). It and the higher types (PINGRESP, DISCONNECT,
+ * AUTH) need no processing once their client has disconnected.
  */
 const PINGREQ = 12;
 const LENGTH_BYTES_MAX = 4;

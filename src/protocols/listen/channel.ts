@@ -14,7 +14,10 @@ export interface Channel {
 /** A stream that buffers input before emitting it, as a WebSocket does until a message is complete. */
 export interface GatheringStream {
   readonly gatheredBytes: number;
-  /** Called after each chunk from the network, with its length. */
+  /**
+   * Called with the size of each chunk that arrives from the network, even if the stream only buffers it and
+   * emits nothing yet.
+   */
   onGathered: (chunkBytes: number) => void;
 }
 

@@ -61,7 +61,10 @@ interface Accepted {
   readonly atMs: number;
 }
 
-/** The time in the accept queue (`Intake`) after which an MQTT client may have given up and reconnected. */
+/**
+ * If an accepted socket has waited unread for this long, its MQTT client may have given up and reconnected.
+ * The socket is then checked for a close before it is served.
+ */
 const STALE_AFTER_MS = 1_000;
 
 export class Ports {
@@ -262,15 +265,21 @@ function listenError(cause: NodeJS.ErrnoException, name: string, host: string, p
  * first packets.
  */
 const BATCH = 32;
-/** The maximum time between starting two batches of connections while new ones keep arriving. */
+/**
+ * During a burst of new connections, accepting more has priority over serving those already accepted. After
+ * this long, one batch of them is served anyway.
+ */
 const WAIT_MS_MAX = 100;
 const BUSY_POLL_MS = 1;
 
 /**
- * Prioritizes accepting connections over processing them. Node accepts one connection per event loop turn, so
- * a burst is accepted quickly only while turns are short. Otherwise the operating system's accept queue
- * overflows, and clients are reset or wait up to a minute for a TCP retry. Accepted sockets therefore wait
- * until that queue is empty, and then start in batches, which share their commits.
+ * Holds back accepted connections during a burst, so that the rest can be accepted quickly.
+ *
+ * Node accepts one connection per event loop turn, and serving clients makes turns long. The operating
+ * system's accept queue would then overflow, and clients would be reset or wait up to a minute for a TCP
+ * retry.
+ *
+ * Once that queue is empty, the connections are served in batches, which can share Raft commits.
  */
 export class Intake<Item> {
   readonly #clock: Clock;
@@ -301,7 +310,7 @@ export class Intake<Item> {
     this.#clock.soon(this.#poll);
   }
 
-  /** Removes and returns the items that have not been started. */
+  /** Empties the queue, and returns the accepted connections that were still waiting to be served. */
   clear(): Item[] {
     return this.#queued.splice(0);
   }

@@ -18,13 +18,16 @@ export interface ConnectionDispatcher {
   /** Called when a port has been opened. `servers` holds one listening server per bound address. */
   opened(name: PortName, bound: BoundAddress, servers: readonly Server[], use: PortUse): void;
   /**
-   * Passes the paused socket to a worker and destroys it, or calls `keep`, after which this process serves
-   * it.
+   * Assigns a new, paused client connection to a process. Normally the socket is passed to a worker, and this
+   * process's handle is closed. If the main process must serve the client itself, `keep` is called instead.
    */
   give(name: PortName, socket: Socket, keep: () => void): void;
 }
 
-/** The callbacks for passing connections to a port from sources other than its original listening servers. */
+/**
+ * The operations of an MQTT or HTTP port that let several processes share it: serving a connection that
+ * another process accepted, and creating a server for a listening socket that another process sent.
+ */
 export interface PortUse {
   /**
    * Accepts a socket from another process. `waitedMs` is how long it has already waited in the main process.

@@ -196,9 +196,11 @@ function dropped(part: string, stored: readonly string[], wanted: readonly strin
 }
 
 /**
- * Returns the changes that make the access rules match the document. Removals of users come first and also
- * delete their grants and limits, so any that the document still lists are added again. Throws
+ * Returns the changes that turn the current access rules into those of an imported document. Throws
  * `invalid_request`.
+ *
+ * Users are removed first, which also deletes their grants and limits. If the document still lists those
+ * grants or limits, later changes add them back.
  */
 export function changesTo(
   rules: AccessRules,

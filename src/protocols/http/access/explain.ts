@@ -20,7 +20,9 @@ export interface Question {
   /** The user name, or "" for an unauthenticated client. */
   readonly user: string;
   readonly right: Permission;
-  /** The topic name. A question about read permission may also give a topic filter. */
+  /**
+   * The topic for which the user's permission is checked. For read permission, it may also be a topic filter.
+   */
   readonly topic: string;
   readonly clientId: string;
   /** Additional groups to assume for the user, as if a token had listed them. */
@@ -31,14 +33,16 @@ export interface Explanation {
   readonly allowed: boolean;
   readonly reason: string;
   /**
-   * The grants that allow the access. If it is denied, all of the user's grants for the requested permission.
+   * The permission grants that explain the decision. If access is allowed, these are the grants that allow
+   * it. If it is denied, they are all of the user's grants of the requested kind, such as all read grants.
    */
   readonly grants: readonly AccessGrant[];
 }
 
 /**
- * Builds the identity to evaluate for the user in question. A user without a password is treated as
- * authenticated by certificate, which gives the same permissions as a token but needs no issuer.
+ * Builds the identity that `user` would have after authenticating, so that its permissions can be explained.
+ * A user without a password is assumed to use a client certificate. That gives the same permissions as a
+ * token, without needing a token issuer.
  */
 function identityOf(rules: AccessRules, { user, groups }: Question): Identity {
   if (user === "") return ANONYMOUS_IDENTITY;

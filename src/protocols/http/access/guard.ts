@@ -37,8 +37,9 @@ interface CachedAuthentication {
   readonly isAuthorization: boolean;
   readonly identity: Identity;
   /**
-   * The monotonic time at which a cached result from the login service expires, or `null` for other methods.
-   * Without it, a busy connection could keep using a password that the service has revoked.
+   * When this cached identity expires, on the monotonic clock, or `null` if the external authentication
+   * service was not involved. Without an expiry, a busy connection could keep using a password that the
+   * service has revoked.
    */
   readonly untilMs: number | null;
 }
@@ -53,8 +54,9 @@ export class Guard {
   readonly tickets: Tickets;
   readonly #context: GuardOptions;
   /**
-   * Identities that come from a ticket or were verified by an edge. They are stored per request, because they
-   * do not apply to the next request on the same connection.
+   * The identities of requests that were authenticated by a signed stream URL (a ticket), or by the edge node
+   * that forwarded them. They are stored per request, because they do not apply to the next request on the
+   * same connection.
    */
   readonly #given = new WeakMap<Request, Identity>();
   readonly #cached = new WeakMap<Socket, CachedAuthentication>();
@@ -78,8 +80,9 @@ export class Guard {
     const header = this.#headerOf(request);
     if (header === "") return ANONYMOUS_IDENTITY;
     const cached = this.#cached.get(request.socket);
-    // Compare the kind of header as well as its value. Otherwise a cookie sent in `Authorization` would count
-    // as verified credentials, and could be exchanged for a new cookie that survives the logout.
+    // Reuse the cached identity only if the same value came in the same header, `Authorization` or `Cookie`.
+    // Otherwise a client could pass off its cookie as a verified password or token, and exchange it for a new
+    // cookie that survives the logout.
     const isSame =
       cached?.header === header && cached.isAuthorization === Boolean(request.headers.authorization);
     if (isSame && cached.untilMs === null) return cached.identity;
@@ -133,8 +136,8 @@ export class Guard {
   }
 
   /**
-   * Makes `admit` authorize a forwarded request with the identity that the edge verified. This applies even
-   * if authentication is enabled only on the edge.
+   * Sets the client identity of a request that an edge node has authenticated and forwarded to this node.
+   * Later permission checks use that identity, even if authentication is disabled on this node.
    */
   useIdentity(request: Request, identity: Identity): void {
     this.#given.set(request, identity);
@@ -216,8 +219,8 @@ export class Guard {
     const { gate } = this.#context;
     const given = this.#given.get(request);
     if (given !== undefined) {
-      // Look up the token's signing key, because an edge may have verified it with a key that this node has
-      // not fetched yet.
+      // If the client authenticated with a token on another node, look up the token's signing key. This node
+      // may not have fetched that key from the issuer yet.
       await gate.authenticator.withdrawals?.lookUpKey(given);
       return given;
     }
@@ -226,8 +229,9 @@ export class Guard {
     const { headers, socket } = request;
     const header = this.#headerOf(request);
     const address = socket.remoteAddress ?? "";
-    // Clear the connection's cached identity. Otherwise password guesses sent through a proxy would be
-    // compared with the cached header, bypassing the rate limit.
+    // Forget the connection's cached credentials before verifying new ones. A proxy shares one connection
+    // among users, so an attacker could otherwise test password guesses against the cached header, bypassing
+    // the limit on failed attempts.
     this.#cached.delete(socket);
     const isAuthorization = Boolean(headers.authorization);
     const identity = await (isAuthorization

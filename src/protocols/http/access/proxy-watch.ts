@@ -41,8 +41,8 @@ export class ProxyWatch {
   }
 
   /**
-   * The evidence of a proxy seen within the last hour. It is `undefined` if there is none, or if
-   * authentication is now enabled.
+   * A description of why a request in the last hour seemed to come through a reverse proxy, such as a header
+   * that proxies add. It is `undefined` if there was no such request, or if authentication is now enabled.
    */
   get sign(): string | undefined {
     const { gate, clock } = this.#context;
@@ -60,8 +60,9 @@ export class ProxyWatch {
 }
 
 /**
- * Describes the evidence that a request came through a proxy, or returns `undefined`. The proxies of web
- * frameworks add no header, so they are detected by inconsistent browser headers.
+ * Returns the reason why a request seems to have come through a proxy, or `undefined` if it does not. The
+ * proxies of web frameworks add no header, so they are detected by inconsistent browser headers.
+ * `mayBeMapped` means that clients may reach the node through a container's port mapping.
  */
 function signOfProxy({ headers, socket }: IncomingMessage, mayBeMapped: boolean): string | undefined {
   const added = PROXY_HEADERS.find((name) => headers[name] !== undefined);
@@ -73,7 +74,8 @@ function signOfProxy({ headers, socket }: IncomingMessage, mayBeMapped: boolean)
   if (site === undefined && mode !== undefined) return "a program has sent it in the name of a browser";
   if (host === undefined) return undefined;
   const isOtherPage = site === "same-origin" && referer !== undefined && referer.split("/")[2] !== host;
-  // Ignore a different port in `Host` if the port may be mapped, as is common for containers.
+  // A port in `Host` that differs from the listening port suggests a proxy. Skip this test if a container's
+  // port mapping could explain the difference.
   const isOtherPort =
     !mayBeMapped && Number(/:(\d+)$/.exec(host)?.[1] ?? socket.localPort) !== socket.localPort;
   return isOtherPage || isOtherPort ? "a browser has sent it to another address" : undefined;

@@ -48,15 +48,17 @@ export function readableFilters(gate: Gate, identity: Identity, asked: FilterSet
 export function reauthorizeFilters(gate: Gate, identity: Identity, before: FilterSet): FilterSet | null {
   const permissions = gate.permissionsOf(identity);
   if (!permissions.mayReadAll(before.filters.map(({ filter }) => filter))) return null;
-  // Refresh the limits in the user's usage account. Otherwise an idle user would still show the old limits.
+  // Pass the user's new limits to the quota tracker, which is a side effect of `of`. Otherwise it would keep
+  // reporting the old limits for an idle user.
   gate.usage.of(identity.user, permissions.limits);
   const readable = narrowed(permissions, before);
   return isTooLarge(readable) ? null : readable;
 }
 
 /**
- * Runs `open` through `Usage.withCapacity`, requesting quota for one stream: one connection, plus a
- * subscription per filter. `open` must check the quota by calling `checkStreamQuota`.
+ * Requests enough of the user's node-wide quota for one event stream, then calls `open`. A stream needs one
+ * connection, plus one subscription per topic filter. The quota may still be exhausted, so `open` must call
+ * `checkStreamQuota`.
  */
 export function withStreamQuota<Result>(
   gate: Gate,
@@ -69,8 +71,8 @@ export function withStreamQuota<Result>(
 }
 
 /**
- * Returns the user's usage account. Throws `quota_exceeded` if another stream would exceed the user's
- * connection or subscription limit.
+ * Throws `quota_exceeded` if one more event stream would exceed the user's connection or subscription limit.
+ * Otherwise returns the user's quota counters, unchanged.
  */
 export function checkStreamQuota(gate: Gate, identity: Identity, { asked }: FilterSet): UserAccount {
   const account = gate.usage.of(identity.user, gate.permissionsOf(identity).limits);
@@ -85,7 +87,8 @@ export function checkStreamQuota(gate: Gate, identity: Identity, { asked }: Filt
 }
 
 /**
- * Counts a stream as a connection and its filters as subscriptions, until the returned function is called.
+ * Adds an event stream to its user's quota usage: one connection, plus one subscription per topic filter.
+ * Returns a function that releases them.
  */
 export function reserveStreamQuota(account: UserAccount, { asked: { length } }: FilterSet): () => void {
   account.connections += 1;

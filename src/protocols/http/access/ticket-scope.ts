@@ -1,6 +1,6 @@
 /**
- * Rewrites a request that carries a stream ticket into an ordinary request for the stream that the ticket
- * authorizes.
+ * Turns `GET /stream?ticket=...` into an ordinary event stream request. A ticket is a signed token that
+ * contains a client's identity and the topics to stream.
  */
 import type { IncomingMessage } from "node:http";
 import { ANONYMOUS_IDENTITY } from "../../../base/access/model.js";
@@ -40,8 +40,10 @@ function queryWithin({ topics, presence, info, grace }: TicketScope, asked: Quer
 }
 
 /**
- * Applies a ticket's identity and parameters to the request, so that the route can treat it like any other.
- * The ticket's value is removed from the URL so that it cannot be logged or quoted. The parameter name
+ * Verifies the signed token in `?ticket=`, and gives the request the identity and query parameters that the
+ * token contains.
+ *
+ * The token is removed from the URL, so that it cannot appear in logs or errors. An empty `ticket` parameter
  * remains, because CORS handling checks for it.
  */
 export async function redeemTicket(

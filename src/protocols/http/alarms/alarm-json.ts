@@ -121,7 +121,8 @@ type Clocks = Pick<NodeBroker, "state" | "nowMs">;
 export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<typeof alarmSchema> {
   const { name, settings, criteria, counts, mutedUntilMs, watches } = rule;
   const { raised, unreadable } = counts;
-  // A `silent` rule has a running timer for every healthy topic, so do not report those topics as waiting.
+  // Count the topics whose alarm condition is true, but not yet for long enough. Report 0 for a rule that
+  // detects silence, because every healthy topic has a running timer there.
   const waiting = criteria.when === null ? 0 : counts.waiting;
   const listed = new Set<Watch>();
   const list = (total: number, isWanted: (watch: Watch) => boolean): void => {

@@ -33,7 +33,10 @@ import {
 } from "./alarm-json.js";
 import { collectLastReadings, type LastReadings } from "./last-readings.js";
 
-/** The number of topics per `watch-topics` command. This bounds the alarms that one log entry publishes. */
+/**
+ * The number of existing topics that one Raft log entry registers with an alarm rule. Each topic may raise an
+ * alarm at once, so this limits the alarm messages that one entry publishes.
+ */
 const PAGE_TOPICS = 250;
 const NAMED_MAX = 100;
 const LISTED_MAX = 100_000;
@@ -74,7 +77,10 @@ function alarmCountsOf(rule: AlarmRule, { broker }: RouteContext): AlarmCounts {
   return { topics: watched, raised, waiting, unreadable, raisedTopics };
 }
 
-/** Returns whether a topic's silence or alarm condition has lasted for the rule's duration at `nowMs`. */
+/**
+ * Returns whether a topic's alarm is due at `nowMs`. That is the case once the topic has been silent, or has
+ * met the alarm rule's `when` condition, for `forMs` milliseconds.
+ */
 function isOverdue(
   { when, forMs }: AlarmSettings,
   { verdict, countedFromMs }: LastReading,
@@ -131,7 +137,10 @@ function warningsOf(
   ].filter((warning) => warning !== false);
 }
 
-/** Sets an alarm rule, then submits the last reading of each matching topic so that the rule watches it. */
+/**
+ * Creates or replaces an alarm rule, and applies it to the topics that already exist. The newest message of
+ * each matching topic is evaluated here, and the results are committed in batches.
+ */
 async function set(
   context: RouteContext,
   request: IncomingMessage,
@@ -228,8 +237,8 @@ export const alarmRoutes: readonly Route[] = [
       await context.cluster.readBarrier();
       const present = context.broker.state.alarms.get(name);
       const previous = present ? settingsJson(name, present.settings) : null;
-      // Skip a rule that is already set with the same settings. Repeating the request thus does not bring
-      // back the topics that were removed with /alarms/NAME/forget.
+      // Change nothing if the alarm rule already exists with the same settings. Setting it again would resume
+      // monitoring the topics that an operator removed with /alarms/NAME/forget.
       const isSet = present?.isComplete === true && isSameSettings(present.settings, settings);
       let found: LastReadings = { readings: [], passedOver: 0 };
       if (!isSet)

@@ -13,11 +13,14 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { HttpContext } from "../context.js";
 
 export interface LastReadings {
-  /** The last reading of each topic to watch, newest first. */
+  /**
+   * For each topic that the alarm rule will monitor, the result of evaluating the rule on the topic's last
+   * message. The most recent messages come first.
+   */
   readonly readings: readonly LastReading[];
   /**
-   * The number of topics that match a wildcard filter but are not watched yet, because their last message
-   * does not meet the rule's `where` conditions.
+   * The number of topics that match the alarm rule's wildcard filter, but that it does not monitor yet. Their
+   * last message fails the rule's `where` conditions, which select the messages that count.
    */
   readonly passedOver: number;
 }

@@ -25,8 +25,8 @@ const WORKERS =
   "there is no such consumer, or the client is neither its user (`as`) nor one of its workers; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
 
 /**
- * Returns whether a client may pull from the consumer. Unlike `mayPull`, this also rejects expired
- * credentials and tokens whose signing key was withdrawn.
+ * Returns whether a client may currently pull messages from the consumer. Besides checking the permission,
+ * this rejects expired credentials and tokens whose signing key the issuer has withdrawn.
  */
 export function isAuthorizedWorker(
   { broker, gate }: Context,
@@ -80,8 +80,8 @@ const DUE_TO_LAG: ReadonlySet<string> = new Set([
  */
 export function pulledConsumer(context: Context, identity: Identity, name: string): Consumer {
   const consumer = consumerOfWorker(context, identity, name, "pull from");
-  // Reject webhooks and bridges: the node that pushes them would mistake a client's acknowledgement for one
-  // of its own.
+  // Clients may not pull from a consumer that delivers to a webhook or a bridge. The delivering node would
+  // mistake a client's acknowledgement for that of its own delivery.
   if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
   return consumer;
 }

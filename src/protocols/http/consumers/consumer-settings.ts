@@ -222,8 +222,9 @@ export function patchConsumerSettings(
   const settings: ConsumerSettings = {
     filters: [...new Set(filters)],
     user: given.as === undefined ? before.user : (given.as ?? ""),
-    // When a consumer switches between pull and push, values that were at their default move to the new
-    // default. Otherwise a webhook endpoint would get 1,000 concurrent requests.
+    // When a consumer changes between pull and push delivery, a setting that had the old mode's default gets
+    // the new mode's default. Otherwise a webhook would inherit the pull default for `maxOpen`, and receive
+    // 1,000 concurrent requests.
     order: given.order ?? (before.order === was.order || isBridged ? is.order : before.order),
     maxOpen: given.maxOpen ?? (before.maxOpen === was.maxOpen ? is.maxOpen : before.maxOpen),
     ackWaitMs: given.ackWaitSeconds === undefined ? before.ackWaitMs : millisecondsOf(given.ackWaitSeconds),
@@ -248,8 +249,9 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Routing
   const earlier = isBridgeDestination(before.destination) ? readBridge(before.destination) : null;
   const bridge = makeBridge(name, given, earlier);
   const mapped = mappedFilters(bridge.mappings, "out");
-  // Separate the consumer's own filters from those derived from mappings. The stored list contains both, and
-  // so does a list that a client has read and sends back.
+  // A bridge's filter list mixes the filters that the user gave with those generated from its topic mappings.
+  // Identify the generated ones, so that they can be replaced. A request may contain them too, if the client
+  // sends back a list that it has read.
   const ofMappings = given.filters === undefined ? mappedFilters(earlier?.mappings ?? [], "out") : mapped;
   const own = (given.filters ?? before.filters).filter((filter) => !ofMappings.includes(filter));
   checkTopics(own, bridge);
@@ -309,8 +311,9 @@ export function assertSettingsSupported(clusterVersion: number, given: Given): v
 }
 
 /**
- * Removes the `hasOwnRetries` flag from the settings while older members may be unable to decode it. Retry
- * settings that differ from the defaults count as explicitly set even without the flag.
+ * Returns a consumer's settings in a form that every cluster member can decode. Below cluster version
+ * `SET_ASIDE_SINCE`, this drops `hasOwnRetries`, which records that the user chose the retry settings. Values
+ * that differ from the defaults count as chosen even without it.
  */
 export function storable(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
   const { hasOwnRetries: _flag, ...older } = settings;
@@ -318,9 +321,11 @@ export function storable(clusterVersion: number, settings: ConsumerSettings): Co
 }
 
 /**
- * Throws `invalid_request` if the consumer's user may read no topic of one of its filters, or may write no
- * topic of a bridge's incoming filter. The consumer would wait forever for those messages, and the bridge
- * would drop them.
+ * Checks the permissions of the user on whose behalf a consumer runs. Throws `invalid_request` unless:
+ *
+ * - Each topic filter matches some topic that the user may read. Otherwise the consumer would wait forever.
+ * - Each incoming filter of a bridge matches some topic that the user may write. Otherwise the bridge would
+ *   drop the messages.
  */
 export function assertUserPermissions(
   access: AccessRules,

@@ -12,8 +12,8 @@ import type { HttpContext } from "../context.js";
 import { consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
 
 /**
- * Constants for estimating a response's size: the approximate bytes of a JSON record without its payload and
- * properties, and the factor by which JSON encoding enlarges those two.
+ * The approximate size of one message's JSON in a pull response, excluding its payload and properties. Their
+ * size is multiplied by `JSON_GROWTH` and added, to estimate the response's memory.
  */
 const RECORD_BYTES = 200;
 const JSON_GROWTH = 1.5;
@@ -34,8 +34,8 @@ export class OpenPulls {
     context.gate.onChange((isTouched) => {
       for (const { name, identity, pull } of this.#open) {
         if (!isTouched(identity)) continue;
-        // Refresh the user's limits, so that a new limit counts the pulls that are already waiting, including
-        // those in the node's other processes.
+        // Pass the user's changed limits to the quota tracker. A newly set connection limit then also counts
+        // the pull requests that are already waiting, in any of the node's processes.
         context.gate.usage.of(identity.user, context.gate.permissionsOf(identity).limits);
         const consumer = context.consumers.byName(name);
         if (consumer !== undefined && !isAuthorizedWorker(context, identity, consumer)) pull.cancel();
@@ -44,8 +44,9 @@ export class OpenPulls {
   }
 
   /**
-   * Leases messages for one pull request. The caller must have checked the permission, and must send the
-   * messages. The leases are released unless `response` is written completely with status 200.
+   * Fetches a consumer's next messages for an HTTP pull request, and leases them to that client. The caller
+   * must have checked the client's permission, and must send the messages. Unless `response` is written
+   * completely with status 200, they become available for redelivery.
    */
   async pull(
     response: ServerResponse,
@@ -57,8 +58,9 @@ export class OpenPulls {
     const { limits } = gate.permissionsOf(identity);
     if (asked.waitMs === 0 || !gate.usage.mustAsk(limits, "connections"))
       return this.#pull(response, consumer, identity, asked);
-    // Look the consumer up again after the node-wide quota check: it may be deleted, or the permission
-    // revoked, while the check is in progress.
+    // A pull request that waits counts against the user's connection quota, and that check is asynchronous.
+    // Look the consumer up again afterwards, because it may have been deleted, or the client's permission
+    // revoked.
     return gate.usage.withCapacity(identity.user, limits, { connections: 1, subscriptions: 0 }, () =>
       this.#pull(
         response,
@@ -112,8 +114,8 @@ export class OpenPulls {
   }
 
   /**
-   * Completes all pulls immediately with no messages, and closes their connections so that the workers move
-   * to another node.
+   * Ends every waiting pull request with an empty result. Their connections are closed too, so that the
+   * clients can reconnect to another node.
    */
   endAll(): void {
     for (const { response, pull } of this.#open) {

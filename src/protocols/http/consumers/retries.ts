@@ -91,9 +91,9 @@ export function retriesOf(
 }
 
 /**
- * Returns whether a request only repeats the consumer's current `maxAttempts` and `backoffSeconds`. A client
- * that is unaware of `ownRetries` may read both and write them back, which must not mark them as explicitly
- * set.
+ * Returns whether an update only repeats a consumer's current `maxAttempts` and `backoffSeconds`. A client
+ * may read all settings and write them back unchanged. That must not turn default retry settings into ones
+ * that count as chosen by the user.
  */
 export function isEcho(
   before: RetrySettings | undefined,

@@ -25,7 +25,10 @@ export interface RangeEnd {
   readonly text: string;
   /** The exclusive end time in milliseconds since 1970, or `Infinity` if the end was not given as a time. */
   readonly beforeMs: number;
-  /** The last position in the range, or `Infinity` if the end was not given as an event id. */
+  /**
+   * The position of the last message that a history request may return, if its `?before=` is an event id.
+   * Otherwise it is `Infinity`.
+   */
   readonly through: number;
 }
 
@@ -44,8 +47,8 @@ export function parseRangeEnd(
   if (text === "now") return open;
   if (EVENT_ID.test(text)) {
     const position = broker.positionOf(text);
-    // If the id's message was lost in a restore, the id already resolves to the last older message, so
-    // include that position.
+    // `?before=` excludes the message that it names, so subtract one. The exception is a message that was
+    // lost in a restore from backup: `position` then already refers to an earlier message.
     return { ...open, through: isLost(text, position) ? position : Math.max(0, position - 1) };
   }
   const nowMs = broker.dateMs();
@@ -57,7 +60,10 @@ export function parseRangeEnd(
   return { ...open, text: String(beforeMs), beforeMs };
 }
 
-/** Resolves the end of a range to the range's last position, which is at most `head`. */
+/**
+ * Converts a history request's `?before=` limit, a time or an event id, into the last message position to
+ * read. The result is at most `head`, the newest position when the request began.
+ */
 export async function resolveRangeEnd(
   context: { readonly broker: NodeBroker },
   response: { readonly destroyed: boolean },

@@ -12,7 +12,10 @@ import { readWithRetentionRetry } from "./retention-retry.js";
 import type { HistorySource } from "./source.js";
 
 export interface HistoryPageQuery {
-  /** The position after which the page starts. It applies only if `history` is `null`. */
+  /**
+   * The page contains only messages after this position. It is ignored if `history` is set, which selects the
+   * start by `?last=` or `?since=` instead.
+   */
   readonly after: number;
   readonly history: ReplayWindow | null;
   readonly end: RangeEnd | null;
@@ -23,12 +26,15 @@ export interface HistoryPageQuery {
 
 export interface FoundPage extends ReadPage {
   /**
-   * The last position of the range. A stream that starts after it continues from the last page without
-   * duplicates or gaps.
+   * The message position at which the requested history ends, across all its pages. A client that has read
+   * every page can open an event stream after this position, without duplicates or gaps.
    */
   readonly through: number;
   readonly isLast: boolean;
-  /** Whether the page was counted backwards from the end of the range, and older messages exist. */
+  /**
+   * Whether there are messages older than this page. It is true only if the page was selected backwards from
+   * the end of the requested history.
+   */
   readonly hasOlder: boolean;
 }
 
@@ -48,8 +54,8 @@ export function findPage(
     source,
     end: query.end,
     read: (from) => pageOf(context, response, from, query),
-    // A request with an `after` cursor needs no second read, because its response reports removed messages as
-    // a gap.
+    // An empty page is read again, in case retention deleted its messages during the read. That is
+    // unnecessary with `?after=`, because the response then tells the client about deleted messages.
     isEmpty: ({ messages, isLast }) =>
       messages.length === 0 && isLast && query.after === 0 && query.history?.last !== 0,
   });
@@ -101,7 +107,8 @@ async function pageOf(
 }
 
 /**
- * Returns the newest messages that fit in `BACKWARD_BYTES_MAX`, and at least one unless the list is empty.
+ * Drops the oldest of `messages` until the rest total at most `BACKWARD_BYTES_MAX` bytes. The newest message
+ * is always kept.
  */
 function newestThatFit(messages: readonly StoredMessage[]): readonly StoredMessage[] {
   let bytes = 0;

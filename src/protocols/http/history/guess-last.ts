@@ -16,14 +16,18 @@ export const GUESSED_MIN = 100;
 const SAMPLE_MESSAGES = 16;
 
 interface Reader {
-  /** Returns the position just before the newest `last` messages at or below `through`. */
+  /**
+   * Counts `last` messages backwards from position `through`, and returns the position just before the oldest
+   * of them.
+   */
   search(last: number, through: number): Promise<number>;
   read(after: number, limit: number, through: number): Promise<ReadPage>;
 }
 
 /**
- * Returns exactly the newest `last` messages at or below `through`, by estimating where they start. Returns
- * `null` if the estimate was far off, or the messages do not fit in a page.
+ * Reads a topic's most recent messages, estimating their start position instead of searching for it. `last`
+ * is the number of messages, and `through` is the highest position to include. Returns `null` if the estimate
+ * was far off, or the messages do not fit in one page.
  */
 export async function guessLast(
   { search, read }: Reader,
@@ -33,8 +37,8 @@ export async function guessLast(
   const distance = (through - (await search(SAMPLE_MESSAGES, through))) / (SAMPLE_MESSAGES - 1);
   const guess = Math.max(0, Math.floor(through - last * distance));
   const newer = await read(guess, 2 * last, through).catch((error: unknown) => {
-    // Fall back to the exact search: the estimated range may include damaged messages that were not
-    // requested.
+    // Return `null`, so that the caller searches for the exact start position. The estimated start may be too
+    // early, and the read may have failed on corrupt messages that the client did not ask for.
     if (error instanceof JangadaError && error.code === "not_ready") return null;
     throw error;
   });

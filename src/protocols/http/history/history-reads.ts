@@ -13,8 +13,8 @@ import { RequestQueue } from "../request-queue.js";
 const QUIET_RATE = 50;
 const RATE_WINDOW_MS = 100;
 /**
- * The maximum time for which one page read blocks the queue. A slower read may be waiting for a repair or for
- * a member, and must not delay all the others.
+ * How long one history read may hold up the reads queued behind it. After that, the next one starts anyway,
+ * because a slow read may only be waiting for another node or for the repair of a corrupt file.
  */
 const TURN_MS_MAX = 100;
 /**
@@ -36,8 +36,11 @@ export class HistoryReads {
   }
 
   /**
-   * Runs `read`, queueing it first if the publish rate is high. `limit` is the maximum number of messages
-   * that it reads. Rejects if the client has disconnected, or if a large page times out in the queue.
+   * Runs one read of stored messages. While the publish rate is high, it first waits in a queue, so that live
+   * traffic has priority.
+   *
+   * `limit` is the read's maximum message count. After too long a wait, a small read runs anyway and a large
+   * one is rejected. Also rejects if the client has disconnected.
    */
   async run<Page>(
     user: string,

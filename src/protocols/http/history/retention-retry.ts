@@ -1,8 +1,9 @@
 /**
- * Retries a history read that raced with retention. A read stops at the position that was newest when it
- * began. While it runs, retention may remove all of its messages to free space for newer ones, especially on
- * an edge that lags behind its member. Without a retry, the client would see an empty topic that was never
- * empty.
+ * Retries a history read whose messages retention deleted while it ran.
+ *
+ * A read ignores messages published after it began. Retention may meanwhile delete all the older ones to make
+ * space, which is most likely when reading through a lagging edge node. Without a retry, the client would see
+ * an empty topic that was never empty.
  */
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { RangeEnd } from "./before.js";
@@ -12,13 +13,17 @@ export interface RetryableRead<Result> {
   readonly source: HistorySource;
   readonly end: RangeEnd | null;
   read(source: HistorySource): Promise<Result>;
-  /** Returns whether the result has no messages and reports no gap. */
+  /**
+   * Returns whether a read's result would make the history look empty: it has no messages, and does not tell
+   * the client that any were deleted.
+   */
   isEmpty(result: Result): boolean;
 }
 
 /**
- * Runs `read`, and repeats it once if it found nothing while new messages arrived in the range. One retry is
- * enough, because retention runs are seconds apart.
+ * Runs a history read, and repeats it if it found nothing although matching messages were published
+ * meanwhile. Retention may have deleted the older messages during the read. One retry is enough, because
+ * retention runs are seconds apart.
  */
 export async function readWithRetentionRetry<Result>(
   broker: Pick<NodeBroker, "head" | "dateMs">,

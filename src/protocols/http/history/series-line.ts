@@ -47,13 +47,16 @@ export interface LineQuery {
   readonly topic: TopicView;
   readonly source: HistorySource;
   readonly path: FieldPath;
-  /** The minimum step, which applies when the request leaves the choice of step to the node. */
+  /**
+   * The shortest interval between the points of the time series, in milliseconds. It applies only if the
+   * request has no `?step=`, so that the node chooses the interval.
+   */
   readonly leastStepMs: number;
 }
 
 export interface FoundLine {
   readonly stepMs: number;
-  /** The last stream position in the range that was read. */
+  /** The message position at which the range covered by this time series ends. */
   readonly through: number;
   readonly line: SeriesLine;
 }
@@ -89,7 +92,8 @@ export async function readLine(
       const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
       return inTurn(() => responseBudget.make(response, source.pageBytes, read));
     },
-    // A scan bypasses the queue of history reads, because it does almost no work on this thread.
+    // Unlike a page read, a scan of the stored messages is not queued to give live traffic priority, because
+    // it does almost no work on the main thread.
     scan(after, upTo, plan) {
       assertClientConnected(response);
       return broker.messages.scan(
@@ -103,8 +107,8 @@ export async function readLine(
   };
   const beforeMs = end?.beforeMs ?? Number.POSITIVE_INFINITY;
   const isStored = selection.time === "stored";
-  // With device timestamps, read beyond the end of the range: a reading that was taken within the range may
-  // have been stored at any later time.
+  // If the time series uses timestamps supplied by devices, also read the messages stored after `?before=`. A
+  // device may upload a measurement long after taking it.
   const readsOn = isByTime && Number.isFinite(beforeMs) && !isStored;
   const plan = {
     ...{ ...asked, selection, sinceMs, beforeMs, leastStepMs, after },

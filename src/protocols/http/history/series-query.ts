@@ -80,8 +80,8 @@ export const seriesQuery = {
 export interface SeriesRequestOptions {
   readonly kind: SeriesKind;
   /**
-   * Whether the request has a parameter that an older node would ignore. If so, the response includes `kind`,
-   * which shows that the node understood the request.
+   * Whether the time series request uses a parameter that older releases silently ignore. If so, the response
+   * includes a `kind` field, from which the client can tell that the parameter was applied.
    */
   readonly isNew: boolean;
   readonly hasSum: boolean;

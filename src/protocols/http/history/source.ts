@@ -4,16 +4,19 @@ import type { FilterSet } from "../../../topics/filter-set.js";
 
 export interface HistorySource {
   readonly filters: FilterSet;
-  /** The newest position of the stream when the request began. */
+  /** The position of the newest message across all topics when the request began. */
   readonly head: number;
-  /** An upper bound on the positions of the source's messages. */
+  /** An upper bound on the position of the newest message in the requested topics. */
   readonly newest: number;
-  /** The estimated memory that one page needs, in bytes. */
+  /**
+   * The estimated memory, in bytes, for one page of messages from `read`. It is reserved before the page is
+   * read.
+   */
   readonly pageBytes: number;
   read(after: number, limit: number, through: number): Promise<ReadPage>;
   /**
-   * Returns a copy of this source that includes the messages published since it was created. Throws
-   * `topic_not_found` if the topic was deleted.
+   * Returns a new `HistorySource` for the same topics, which also covers the messages published since this
+   * one was created. Throws `topic_not_found` if the topic was deleted.
    */
   renewed(): HistorySource;
 }

@@ -6,8 +6,8 @@
 /** Matches a valid HTTP media type (RFC 9110, 8.3.1). MQTT allows any text as a content type. */
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+(?: *;[ -~]*)?$/;
 /**
- * Matches script content types. It is not anchored, because a browser uses the last type of a comma-separated
- * list.
+ * Matches a `Content-Type` that a browser would run as a script. It matches anywhere in the value, because a
+ * browser uses the last type of a list such as `text/plain, text/javascript`.
  */
 const SCRIPT_TYPE = /(?:java|ecma|j|live)script/i;
 

@@ -1,7 +1,7 @@
 /**
- * Reads and writes a message's `Marks`: its SSE event name, and whether it ends a stream. Both are stored as
- * MQTT 5 user properties, which any publisher can set to any text, so the name is validated again when it is
- * read.
+ * Reads and writes the two MQTT 5 user properties that affect event streams: `jangada-event` sets a message's
+ * SSE event name, and `jangada-end` flags the final message. Any publisher can set them to any text, so the
+ * event name is validated again when it is read.
  */
 
 import { invalid } from "../../../base/errors.js";

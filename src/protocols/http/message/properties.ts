@@ -261,7 +261,8 @@ export function propertyHeaders({
 }
 
 /**
- * Selects by rank the header lines that fit within the size limit, and returns them in their original order.
+ * Drops message property headers as needed to stay within `limits.propertyHeaderBytesMax`. Headers with a
+ * lower `rank` have priority. The remaining ones keep their original order.
  */
 function fitting(all: readonly HeaderLine[]): readonly HeaderLine[] {
   let remainingBytes: number = limits.propertyHeaderBytesMax;

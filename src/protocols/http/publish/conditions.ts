@@ -49,8 +49,9 @@ export function conditionsOf({ headers }: RequestHead, topic: string): readonly 
 }
 
 /**
- * Wraps a publish and its conditions in a transaction command. `expiresSeconds` is 0 for no expiry. See
- * `ImmediateWrite` for `patchedBytesMax`.
+ * Builds a transaction command that publishes only if the conditions on the retained message hold.
+ * `expiresSeconds` is 0 for no expiry. A nonzero `patchedBytesMax` makes the payload a JSON Merge Patch, and
+ * limits the size of the patched result.
  */
 export function conditionalWrite(
   publish: PublishCommand,
@@ -59,7 +60,8 @@ export function conditionalWrite(
   patchedBytesMax = 0,
 ): TransactionCommand {
   const { topic, messages, idempotency } = publish;
-  // Check only the last message of a batch, because that is the one that is retained.
+  // Reject an empty payload with an expiry: it looks like an attempt to take a lock, but would delete the
+  // retained message. In a batch, only the last message is retained, so only it is checked.
   if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0) throw invalid(EMPTY_LOCK);
   return {
     kind: "transaction",
@@ -72,10 +74,11 @@ export function conditionalWrite(
 }
 
 /**
- * Checks a transaction for attempts to take a lock with an empty payload, which would delete the retained
- * message instead. Throws `invalid_request` if the write requires the message to be absent. Other conditions
- * only cause a warning, because the JavaScript client's `update` clears a value, present or not, with the
- * options that it writes one with.
+ * Detects a mistake in taking a lock, which is a conditional write of an expiring retained message. With an
+ * empty payload, that write would delete the retained message instead.
+ *
+ * Throws `invalid_request` if the condition is that no retained message exists. Other conditions only cause a
+ * warning, because the JavaScript client's `update` sends such writes on purpose to clear a value.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {
@@ -112,8 +115,9 @@ export function warnOfLostExpiry(
 }
 
 /**
- * Converts a failed command result into an error. `topic` and `part` identify the condition that failed, if
- * any. `topic` is `undefined` if the condition was a job receipt.
+ * Converts the result of a failed write into the error for the client. If a precondition failed, `part` says
+ * where it is in the request, and `topic` names the topic that it tested. `topic` is `undefined` if the
+ * transaction failed to acknowledge a consumer's job instead.
  */
 export function errorOf(
   broker: Pick<NodeBroker, "eventId">,

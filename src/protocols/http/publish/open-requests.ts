@@ -28,8 +28,8 @@ import type { RequestTarget } from "./request-target.js";
 const CORRELATION_BYTES = 16;
 
 /**
- * A waiting request counts once against the limit of waiting requests per this many bytes of URL and headers,
- * because they stay in memory while it waits.
+ * A request that waits for a reply takes one slot for each 4 KiB of its URL and headers, because they stay in
+ * memory meanwhile. The node has `waitingRequestsMax` slots in total.
  */
 const HEAD_BYTES_PER_SLOT = 4_096;
 const HEADER_OVERHEAD_BYTES = 64;
@@ -99,10 +99,11 @@ export class OpenRequests {
     );
     const { client } = target;
     if (client === null || broker.state.sessions.byClientId(client)?.owner) return;
-    // Catch up with the leader, because the target client may have just connected to another node.
+    // The MQTT client named in `?client=` seems to be offline. Catch up with the leader before rejecting the
+    // request, because that client may have just connected to another node.
     await cluster.readBarrier();
-    // Accept a retry with a known idempotency key even if the target client is offline, because the first
-    // attempt may have restarted the device.
+    // If the idempotency key shows that this request was already published, accept it even though the
+    // addressed device is offline. The first attempt may have been a command that restarted the device.
     if (
       broker.state.sessions.byClientId(client)?.owner ||
       (key !== undefined && broker.state.knowsKey(topic, key))
@@ -166,7 +167,8 @@ export class OpenRequests {
   #reserveSlots({ identity, request, response }: PendingRequest): void {
     const { broker, gate, waitingRequestsMax: max } = this.#context;
     const { user } = identity;
-    // Skip a destroyed response, because it would never emit the `close` event that releases the quota.
+    // Reserve no quota if the client has already disconnected. The response would never emit the `close`
+    // event that releases it.
     if (response.destroyed) return;
     const account = gate.usage.of(user, gate.permissionsOf(identity).limits);
     if (!account.hasCapacity("connections", 1))
@@ -224,8 +226,9 @@ export class OpenRequests {
   }
 
   /**
-   * Charges the reply to the response memory budget. If it does not fit, throws `outcome_unknown`, because
-   * `overloaded` would wrongly imply that the request was not published.
+   * Counts the reply of a request-reply call against the memory limit for unread HTTP responses. If it does
+   * not fit, throws `outcome_unknown`. The usual `overloaded` would wrongly tell the client that its request
+   * message was never published.
    */
   #countResponse(response: ServerResponse, bytes: number): void {
     try {

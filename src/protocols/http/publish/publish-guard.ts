@@ -15,8 +15,8 @@ export interface IncomingPublish {
   readonly request: RequestHead;
   readonly topic: string;
   /**
-   * The bytes charged to the user's rate limit, along with one message, before the body is read. `confirm`
-   * charges any remainder.
+   * The expected payload size, which is counted against the user's rate limit before the request body is
+   * read. If the actual payload is larger, `PublishGuard.confirm` counts the difference.
    */
   readonly expectedBytes: number;
   /**
@@ -50,8 +50,9 @@ export async function withinRate(
 }
 
 /**
- * Charges the user's rate limit for messages and bytes beyond those charged before the body was read. Any
- * resulting delay applies to the user's next publish.
+ * Counts messages and bytes against the user's publish rate limit, without waiting. Use it for amounts that
+ * are known only after the request body has been read. If they exceed the limit, the user's next publish is
+ * delayed.
  */
 export function chargeRate({ gate }: HttpContext, identity: Identity, messages: number, bytes: number): void {
   const { limits } = gate.permissionsOf(identity);

@@ -83,8 +83,9 @@ function isAcknowledged(query: Query): boolean {
 }
 
 /**
- * The OpenAPI schemas of the publish query parameters. `publishTargetOf` parses them by hand for speed,
- * because a large fleet uses more URLs than the cache holds.
+ * The query parameters of a publish, as documented in OpenAPI. These schemas do not parse requests:
+ * `publishTargetOf` does that by hand, which is faster. Speed matters because many devices can overflow the
+ * cache of parsed URLs.
  */
 export const publishQuery = {
   retain: z
@@ -155,8 +156,8 @@ export class PublishTargets {
   }
 
   /**
-   * Returns whether the URL is a valid publish URL. It parses uncached URLs too, because a large fleet has
-   * more topics than the cache holds.
+   * Returns whether `url` is a valid URL for `POST /topics/:topic/messages`. A URL that is not in the cache
+   * of parsed URLs is parsed now, because there may be more topics than the cache holds.
    */
   isValid(url: string): boolean {
     if (this.#known.has(url)) return true;

@@ -129,7 +129,8 @@ function optionsOf({ target, contentType, properties, conditions, requested }: H
   if (target.delay !== null) parts.push(target.delay);
   if (target.marks !== null) parts.push(target.marks);
   if (conditions.length > 0) parts.push(conditions);
-  // Exclude the timeout, so that a retry can pass only its remaining time.
+  // Leave a request-reply call's timeout out of the idempotency digest, so that a retry with a shorter
+  // timeout still counts as the same request.
   if (requested !== null) parts.push([requested.reply, requested.match]);
   return parts;
 }
@@ -173,7 +174,8 @@ function commandOf(
  * and only the last message gets the flag.
  */
 function marked(messages: readonly OutgoingMessage[], { event, end }: Marks): OutgoingMessage[] {
-  // Cache the results, so that messages that share one properties buffer still share one afterwards.
+  // Maps each original properties buffer to its version with the event name added. Messages that shared one
+  // buffer thus still share one afterwards.
   const named = new Map<Uint8Array, Uint8Array>();
   return messages.map((message, nth) => {
     const own = message.properties;
@@ -251,8 +253,8 @@ export class PublishRoute {
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = exchangeOf(request, response, head, expectedBytes);
-      // A pipelined publish is always queued. With an empty body it could otherwise overtake one whose body
-      // is still unread.
+      // Always queue a pipelined publish behind the earlier ones on its connection. If its body is empty, it
+      // could otherwise be published before an earlier request whose body is still unread.
       const identity =
         response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
       if (identity === undefined) this.#readLater(exchange);
@@ -263,8 +265,9 @@ export class PublishRoute {
   }
 
   /**
-   * Handles a publish whose body has already arrived. Returns false, without publishing or responding, if the
-   * request is invalid or would have to wait.
+   * Tries to publish immediately, for a request whose whole body has already arrived. Returns false, without
+   * publishing or responding, if the request is invalid or must wait, for example for authentication or a
+   * rate limit.
    */
   take(response: WholeResponse, body: Buffer): boolean {
     const request = response.req;

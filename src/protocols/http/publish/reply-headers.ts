@@ -14,8 +14,8 @@ import { PropertyHeader, propertyHeaders } from "../message/properties.js";
  */
 export function replyHeaders(reply: Reply, replyTopic: string | undefined): OutgoingHttpHeaders {
   const { [PropertyHeader.ResponseTopic]: topic, ...properties } = propertyHeaders(reply);
-  // Omit a Response Topic that the node generated itself. Many responders simply echo the request's
-  // properties.
+  // Pass on the reply's Response Topic only if the responder chose it. Many responders copy the request's
+  // properties into the reply, including the Response Topic that this node generated.
   const isOwnTopic = typeof topic === "string" && !decodeURIComponent(topic).startsWith(REPLY_PREFIX);
   return {
     ...properties,

@@ -1,4 +1,7 @@
-/** Parses the query parameters that request-reply has in addition to those of a publish. */
+/**
+ * Parses the query parameters that are specific to a request-reply call (`POST /topics/:topic/requests`):
+ * `timeout`, `reply`, `match` and `client`.
+ */
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../base/fields/syntax.js";
@@ -100,7 +103,10 @@ function matchOf(query: Query): FieldPath | null {
   return parseFieldPath(match, (cause) => invalid(`?match= ${cause}: it is ${FIELD_RULE}`));
 }
 
-/** Throws `invalid_topic` or `invalid_request`. */
+/**
+ * Parses the options of a request-reply call from its URL, such as the timeout and the reply topic. `topic`
+ * is where the request will be published. Throws `invalid_topic` or `invalid_request`.
+ */
 export function requestTargetOf(url: string, topic: string): RequestTarget {
   assertWritable(topic);
   const query = new Query(url);

@@ -85,8 +85,8 @@ class Pieces {
   }
 
   /**
-   * Makes space for `bytes` more in the buffer for small chunks. The buffer doubles until it holds
-   * `PIECE_BYTES`, and then a new one is started.
+   * Enlarges the buffer that collects a request body's small chunks, so that `bytes` more fit. It doubles
+   * each time. Once it holds `PIECE_BYTES`, it is set aside and a new buffer is started.
    */
   #grow(bytes: number): void {
     if (this.#smallBytes >= PIECE_BYTES) this.#close();
@@ -175,9 +175,11 @@ export class BodyReader {
    * nothing, if it does not fit.
    */
   reserve(user: string, response: ServerResponse, bytes: number): boolean {
-    // Limit each user's total to the capacity that is still free, so that some remains for other users.
+    // One user's request bodies may total no more than the memory that is still free for bodies. A single
+    // user thus leaves space for others.
     const freeBytes = limits.httpBodyBytesHeldMax - this.#bytesHeld;
-    // Reject a destroyed response too, because it would never emit the `close` event that releases the bytes.
+    // Also fail if the client has already disconnected. The response would never emit the `close` event that
+    // releases the reserved memory.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
     this.#countHeld(user, bytes);
     response.once("close", () => this.#countHeld(user, -bytes));
@@ -266,7 +268,10 @@ export class BodyReader {
   }
 }
 
-/** The value of `Accept-Encoding` in responses. */
+/**
+ * The compression formats that the server accepts for request bodies. Responses advertise them in
+ * `Accept-Encoding`.
+ */
 export const ACCEPTED_CODINGS = "gzip, deflate, br";
 
 /**

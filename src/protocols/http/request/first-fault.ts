@@ -5,8 +5,8 @@
 import * as z from "zod";
 
 /**
- * Returns a copy of `value` in which each array is truncated after its first invalid item, or `value` itself
- * if there is none. The input is not modified.
+ * Shortens every array inside `value` to end at its first item that violates `schema`, so that validation
+ * produces few errors. Returns a copy, or `value` itself if all items are valid.
  */
 export function upToFirstFault(schema: z.core.$ZodType, value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;

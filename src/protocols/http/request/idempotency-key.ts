@@ -43,9 +43,11 @@ export function checkedKey(request: RequestHead | IncomingMessage): string | und
 }
 
 /**
- * Returns the stored form of an idempotency key, scoped to the user. With shared keys, a retry could confirm
- * a guess at another user's payload. The leading line feed, which no header contains, prevents collisions
- * with the keys of unauthenticated clients.
+ * Combines an idempotency key with the user's name, so that each user has separate keys. Otherwise a client
+ * could reuse another user's key to test a guess at that user's payload.
+ *
+ * Keys of unauthenticated clients are stored unchanged. All others start with a line feed, which no header
+ * can contain, so the two kinds never collide.
  */
 export function storedIdempotencyKey({ user }: Identity, key: string): string {
   return user === "" ? key : `\n${createHash("sha256").update(`${user}\n${key}`).digest("base64url")}`;

@@ -8,8 +8,8 @@ import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../..
 import { upToFirstFault } from "./first-fault.js";
 
 /**
- * The maximum nesting depth of a JSON body. The deepest valid body, an access document with issuer keys, has
- * six levels.
+ * The maximum nesting depth of a JSON request body. The deepest valid body, an import of the access rules,
+ * has only six levels.
  */
 const DEPTH_MAX = 32;
 /**
@@ -47,7 +47,8 @@ const USUAL_ENTRIES = entryLimit(limits.bodyEntriesMax, "more than this route ha
 export function assertParsable(text: string, entries: EntryLimit = USUAL_ENTRIES): JsonSize {
   const valuesMax = entries.max * VALUES_PER_ENTRY;
   /**
-   * The number of fields seen in the innermost open object. `outer` holds the counts of the enclosing levels.
+   * The number of fields found so far in the JSON object that is being scanned. `outer` is the stack of these
+   * counts for the objects and arrays around it.
    */
   let fields = 0;
   const outer: number[] = [];
@@ -143,8 +144,8 @@ function jsonOf(
 ): { readonly json: unknown; readonly size: JsonSize } {
   const type = headers["content-type"] ?? "";
   const spareBytes = (isLarge(body) ? spareHeapBytes?.() : undefined) ?? Number.POSITIVE_INFINITY;
-  // Assume two bytes per character unless the body is ASCII, because one character outside Latin-1 makes V8
-  // widen the whole string.
+  // Estimate the heap size of the body as a string. Assume two bytes per character unless it is ASCII,
+  // because one character outside Latin-1 makes V8 store the whole string that way.
   const textBytes = isLarge(body) ? (isAscii(body) ? 1 : 2) * body.length : 0;
   assertHeapCapacity(textBytes, spareBytes);
   const text = textOf(body, type);
@@ -174,8 +175,9 @@ export function parseJsonBody<Shape>(
   const { json, size } = jsonOf(request, within);
   const cut = size.values > MANY_VALUES ? upToFirstFault(shape, json) : json;
   let parsed = shape.safeParse(cut);
-  // If the truncated value is valid, validate the full value. An item that one union option rejected may be
-  // valid for another.
+  // `cut` is the body with each array shortened at its first seemingly invalid item. If it passes anyway,
+  // validate the whole body. This can happen with a union schema, where one alternative accepts an item that
+  // another rejects.
   if (parsed.success && cut !== json) parsed = shape.safeParse(json);
   if (parsed.success) return parsed.data;
   const { issues } = parsed.error;

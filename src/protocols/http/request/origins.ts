@@ -26,8 +26,8 @@ const EXPOSED = [
   ...Object.values(PropertyHeader),
 ].join(", ");
 /**
- * The request headers that this API uses. A CORS preflight response lists them if the request has no valid
- * list of its own.
+ * The request headers that this API uses. They are sent as `Access-Control-Allow-Headers` if a CORS preflight
+ * has no valid `Access-Control-Request-Headers` to echo.
  */
 const KNOWN = [
   ...["Accept", "Authorization", "Content-Encoding", "Content-Type", "Idempotency-Key", "Last-Event-ID"],
@@ -107,9 +107,9 @@ export class Cors {
   }
 
   /**
-   * Returns the CORS response headers for a request. Unlike `headersFor`, it lets any origin read a stream
-   * opened with a ticket. Credentials are allowed there because some libraries always request them, but they
-   * never affect the response.
+   * Returns the CORS response headers for a request. Any origin may read an event stream that is authorized
+   * by a signed `?ticket=` token in its URL. Such a response also allows credentials, because some libraries
+   * always send them, but the server ignores them.
    */
   headersOf(request: RequestHead): CorsHeaders {
     const { origin } = request.headers;

@@ -80,8 +80,9 @@ export class Query {
   }
 
   /**
-   * Parses a boolean parameter, which defaults to false. If `name` is absent, `alias` is used instead. An
-   * invalid value of the alias is not an error, because older releases ignored the alias.
+   * Parses a boolean query parameter, which defaults to false. `alias` is another name for it, such as
+   * `retained` for `retain`, and is read only if `name` is absent. An invalid value under `alias` counts as
+   * false, because older releases accepted such requests.
    */
   flag(name: string, alias?: string): boolean {
     const value = this.one(name);
@@ -159,8 +160,9 @@ export function queryOf<Declared extends ParameterSchemas>(
 export const flag = z.boolean().default(false);
 
 /**
- * Returns the OpenAPI schema for an alias of the boolean parameter `name` (see `Query.flag`). That parameter
- * must not declare a default, because generated clients would send it and override the alias.
+ * Returns the OpenAPI schema for another name of a boolean query parameter, such as `retained` for `retain`.
+ * The main parameter, `name`, must not declare a default. Generated clients would always send that default,
+ * which overrides the alias.
  */
 export function flagAlias(name: string): z.ZodType {
   const description = `An alias of \`${name}\`, used only if \`${name}\` is omitted.`;

@@ -14,7 +14,10 @@ const HAS_TICKET = /[?&]ticket(?:[=&]|$)/;
  */
 const HAS_OUR_TICKET = new RegExp(`[?&]ticket=${TICKET_PREFIX}`);
 const HAS_SUBJECT = /[?&](?:topic|presence)=/;
-/** The prefix of a request URL whose ticket has been replaced by the stream parameters that it encodes. */
+/**
+ * How an event stream's URL begins once the server has verified and removed its signed `?ticket=` token. The
+ * query parameters that the token contained are appended to it.
+ */
 export const REDEEMED = `${PATH}?ticket&`;
 const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
@@ -25,8 +28,8 @@ const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 export function isTicketAddress({ method, url = "" }: RequestHead): boolean {
   const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS";
   if (!isRead || !HAS_TICKET.test(url) || pathOf(url) !== PATH) return false;
-  // If the URL gives its own `topic` or `presence`, assume that a `ticket` without our prefix belongs to
-  // other software.
+  // Other software also uses a parameter named `ticket`. So ignore it if its value lacks `TICKET_PREFIX` and
+  // the URL is a complete stream request without it, having `?topic=` or `?presence=`.
   return HAS_OUR_TICKET.test(url) || url.startsWith(REDEEMED) || !HAS_SUBJECT.test(url);
 }
 

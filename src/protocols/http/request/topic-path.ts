@@ -209,9 +209,11 @@ export function withIdInPath(url: string): string {
 }
 
 /**
- * Normalizes a URL that has the topic in both its path and its query, as sent by clients that also support
- * older nodes. The query is used if the path could be a proxy's rewrite of the same topic, and is otherwise
- * ignored.
+ * Repairs a URL that names the topic twice, such as `/topics/a/b/messages?topic=a/b`, where a proxy has
+ * decoded `a%2Fb` in the path. Clients send both forms in order to support older nodes too.
+ *
+ * The path is rebuilt from `?topic=`. If no proxy rewrite could explain the difference between them, the URL
+ * is left unchanged.
  */
 function withTopicOfQuery(url: string, path: string): string {
   const [topic, another] = new Query(url).all("topic");

@@ -70,8 +70,8 @@ interface Described {
 interface Known {
   readonly names: readonly string[];
   /**
-   * Matches the start of any parameter that may be unknown, so that a correct query does not have to be
-   * parsed.
+   * Matches a URL that may have a query parameter which the route does not declare. This quick test avoids
+   * parsing the query of a correct URL.
    */
   readonly suspect: RegExp;
 }
@@ -82,12 +82,14 @@ export interface UnknownParameter {
 }
 
 function knownOf({ params, query }: Described): Known {
-  // Include path parameters, because they may also be given in the query.
+  // Count the route's path parameters as known query parameters too, because `/topics/a` can also be written
+  // as `/topic?topic=a`.
   const fields = Object.entries({ ...query, ...params }).map(([name, field]) => ({
     name,
     isAlias: field.meta()?.["x-alias-of"] !== undefined,
   }));
-  // Treat a flag's alias as known only with the value `true` or `false`, because any other value is ignored.
+  // An alias of a boolean parameter, such as `retained` for `retain`, is ignored unless its value is `true`
+  // or `false`. So report it as unknown if it has any other value.
   const forms = fields.map(({ name, isAlias }) => (isAlias ? `${name}=(?:true|false)` : name));
   return {
     names: fields.filter(({ isAlias }) => !isAlias).map(({ name }) => name),
@@ -124,7 +126,8 @@ export function undeclaredIn(url: string, route: Described): readonly Undeclared
   if (!suspect.test(url)) return NONE;
   const pairs = url.slice(url.indexOf("?") + 1).split("&");
   return pairs.flatMap((pair, nth) => {
-    // Tolerate malformed escapes, unlike `Query`, because a route that reads no parameters accepts them.
+    // Decode without throwing on a malformed percent escape. A route that reads no query parameters accepts
+    // such a URL, and this check must not make it fail.
     const [name = "", value] = pair.split("=", 2).map((piece) => unescaped(piece.replaceAll("+", " ")));
     const isKnown = !suspect.test(`&${encodeURIComponent(name)}=${encodeURIComponent(value ?? "")}`);
     return isKnown || pair === "" ? [] : { name, value, isFirst: nth === 0 };

@@ -37,7 +37,8 @@ import { flag } from "../request/query.js";
 import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 /**
- * Returns the change that creates the cluster's signing key for cookies and tickets, unless the key exists.
+ * Returns a change to the access rules that creates the key with which the cluster signs login cookies and
+ * stream tickets. Returns an empty list if that key already exists.
  */
 export function signingKeyChanges({ broker }: HttpContext): readonly AccessChange[] {
   return broker.state.access.key === "" ? [{ op: "set-key", key: newSigningKey() }] : [];
@@ -307,7 +308,7 @@ const grantRoutes: readonly Route[] = [
       right: z.enum(["read", "write"]).describe("The permission to check."),
       topic: z.string().min(1).describe("The topic to check. For `read`, it may also be a topic filter."),
       clientId: z.string().optional().describe("The client id to substitute for `%c` in grants."),
-      // This parameter may be given several times.
+      // `?groups=a&groups=b` is accepted as well as `?groups=a,b`.
       groups: z
         .preprocess((lists) => [lists].flat().join(","), z.string())
         .optional()

@@ -52,8 +52,8 @@ export const backupRoute: Route = route({
 });
 
 /**
- * Streams a backup to the client. The route guard has already passed a read barrier, so the backup includes
- * every write that was acknowledged before the request.
+ * Streams a backup to the client. This node has already caught up with the leader while authorizing the
+ * request, so the backup includes every write that was acknowledged before it.
  */
 async function sendBackup(
   context: HttpContext,
@@ -65,8 +65,9 @@ async function sendBackup(
   try {
     await context.ofMember().backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
-        // Check for secrets only now that the backup's state is fixed, because the first user may have been
-        // added since the request arrived.
+        // An unauthenticated client must not get a backup that contains secrets. Check that only now, when
+        // the backup's contents are fixed, because the cluster's first user may have been added since the
+        // request arrived.
         if (isUnauthenticated && broker.state.access.key !== "")
           throw new JangadaError("login_required", NO_UNAUTHENTICATED);
         if (isUnauthenticated && hasExposedSecrets(context, request))
@@ -86,9 +87,11 @@ async function sendBackup(
 }
 
 /**
- * Returns whether the request came through a port that other machines can reach, and the state contains a
- * webhook or bridge. Without authentication, only the local administrator may set those on such a node, so
- * the same rule applies to reading their secrets.
+ * Returns whether a backup could reveal a webhook's or bridge's secrets to another machine: one of them is
+ * configured, and the request came through a port that other machines can reach.
+ *
+ * With authentication disabled, only the local administrator may configure them on such a node, so nobody
+ * else may back them up.
  */
 function hasExposedSecrets(context: HttpContext, request: IncomingMessage): boolean {
   return (

@@ -107,8 +107,8 @@ export const clearDelayedRoute: Route = route({
     const end = audit.begin(request, identity);
     const cancelled = new Sum();
     try {
-      // Skip messages that were added after the count, or a busy publisher could keep this request running
-      // forever.
+      // Cancel only the delayed messages that existed during the scan above. Otherwise a publisher that keeps
+      // adding more could keep this request running forever.
       await cancelAll(
         context,
         request,
@@ -160,7 +160,8 @@ async function cancel(
   cancelled: Sum,
 ): Promise<void> {
   const { topic, key, dueMs } = waiting;
-  // Skip a message that is no longer pending, because its key may now belong to another message.
+  // A `dueMs` of 0 means that the delayed message is no longer pending. Skip it, because cancelling by its
+  // key could hit a newer message that reuses the key.
   if (dueMs === 0) return;
   try {
     await submitted(context, { kind: "cancel-delay", topic, key }, identity);

@@ -93,12 +93,14 @@ async function disconnectMqtt(
   request: IncomingMessage,
   clientId: string,
 ): Promise<boolean> {
-  // Do not call `kick` if the id belongs only to an event stream here, because it would close that stream.
+  // `kick` disconnects both MQTT clients and event streams by id. Skip it if this process has an event stream
+  // with this id but no such MQTT client, because the stream must stay open.
   const mayKick =
     !context.streams.has(clientId) ||
     context.monitoring.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
   if (mayKick && context.monitoring.kick(clientId)) return true;
-  // Try this node's worker processes first, because they can be reached without a leader.
+  // If the client is connected to one of this node's worker processes, ask that worker to disconnect it.
+  // Unlike the replicated command below, this works without a leader.
   const { broker } = context;
   const { nodeClients } = context.monitoring;
   const owner = broker.state.sessions.byClientId(clientId)?.owner?.node ?? "";
@@ -134,7 +136,8 @@ export const clientRoutes: readonly Route[] = [
       const permissions = await requestPermissionsOf(context, request);
       const processes = nodeClients.processes();
       const asked = processes.size;
-      // Without `sort`, omit HTTP publishers, so that every row is a connection that can be disconnected.
+      // List clients that only publish over HTTP only if `?sort=` is given. The default list thus contains
+      // only connections that an operator can disconnect.
       const { rows, next } =
         sort === undefined || sort === "id"
           ? await pageByKey(nodeClients, query, sort === "id", processes)
@@ -176,8 +179,8 @@ export const clientRoutes: readonly Route[] = [
     response: NO_CONTENT,
     errors: ["not_found", ...WRITE_ERRORS],
     async handle({ params: { id }, query: { edge, node }, request }, context) {
-      // Try the event stream first. The node assigns stream ids, and an MQTT client could otherwise protect a
-      // stream from disconnection by choosing the same id.
+      // If an event stream and an MQTT client have the same id, disconnect the stream. MQTT clients choose
+      // their own ids, so one could otherwise shield a stream by copying its id.
       const isEnded =
         (edge !== "mqtt" && (await disconnectStream(context, id, node))) ||
         (edge !== "sse" && (await disconnectMqtt(context, request, id)));

@@ -71,8 +71,9 @@ async function assertMaySet(
 }
 
 /**
- * Submits the change that `make` computes from the current consumer, and recomputes it if a concurrent change
- * was committed first. The route guard has already passed a read barrier.
+ * Creates or updates a consumer with optimistic concurrency. `make` computes the new settings from the
+ * current consumer, and is called again if another update commits first. This node has already caught up with
+ * the leader while authorizing the request.
  */
 async function change<Made extends Change>(
   context: HttpContext,
@@ -162,7 +163,8 @@ export const consumerRoutes: readonly Route[] = [
           ? existing(context.consumers.byName(name), name)
           : consumerOfWorker(context, identity, name, "see");
       const lags = await context.monitoring.overview.lags.ofConsumers([find()]);
-      // Call `find` again, because the permission may have been revoked while the lag was being counted.
+      // Look the consumer up again, which rechecks the client's permission to see it. That may have been
+      // revoked while the consumer's lag was being counted.
       return consumerJson(context, identity, find(), lags);
     },
   }),
@@ -240,8 +242,9 @@ export const consumerRoutes: readonly Route[] = [
         const { settings, secret } = patchConsumerSettings(name, existing(before, name).settings, body);
         audit.note(request, describeConsumerChange(body, settings));
         assertClusterSupportsBridge(broker.state.clusterVersion, settings.destination);
-        // Check the user's permissions only if the user or the topics change, so that a consumer whose user
-        // has lost a grant can still be paused or repositioned.
+        // Check that the user on whose behalf the consumer runs may access its topics, but only if this
+        // update sets that user or those topics. A consumer whose user has lost access can thus still be
+        // paused or repositioned.
         if ([body.as, body.filters, body.in, body.mappings].some((field) => field !== undefined))
           assertUserPermissions(broker.state.access, settings);
         const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);

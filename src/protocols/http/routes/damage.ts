@@ -63,8 +63,8 @@ export const damageRoutes: readonly Route[] = [
     errors: ["give_up_refused", "upgrade_pending", "no_leader"],
     handle({ body: { nodeId, path, messages }, request }, { audit, ofMember }) {
       audit.note(request, [`give up ${messages} messages of ${path} at node ${nodeId}`]);
-      // Check the node id: a load balancer may send the request to another node that has a file of the same
-      // name.
+      // Give up on the corrupt file only if this is the node that the request names. A load balancer may have
+      // sent the request to another node, which has a file of the same name.
       if (nodeId !== ofMember().damage.report().nodeId)
         throw new JangadaError("give_up_refused", "this is another node: use the damaged node's own address");
       return ofMember().damage.giveUp(path, messages);

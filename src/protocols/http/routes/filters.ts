@@ -99,8 +99,8 @@ async function retained(
   const filters = filtersOf(query.topic);
   const after = keyOfCursor(query.cursor, isStoredName);
   await awaitConsistency(context, query);
-  // Take the position before the read, so that a stream started from it gets every change that the page
-  // lacks.
+  // Record the newest message position before reading the retained messages. A client that opens an event
+  // stream from that position then receives every update that this response lacks.
   const position = positionHeader(context);
   const { messages, hasMore } = await readWithinPermissions(context, request, filters, (readable) =>
     broker.messages.retainedPage({ filters: readable, after, limit: query.limit }),

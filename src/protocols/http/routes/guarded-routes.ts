@@ -1,6 +1,8 @@
 /**
- * Enforces the access requirement that each route declares. A request is authorized before its body is read,
- * and again after any waiting: a management operation just before it runs, and a read just before the
+ * Enforces the permission that each route declares in `requires`.
+ *
+ * A request is authorized before its body is read, and again later, because the permission may be revoked
+ * meanwhile. The second check comes just before an administrative operation runs, or just before a read's
  * response is sent.
  */
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
@@ -19,7 +21,10 @@ declare module "fastify" {
     readonly requires?: Requirement;
     /** Whether the route takes over the request from Fastify and does its own authorization. */
     readonly guardsItself?: boolean;
-    /** Whether an edge forwards this route's requests to its member. */
+    /**
+     * Whether this process, an edge node or worker, forwards the route's requests to a cluster member instead
+     * of handling them.
+     */
     readonly isPassedOn?: boolean;
   }
 }
@@ -72,7 +77,8 @@ async function check(
 function managing(context: HttpContext, { handler, url }: RouteOptions, requirement: Requirement): Handler {
   return async function (request, reply) {
     if (context.gate.isOpen && !ALWAYS_AUDITED.test(url)) return handler.call(this, request, reply);
-    // Catch up first, so that a lagging node neither accepts a removed administrator nor returns stale rules.
+    // Catch up with the leader before authorizing. A lagging node could otherwise accept an administrator who
+    // has been removed, or return outdated access rules.
     await context.cluster.readBarrier();
     const actor = await check(context, request, requirement);
     // Reads are not audited, except for the export of the access rules, which contains password hashes.
@@ -94,8 +100,9 @@ function reading(context: HttpContext, { handler }: RouteOptions, requirement: R
     try {
       return await handler.call(this, request, reply);
     } finally {
-      // Authorize again even if the handler threw, because its error may reveal whether a topic exists. Skip
-      // streams, which have already responded and are monitored for revocations from then on.
+      // Check the client's permission again before responding, in case it was revoked meanwhile. Do so even
+      // if the handler threw, because its error may reveal whether a topic exists. Event streams are skipped:
+      // they have already responded, and watch for revocations themselves.
       if (!context.gate.isOpen && !reply.sent) {
         reply.raw.setHeader("Cache-Control", "no-store");
         await check(context, request, requirement);
@@ -105,8 +112,9 @@ function reading(context: HttpContext, { handler }: RouteOptions, requirement: R
 }
 
 /**
- * Wraps a handler that forwards from an edge to its member with an authorization check. The member checks
- * again and writes the audit log, but it may allow unauthenticated access while this edge does not.
+ * Wraps a route handler so that an edge node authorizes each request before forwarding it to a cluster
+ * member. That member checks again and writes the audit log. Its check alone is not enough, because
+ * authentication may be enabled only on the edge node.
  */
 function passing(context: HttpContext, { handler }: RouteOptions, requirement: Requirement): Handler {
   return async function (request, reply) {
@@ -131,8 +139,8 @@ export function guardRoutes(app: FastifyInstance, context: HttpContext): void {
         const hasTicket = isTicketAddress(request.raw);
         if (context.gate.isOpen && !hasTicket) return done();
         reply.raw.setHeader("Cache-Control", "no-store");
-        // Authenticate a joining node later, because its proof covers the request body, which has not been
-        // read yet.
+        // Do not yet authenticate a node that asks to join the cluster. It signs the request body with the
+        // cluster secret, and that body has not been read.
         if (isJoining(request, requires)) return done();
         const checked = hasTicket ? redeemTicket(context, request.raw) : check(context, request, requires);
         checked.then(() => done(), done);

@@ -35,18 +35,20 @@ interface HistoryPage {
   /** The cursor of the next page, or `null` if this is the last page. */
   readonly next: string | null;
   /**
-   * Returns the cursor of the next page if the size limit cuts this page off after `last`. It is `null` for a
-   * page that must not be cut.
+   * Returns the pagination cursor for continuing after message `last`. It is used when the response reaches
+   * its size limit before all of `messages` are written. The field is `null` if the page must be sent whole.
    */
   readonly nextAfter: ((last: StoredMessage) => string) | null;
   /**
-   * The `before` value and the link for the page of older messages. Present only if the request has `before`.
+   * How to fetch the page of older messages: `id` is the value to pass as `?before=`, and `link` is the URL.
+   * It is present only if this request used `?before=`.
    */
   readonly previous?: { readonly id: string; readonly link: string } | null;
   readonly linkTo: (next: string) => string;
   /**
-   * The range of messages after the requested id that retention removed or a restore lost, if any. Streams
-   * report a gap in the same form.
+   * Tells the client that messages between these two event ids are missing, because retention deleted them or
+   * a restore from backup lost them. It is `null` if none are missing. Event streams report missing messages
+   * with the same fields.
    */
   readonly gap: { readonly after: string; readonly resumedAt: string } | null;
 }
@@ -113,12 +115,13 @@ export function pageBytes(
 }
 
 /**
- * Returns a source that reads one topic's history. `topic` must have been looked up in this turn of the event
- * loop, so that its newest position is consistent with `broker.head`.
+ * Returns an object that reads one topic's stored messages. `limit` is the number of messages per page. Look
+ * up `topic` in the same turn of the event loop, or it may be unaware of messages that were published since.
  */
 export function topicSource(context: HttpContext, topic: TopicView, limit: number): HistorySource {
   const { broker } = context;
-  // An edge does not track how much a topic has stored, so it must assume a full page.
+  // An edge node does not know how many bytes a topic has stored, and shows it as having no messages. Treat
+  // the size as unknown then, so that memory for a full page is reserved.
   const storedBytes = topic.messages === 0 && topic.newestPosition > 0 ? undefined : topic.bytes;
   return {
     filters: new FilterSet([{ filter: topic.name, qos: 0 }]),
@@ -186,8 +189,8 @@ export function parseHistoryRequest(
   const isByLast = last !== undefined && last > 0 && written.one("limit") === undefined;
   const isBackward = before !== undefined && after === undefined && given === null;
   const begin: ReplayWindow | null = isBackward ? { last: limit, since: { atMs: 0 } } : given;
-  // `after` overrides `since` and `last`, so a client can page by appending it to the URL of its first
-  // request.
+  // `?after=` overrides `?since=` and `?last=`. A client can thus fetch the next page by appending `after` to
+  // its original URL.
   const history = after === undefined ? begin : null;
   return {
     type: acceptedType(request),

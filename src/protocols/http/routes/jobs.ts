@@ -103,7 +103,8 @@ function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
         if (found.job === null || !(error instanceof JangadaError && error.code === "job_not_found"))
           throw error;
       }
-      // Look the job up again and retry, because it may have become a dead letter meanwhile.
+      // The job may have become a dead letter since it was looked up. Look it up again, and retry the action
+      // once.
       return steer(await findJob(search, call.params.id));
     },
   });

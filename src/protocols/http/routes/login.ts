@@ -43,8 +43,9 @@ const IDENTITY_RESPONSE = {
 const AUTHENTICATION_ERRORS = ["invalid_request", "login_failed", "rate_limited", "overloaded"] as const;
 
 /**
- * The warning for a login from a cross-site page. The request is not rejected, because the page may only want
- * to verify a password. A node without authentication warns too, so the problem shows up during development.
+ * The warning added to the login response when the calling page is on another site, so that the browser will
+ * not send the cookie. The login still succeeds, because the page may only want to verify a password. The
+ * warning is also sent with authentication disabled, so that developers see it early.
  */
 const CROSS_SITE = {
   warning:
@@ -102,8 +103,8 @@ async function logOut(context: HttpContext, { headers }: IncomingMessage): Promi
   const { user, cookie, expiresAtMs } = identity;
   if (expiresAtMs <= context.gate.nowMs() || access.logouts.has(identity)) return;
   const result = await new Promise<CommandResult>((resolve) => {
-    // Limit the wait, because a client that times out never gets the response that clears its cookie. The
-    // command itself is not cancelled.
+    // Wait only briefly for the cookie's revocation to commit. A browser that times out would never get the
+    // response that clears its cookie. The revocation may still commit afterwards.
     const cancel = context.clock.after(limits.logoutWaitMs, () =>
       resolve({ kind: "failed", code: "outcome_unknown" }),
     );

@@ -21,7 +21,7 @@ A route that changes state responds with 400 to any undocumented parameter, cond
 be meant as a restriction, a precondition or a dry run.`;
 
 type JsonSchema = z.core.JSONSchema.JSONSchema;
-/** The named schemas that the document has used so far. */
+/** The JSON Schemas collected so far for `components.schemas` in the OpenAPI document, by name. */
 type Components = Record<string, JsonSchema>;
 
 /** Adjusts one JSON Schema object from zod in place, to suit the OpenAPI document and client generators. */
@@ -156,7 +156,9 @@ function problemResponses(components: Components): object {
   );
 }
 
-/** An OpenAPI operation; only the fields that are read here are named. */
+/**
+ * An Operation Object of the generated OpenAPI document. Only the fields that this module reads are typed.
+ */
 interface Described {
   readonly operationId: string;
   readonly summary: string;
@@ -187,8 +189,9 @@ function describe(operation: Operation, components: Components): Described {
 }
 
 /**
- * A path parameter that can also be passed in the query of an alternative path, such as `/topic?topic=a` for
- * `/topics/a`. See `withTopicInPath` and `withIdInPath`.
+ * Describes two equivalent URL forms for the OpenAPI document: one has a parameter in the path (`/topics/a`),
+ * and the other in the query (`/topic?topic=a`). `withTopicInPath` and `withIdInPath` convert requests to the
+ * first form.
  */
 interface Spelling {
   readonly inPath: string;
@@ -256,8 +259,8 @@ export function openApiText(operations: readonly Operation[]): string {
     },
     // Use a server URL relative to this document, so it works under any proxy prefix (OpenAPI 3.1, 4.8.5).
     servers: [{ url: "." }],
-    // The empty requirement covers nodes without authentication, grants to @everyone, and the cookie from
-    // POST /login.
+    // `{}` declares the `Authorization` header optional. It is not needed if authentication is disabled, if
+    // access is granted to @everyone, or if the client has a login cookie.
     security: [{ password: [] }, { token: [] }, {}],
     paths: pathsOf(operations, schemas),
     components: {

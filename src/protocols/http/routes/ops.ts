@@ -100,7 +100,8 @@ export const operatorRoutes: readonly Route[] = [
     },
     errors: ["not_ready"],
     async handle(_call, context) {
-      // A worker process reports its node's disk state, but an edge does not report its member's.
+      // Include the node's disk status in the readiness response, also when a worker process serves it. A
+      // standalone edge node omits it, because the disk belongs to another node.
       const ofNode = context.member?.isWorker === false ? null : await context.monitoring.memberFacts();
       const readiness = context.broker.readiness();
       const disk = ofNode?.disk ?? null;

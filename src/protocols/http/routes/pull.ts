@@ -194,7 +194,8 @@ export const pullRoutes: readonly Route[] = [
     params: consumerParams,
     body: ackSchema,
     bodyBytesMax: limits.ackBodyBytesMax,
-    // Allow one object per receipt, plus one for the enclosing body.
+    // Limit the JSON objects in the body to one for each message that a request may acknowledge, plus the
+    // top-level object.
     bodyEntries: () => ({ max: limits.acksMax + 1, refusal: tooManyReceipts }),
     response: {
       status: 200,

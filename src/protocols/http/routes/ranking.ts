@@ -27,7 +27,7 @@ function inOrder(one: RankedRow, other: RankedRow): number {
   return other.value - one.value || Number(one.key > other.key) - Number(one.key < other.key);
 }
 
-// Schemas of the statistics that several lists return and sort by.
+// Response schemas for message rates and subscriber lag, which several list routes return and can sort by.
 
 export const rate = z.number().describe("The rate per second, averaged over the last 5 to 10 seconds.");
 export const lagFields = {
@@ -51,7 +51,10 @@ export function sortBy<const Order extends string>(orders: readonly Order[]): z.
 
 export class Ranking {
   readonly #clock: Clock;
-  /** The cached sort values, keyed by the random tag in their page cursors, least recently used first. */
+  /**
+   * Snapshots of the values by which a list is sorted, so that all its pages use the same order. Each is
+   * keyed by a random id, which the pagination cursor carries. The least recently used comes first.
+   */
   readonly #cache = new Map<string, SortValues>();
   #cancelExpiry = (): void => undefined;
 
@@ -60,8 +63,9 @@ export class Ranking {
   }
 
   /**
-   * Returns the keys on the requested page, skipping those that `shown` rejects. Throws `invalid_request` for
-   * a malformed cursor.
+   * Returns the row keys of one page of a list that is sorted by a statistic, highest first. `measure`
+   * supplies each row's key and value. Rows for which `shown` returns false are left out. Throws
+   * `invalid_request` for a malformed cursor.
    */
   async page(
     { cursor, limit }: PageRequest,

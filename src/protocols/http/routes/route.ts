@@ -66,8 +66,9 @@ export interface RouteContext extends HttpContext {
   /** The queue that limits this route's concurrent requests, or `null` if its `atOnce` is unlimited. */
   readonly turns: RequestQueue | null;
   /**
-   * The queues that process large request bodies one at a time. Administrators have their own, so that
-   * acknowledgements do not wait behind an import until their leases expire.
+   * The queues that process large request bodies one at a time. Administrative routes have a separate queue.
+   * A slow import of access rules could otherwise delay consumers' acknowledgements until their messages are
+   * redelivered.
    */
   readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", RequestQueue>>;
   readonly historyReads: HistoryReads;
@@ -112,19 +113,22 @@ export interface Operation {
     | "operations";
   readonly summary: string;
   readonly requires: Requirement;
-  /** Whether an edge serves this route from its own state. Edges forward other routes to their member. */
+  /**
+   * Whether an edge node handles this route itself, using its copy of the replicated state. Otherwise it
+   * forwards the requests to a Raft cluster member.
+   */
   readonly isServedByEdges?: boolean;
   readonly params?: ParameterSchemas;
   readonly query?: ParameterSchemas;
   /**
-   * Whether the route tolerates unknown query parameters, except those whose names suggest a restriction, a
-   * precondition or a dry run. Set this for the routine requests of devices and workers, which may add
-   * parameters of their own.
+   * Whether a route that changes state accepts unknown query parameters. Set it for routes that devices and
+   * consumers call routinely, because they may add their own. A parameter whose name suggests a restriction,
+   * a precondition or a dry run is still rejected.
    */
   readonly isLenient?: boolean;
   /**
-   * The request headers that the route supports. The handler reads them itself, and must honour every
-   * conditional header listed here.
+   * The schemas of the request headers that the route supports. The handler must read them itself. A
+   * conditional header such as `If-Match` is accepted once it is listed here, so the handler must enforce it.
    */
   readonly headers?: ParameterSchemas;
   /** The schema of the request body. With `.optional()`, the body may be omitted. */
@@ -197,7 +201,10 @@ interface Declaration<
   readonly response: RouteResponse<Sent>;
   /** Alternative responses with other status codes. The handler sets those codes itself. */
   readonly otherResponses?: readonly RouteResponse<Sent>[];
-  /** A route-specific check that runs before the request's input is validated. */
+  /**
+   * An optional hook that can reject a request by throwing. It runs before the path, query and body are
+   * validated against their schemas.
+   */
   before?(request: IncomingMessage, context: RouteContext): void | Promise<void>;
   handle(
     call: Call<Params, Query, z.output<Body>>,
@@ -213,7 +220,10 @@ export const UNLIMITED = Number.POSITIVE_INFINITY;
 
 export const JSON_RESPONSE_TYPE = "application/json; charset=utf-8";
 
-/** Runs `work` once the request has acquired a slot in each of the given queues. */
+/**
+ * Runs a request's `work` under several concurrency limits. It waits for a free slot in each queue of `all`,
+ * in order, and keeps the slots until `work` finishes.
+ */
 async function inTurn(
   context: RouteContext,
   reply: FastifyReply,
@@ -265,13 +275,13 @@ export function route<
       };
       const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
       if (turns.length === 0) return work();
-      // Wait for the leader before queueing, so that waiting requests do not occupy slots that local reads
-      // could use. With a cursor, the handler waits instead, because only it can reject an invalid cursor
-      // first.
+      // For a linearizable read, catch up with the leader before taking a concurrency slot, so that this wait
+      // does not block reads that need no leader. Skip this if there is a pagination cursor: the handler
+      // validates the cursor first, and then catches up itself.
       if (!("cursor" in call.query && call.query["cursor"])) await awaitConsistency(context, call.query);
       return inTurn(context, reply, turns, async () => {
         // Check the admin permission again, because it may have been revoked while the request was queued.
-        // The guard rechecks other requirements after the handler.
+        // Other permissions are checked again after the handler, in guarded-routes.ts.
         if (requires === "admin" && !gate.isOpen)
           await guard.admit(request.raw, (identity) => assertMet(gate, identity, requires));
         const result = await asJob(job, Promise.resolve(work()));

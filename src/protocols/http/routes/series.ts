@@ -243,8 +243,10 @@ interface Listed {
 }
 
 /**
- * Reads and serializes a time series for each topic and field, all with the same step. If the node chooses
- * the step and a series needs a longer one than the earlier series, the list is rebuilt with that step.
+ * Reads one time series for each combination of topic and field, and serializes them as JSON or CSV.
+ *
+ * All series use the same interval between points. Unless the client chose one, it starts at `leastStepMs`.
+ * If a series needs a longer interval, the earlier series are read again with it.
  */
 async function listOf(
   call: SeriesCall,
@@ -301,7 +303,8 @@ async function seriesList(
 
 const BOTH_ROUTES = {
   method: "GET",
-  // The handlers limit concurrency themselves, after they have validated the request.
+  // Disable the per-route concurrency limit. The time series handlers validate a request first, and only then
+  // queue it in `seriesTurns`.
   atOnce: UNLIMITED,
   tag: "messages",
 } as const;

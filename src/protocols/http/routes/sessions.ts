@@ -154,8 +154,8 @@ export const sessionRoutes: readonly Route[] = [
       const { rows, next } = await (isByLag ? pageByLag : pageByAge)(context, query);
       const counted = await context.monitoring.overview.lags.ofSessions(rows);
       const sessions = rows.map((session) => sessionJson(counted, session, context.broker.state.calendar));
-      // Sort the page again, because its lags were counted later and more precisely than those of the whole
-      // list.
+      // Sort this page's sessions by lag again. The page was chosen by older, rougher lag values, whose order
+      // may differ from the values just counted for the response.
       return { sessions: isByLag ? sessions.sort((one, other) => other.lag - one.lag) : sessions, next };
     },
   }),

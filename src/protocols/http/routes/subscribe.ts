@@ -63,8 +63,9 @@ const APPLIED_HEADER = "Jangada-Applied";
 const APPLIED = /(?<=[?&])(?:last|since|presence|until)(?==)/g;
 
 /**
- * Adds the `Jangada-Applied` header, which confirms the request's `last`, `since`, `presence` and `until`
- * parameters. Clients need it because older nodes silently ignore those parameters.
+ * Adds the `Jangada-Applied` response header, which lists those of the query parameters `last`, `since`,
+ * `presence` and `until` that the request used. Older releases silently ignore them, so the header tells the
+ * client that they took effect.
  */
 function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders {
   const names = url?.match(APPLIED);
@@ -94,8 +95,9 @@ function permitted({ gate }: HttpContext, identity: Identity, { filters, presenc
 }
 
 /**
- * Returns whether a client that resumes a stream with `until=end` has already received the final message. If
- * its event id has no suffix that says so, the message at that id is checked for the end mark.
+ * Returns whether a client that reconnects to an `?until=end` stream has already received the message flagged
+ * as final. A suffix on the client's last event id may give the answer. Otherwise the message with that id is
+ * read, and its flag is checked.
  */
 async function hasEnded(
   { broker }: HttpContext,
@@ -105,7 +107,8 @@ async function hasEnded(
   if (end !== "unknown" || typeof start !== "number" || lostId !== undefined) return end === "reached";
   const message =
     (await broker.messages.matchAt(readable, start)) ??
-    // Fall back to retained messages, which remain after retention has removed a topic's history.
+    // If retention has deleted the message from the topic's history, look for it among the MQTT retained
+    // messages, which are kept.
     (broker.messages.trimmedThrough(readable, start - 1) === 0
       ? undefined
       : broker.messages.retained(readable).find(({ position }) => position === start));
@@ -113,8 +116,11 @@ async function hasEnded(
 }
 
 /**
- * Returns the position header of a stream response. A client that has received no event yet resumes from it.
- * So if the server determined the start, the header has that start rather than the newest position.
+ * Returns the `Jangada-Position` header for an event stream. It holds the event id from which the client
+ * resumes if it is disconnected before its first event.
+ *
+ * If the server computed the stream's start, as for `?last=10`, that start is sent. Otherwise the newest
+ * message's id is sent.
  */
 function resumePositionHeader(
   { broker }: HttpContext,
@@ -133,8 +139,8 @@ async function open(
   const { guard, streamFormats } = context;
   assertReadable(context);
   const subject = subjectOf(request.raw.url ?? "", single);
-  // Reject a presence from an untrusted origin unless it has a ticket. A presence publishes a message, and
-  // any web page can make a browser send this GET.
+  // `?presence=` publishes a message that says the client is online, and any web page can make a browser send
+  // this GET. So reject it from untrusted origins, unless the URL has a signed ticket.
   if (
     subject.presence !== null &&
     !isTicketAddress(request.raw) &&
@@ -170,8 +176,9 @@ async function open(
 }
 
 /**
- * Counts a new presence as one publish against the user's rate limit. Another tab or a reconnect publishes
- * nothing, so it is not counted. Throws `rate_limited`.
+ * Counts the message that announces a stream's client as online (`?presence=`) against the user's publish
+ * rate limit. Nothing is counted if the client is already shown as online, as with a second tab or a
+ * reconnect. Throws `rate_limited`.
  */
 function chargeArrival(
   { broker }: HttpContext,
@@ -187,8 +194,8 @@ function chargeArrival(
 }
 
 /**
- * Registers the stream's presence, if any, and opens the stream. Nothing is sent until the stream is open, so
- * a failure can still produce an error response.
+ * Opens an event stream. With `?presence=`, it first announces on that topic that the client is online.
+ * Nothing is sent until the stream is open, so a failure can still produce an error response.
  */
 async function begin(
   reply: FastifyReply,
@@ -218,12 +225,12 @@ async function begin(
     admit((identity) => withStreamQuota(gate, identity, asked.filters, () => work(identity)));
   const wanted = asked.presence;
   if (wanted === null) return void (await admitWithinQuota((identity) => openAs(identity, asked, null)));
-  // Fix the start position before publishing the presence, because other clients may react to the presence
-  // before the stream is open.
+  // Choose the stream's start position before announcing that its client is online. Other clients may publish
+  // in response before the stream is open, and it must not miss those messages.
   const plan = asked.start === "live" ? startingAfter(asked, broker.head) : asked;
   const presence = await admitWithinQuota((identity) => {
-    // Reserve the user's quota before waiting for the presence, so that a stream over the limit never appears
-    // as present.
+    // Reserve the user's connection and subscription quota before announcing that the client is online. A
+    // client that is rejected for exceeding the quota thus never appears online.
     const filters = permitted(context, identity, plan);
     const account = checkStreamQuota(gate, identity, filters);
     chargeArrival(context, account, wanted);
@@ -246,7 +253,8 @@ const streamQuery = {
     .string()
     .optional()
     .describe("Starts after this event id. The Last-Event-ID header takes precedence."),
-  // The alias needs its own Go name, because both spellings would become `LastEventId` in generated code.
+  // Give this parameter a distinct name in generated Go clients, where `last_event_id` and `lastEventId`
+  // would both become `LastEventId`.
   last_event_id: z
     .string()
     .optional()

@@ -26,8 +26,9 @@ const IGNORABLE_PARAMETER =
   /^(?:utm_.*|(?:access|auth)?[-_]?token|api[-_]?key|(?:request|trace|correlation)[-_]?id|consistency|pretty|format|lang|locale|reason|comment|api[-_]?version)$/i;
 
 /**
- * Matches confirmations such as `force=true`, which other APIs require and which are safe to ignore here. A
- * false value does not match, because the client would expect it to prevent the change.
+ * Matches query parameters that only confirm an action, such as `force=true`. Other APIs require them, and
+ * they are safe to ignore here. `force=false` does not match, because the client would expect it to prevent
+ * the action.
  */
 const CONSENT = /^(?:force|yes|confirm(?:ed)?)=(?:true|yes|1|)$/i;
 
@@ -123,8 +124,8 @@ function isGuard({ headers }: RequestHead, operation: Operation, name: string, v
   // the sender's firmware version.
   if (name === "version") return versionIn(value) !== null;
   if (name === "topic" || isGuardName(name)) return true;
-  // Reject a misnamed expiry on a conditional write: ignoring `?ttl=30` would create a lock that never
-  // expires.
+  // On a conditional write, reject an unknown parameter that probably meant `?expires=`, such as `?ttl=30`.
+  // Clients take locks with such writes, so ignoring it would create a lock that never expires.
   const isConditional = (headers["if-match"] ?? headers["if-none-match"]) !== undefined;
   return isConditional && nearestParameter(name, operation) === "expires";
 }

@@ -113,7 +113,8 @@ export const userRoutes: readonly Route[] = [
         blocked: false,
       } as const;
       const { closed } = await commitAccessChanges(context, request, [change]);
-      // Read the groups back, because the first user is added to @admins automatically.
+      // Respond with the user's stored groups, not the requested ones, because the cluster's first user is
+      // added to @admins automatically.
       const { groups } = userNamed(context, name);
       context.audit.note(request, [describeAccessChange({ ...change, groups })]);
       return { name, groups, password, closed };
@@ -162,8 +163,9 @@ export const userRoutes: readonly Route[] = [
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
-      // The user must exist, except when blocking, because token users have no record. That exception does
-      // not apply to a cluster without authentication, where a mistyped name would turn authentication on.
+      // Throw if the user does not exist, unless the request blocks that user. Users who authenticate with a
+      // token may have no record, so blocking creates one. That is not allowed while authentication is
+      // disabled, because a record for a mistyped name would enable it.
       if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
       const fields = {
         ...(secret === undefined ? {} : { password: secret.hash }),

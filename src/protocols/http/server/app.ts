@@ -159,7 +159,10 @@ export class RouteTable {
 
 export interface App {
   route(request: IncomingMessage, response: ServerResponse): void;
-  /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
+  /**
+   * Tries to handle a publish request that was parsed straight from the socket, bypassing Node's HTTP server
+   * for speed. Returns false if that server must handle the request after all.
+   */
   take(response: WholeResponse, body: Buffer): boolean;
 }
 
@@ -198,8 +201,8 @@ function createApp(context: HttpContext): FastifyInstance {
   return Fastify({
     logger: false,
     routerOptions: {
-      // Let only the header size limit restrict path parameters. A 1 KiB topic can triple in length when
-      // escaped.
+      // Raise Fastify's limit on the length of a path parameter to that of all request headers. A 1 KiB topic
+      // name can triple in length when percent-encoded.
       maxParamLength: limits.headerBytesMax,
       // Disable Fastify's query parser, because the routes use a stricter one.
       querystringParser: () => ({}),
@@ -217,7 +220,10 @@ function createApp(context: HttpContext): FastifyInstance {
   });
 }
 
-/** Charges a response body to the response memory budget. Returns the error to send if it does not fit. */
+/**
+ * Counts a response body against the memory limit for responses that clients have not yet read. Returns the
+ * error to send instead if it does not fit.
+ */
 function checkResponseBudget(
   context: HttpContext,
   reply: FastifyReply,
@@ -268,7 +274,8 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     if (operation !== undefined) context.unknownParameters.report(request.raw, operation, reply.raw);
     done();
   });
-  // An onSend hook costs publishes and streams nothing, since they bypass fastify's reply.
+  // Add the common headers to each response, and apply the memory limit for responses. This hook does not
+  // slow down publishes or event streams, because they bypass Fastify's reply object.
   app.addHook("onSend", (request, reply, payload, done) => {
     // Add CORS headers unless they are already set, as on a preflight response.
     if (!reply.hasHeader("Access-Control-Allow-Origin")) reply.headers(context.cors.headersOf(request.raw));
@@ -292,7 +299,7 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     sendContinue(request.raw, reply.raw, bodyBytesMax(request));
     done();
   });
-  // An unknown route takes precedence over an error in the body.
+  // If no route matches the request, report that, even if reading its body failed too.
   app.setErrorHandler((error, request, reply) =>
     request.is404
       ? respondUnrouted(context, routes, request, reply)
@@ -341,8 +348,8 @@ function addPublishRoutes(app: FastifyInstance, publish: PublishRoute): void {
       publish.handle(request.raw, reply.raw, operation);
     };
     const config = { operation, requires: operation.requires, guardsItself: true };
-    // Handle the request in `onRequest`, before Fastify reads the body. The handler is passed only because
-    // Fastify requires one.
+    // Handle a publish in the `onRequest` hook, so that Fastify never reads its body. `takeOver` is also
+    // passed as the route handler only because Fastify requires one.
     app.post(operation.path, { config, onRequest: takeOver }, takeOver);
   }
 }
@@ -361,8 +368,8 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
-    // Let an edge read several history pages concurrently, because each read mostly waits for a round trip to
-    // its member.
+    // Under heavy publish load, history pages are normally read one at a time. An edge node may read several,
+    // because it fetches them from a cluster member and mostly waits for the network.
     historyReads: new HistoryReads(
       broker,
       clock,
@@ -389,8 +396,8 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
       config: { operation: route, requires: route.requires, isPassedOn: member !== undefined },
       onRequest: assertPermissions === undefined ? [] : [async ({ raw }) => assertPermissions(raw, context)],
       handler(request, reply) {
-        // Reject unsupported input before forwarding too, because the member may run an older release that
-        // silently ignores it.
+        // Reject unsupported parameters, headers and bodies here, even if the request will be forwarded to a
+        // cluster member. That member may run an older release, which would silently ignore them.
         assertNoUndeclaredInput(request.raw, route, request.body);
         if (ignoresIdempotencyKey(request.raw, route))
           context.warnings.to(reply.raw)("this route ignores Idempotency-Key: a repeat is carried out again");
@@ -417,8 +424,9 @@ function addressProblem(routes: RouteTable, request: RequestHead): HttpProblem |
 }
 
 /**
- * Tries to handle a publish on the fast path, and returns whether it did. Unknown parameters are logged only
- * in that case, because otherwise the normal path logs them.
+ * Tries to handle a publish request that bypassed Node's HTTP server, and returns whether it did. Unknown
+ * query parameters are logged only if it did. Otherwise the request is routed normally, and they would be
+ * logged twice.
  */
 function takePublish(
   { unknownParameters }: HttpContext,

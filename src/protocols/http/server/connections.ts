@@ -11,8 +11,8 @@ import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
 
 /**
- * The number of connections above the limit that are still accepted in order to send them an error. Any more
- * are dropped.
+ * How many HTTP connections beyond the connection limit are still accepted, only to be sent an error
+ * response. Any further ones are closed without a response.
  */
 export const REFUSED_AT_ONCE_MAX = 256;
 export const BODY_STALLED = problemOf(
@@ -55,14 +55,15 @@ function problemOfClientError(code: string | undefined): HttpProblem {
  */
 function isBusy(response: ServerResponse | undefined): boolean {
   if (response === undefined || response.writableFinished) return false;
-  // The response is queued behind others, so bytes written now would be read as the response to an earlier
-  // request.
+  // A response without a socket belongs to a pipelined request that waits behind others. The client would
+  // take an error written now for the response to one of those.
   if (response.socket === null) return true;
   return response.headersSent || response.req.complete;
 }
 
 function isUploading(response: ServerResponse): boolean {
-  // Exclude a queued pipelined request, because Node may not have started reading its body.
+  // A pipelined request that waits behind others does not count as uploading, because Node may not have
+  // started reading its body.
   const isWaiting = response.socket === null && !response.writableFinished;
   return !response.req.complete && !isWaiting;
 }
@@ -74,7 +75,9 @@ export class Connections {
   readonly #sockets = new Set<Socket>();
   readonly #newest = new WeakMap<Duplex, ServerResponse>();
   readonly #refused = new WeakSet<Socket>();
-  /** Responses after which their connection is closed. */
+  /**
+   * The responses that `closeIdle` found still being sent. Each one's connection is closed when it finishes.
+   */
   readonly #last = new WeakSet<ServerResponse>();
 
   constructor(server: Server, options: HttpConnectionOptions) {
@@ -90,7 +93,8 @@ export class Connections {
       });
     });
     server.on("clientError", ({ code }: NodeJS.ErrnoException, socket) => {
-      // Defer the error, so that a valid request earlier in the same chunk can read its body first.
+      // Handle a parse error on the next tick. The same network chunk may hold a valid request before the
+      // malformed bytes, and its handler must get to read its body first.
       process.nextTick(() => {
         if (code === "ECONNRESET" || !socket.writable || isBusy(this.#newest.get(socket))) socket.destroy();
         else this.#refuse(socket, problemOfClientError(code));
@@ -103,14 +107,17 @@ export class Connections {
   }
 
   /**
-   * Returns whether to reject this connection's request, because it arrived above the connection limit and
-   * the limit is still exceeded.
+   * Returns whether a request on `socket` must be rejected because there are too many connections. That
+   * applies if the connection limit was exceeded when this socket connected, and still is.
    */
   isRefused(socket: Socket): boolean {
     return this.open > this.#options.connectionsMax && this.#refused.has(socket);
   }
 
-  /** Records the newest response of a connection and returns the previous one. */
+  /**
+   * Called for each new request, to remember `response` as the latest on its connection. Returns the response
+   * to that connection's previous request, if any.
+   */
   begun(response: ServerResponse): ServerResponse | undefined {
     const { socket } = response.req;
     const before = this.#newest.get(socket);
@@ -189,8 +196,9 @@ export class UploadWatch {
   }
 
   /**
-   * Starts a timer that calls `check` several times per stall timeout. `check` should call `isStalled` for
-   * each upload.
+   * Starts the periodic check for request bodies that have stopped arriving, and returns a function that
+   * stops it. `check` runs several times per upload timeout, and should call `isStalled` for each upload in
+   * progress.
    */
   watch(check: () => void): Cancel {
     return this.#clock.every(this.#timeoutMs / CHECKS_PER_TIMEOUT, check);

@@ -1,8 +1,10 @@
 /**
- * Forwards management requests from an edge to a cluster member, which has the disk and the peer connections.
- * The edge checks the request and attaches the client's identity. The member authorizes that identity with
- * its own access rules, does the work and writes the audit line. Each connection is authenticated with the
- * cluster secret, and carries one request.
+ * Forwards management requests from an edge node, which serves clients but stores no Raft log, to a cluster
+ * member.
+ *
+ * The edge node checks the request and attaches the client's identity. The member authorizes that identity
+ * with its own access rules, handles the request and writes the audit log. Each connection is authenticated
+ * with the cluster secret, and carries one request.
  */
 import { once } from "node:events";
 import {
@@ -34,13 +36,16 @@ const CLIENT_HEADER = "jangada-client";
 interface ForwardedClient extends ForwardedRequest {
   readonly login: Identity;
   readonly address: string | undefined;
-  /** The log time at which the edge forwarded the request. Edges at cluster version 6 omit it. */
+  /**
+   * When the edge node forwarded the request, on the cluster's replicated clock. The receiver uses it to drop
+   * writes that arrive too late. Edge nodes at cluster version 6 omit it.
+   */
   readonly passedAtMs?: number;
 }
 
 /**
- * The `operationId`s of the routes that report on the local process, which an edge therefore does not
- * forward.
+ * The `operationId`s of the routes that describe the responding node itself, such as its metrics. An edge
+ * node handles these instead of forwarding them to a cluster member.
  */
 const OF_THIS_PROCESS: ReadonlySet<string> = new Set(["node", "metrics", "clients", "usage"]);
 
@@ -142,8 +147,9 @@ function without(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeade
 }
 
 /**
- * Returns the function with which a member serves a connection that carries a forwarded request. The attached
- * identity is trusted only if the edge has the cluster secret.
+ * Creates the connection handler with which a cluster member serves HTTP requests forwarded by edge nodes.
+ * Each request carries the original client's identity in a header. That header is trusted only if the edge
+ * node proved that it knows the cluster secret.
  */
 export function forwardedRequestServer(
   { guard, broker }: HttpContext,
@@ -153,8 +159,8 @@ export function forwardedRequestServer(
   const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) => {
     const client = clientOf(request);
     if (client === null) return void request.socket.destroy();
-    // Drop a write that was delayed too long in transit, so that it cannot undo a newer change by the same
-    // client.
+    // Drop a write request that took too long to get here from the edge node that forwarded it. Its client
+    // may have made a newer change meanwhile, which this one would undo.
     const waitedMs = broker.nowMs() - (client.passedAtMs ?? Number.POSITIVE_INFINITY);
     if (waitedMs > limits.submitTimeoutMs && !isReading(request.method)) return void request.socket.destroy();
     Object.defineProperty(request.socket, "remoteAddress", { value: client.address, configurable: true });

@@ -99,7 +99,10 @@ class Http2Connection {
   #streams = 0;
   #idleSinceMs: number | null = null;
   #cancelTimer: Cancel;
-  /** The tokens left in the bucket that rate-limits pings, settings frames and stream resets. */
+  /**
+   * How many more pings, settings frames and stream resets this HTTP/2 client may send before it is
+   * disconnected for flooding. The allowance refills over time, as a token bucket.
+   */
   #credit: number = limits.http2ControlBurst;
   #creditAtMs: number;
   #isFlooded = false;
@@ -190,7 +193,8 @@ class Http2Connection {
     // Ignore stream errors. Each one also closes the stream, and the `close` handler cleans up the request.
     stream.on("error", ignore);
     if (this.#isFlooded) return;
-    // The first stream adds nothing to the connection count, which already includes the connection itself.
+    // Each concurrent HTTP/2 stream counts as one connection against the limit. The first adds nothing,
+    // because the TCP connection has already been counted.
     const isFirst = this.#streams === 0;
     if (!isFirst && connections.open >= connectionsMax + REFUSED_AT_ONCE_MAX) {
       metrics.refused(TOO_MANY.code);
@@ -213,8 +217,8 @@ class Http2Connection {
     const socket = this.#spareSockets.pop() ?? new StreamSocket(this.#socket);
     socket.stream = stream;
     const response = new Http2Response(stream, new Http2Request(stream, fields, raw, socket));
-    // Destroy an aborted stream. After a reset without an error code, Node would keep it until its body is
-    // read.
+    // Destroy an HTTP/2 stream that the client has reset. If the reset has no error code, Node would
+    // otherwise keep the stream until its request body is read.
     stream.on("aborted", () => process.nextTick(() => stream.destroy()));
     stream.on("close", () => this.#end(response));
     if (response.req.complete) return response;

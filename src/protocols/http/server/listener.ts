@@ -44,7 +44,10 @@ export interface HttpListenerOptions extends HttpConnectionOptions, TransportOpt
 export interface HttpHandler {
   /** Handles a request. `before` is the previous response on the same connection, if any. */
   respond(request: IncomingMessage, response: ServerResponse, before: ServerResponse | undefined): void;
-  /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
+  /**
+   * Tries to handle a publish request that was parsed straight from the socket, bypassing Node's HTTP server
+   * for speed. Returns false if that server must handle the request after all.
+   */
   readonly take: ShortcutOptions["take"];
   /**
    * Takes over the connection of an HTTP upgrade request. `head` holds the bytes already received after the
@@ -119,7 +122,8 @@ export class HttpListener {
     const respond = (request: IncomingMessage, response: ServerResponse): void =>
       this.#service.respond(request, response, this.connections.begun(response));
     this.server.on("request", respond);
-    // The route sends 100 Continue itself, after it has checked the headers.
+    // Handle a request with `Expect: 100-continue` like any other. This stops Node from sending 100 Continue
+    // before the route has checked the headers.
     this.server.on("checkContinue", respond);
     this.server.on("upgrade", (request, _socket, head) => {
       if (this.connections.release(request.socket)) this.#service.upgrade(request, head);

@@ -1,8 +1,8 @@
 /**
- * Schedules pipelined requests (RFC 9112, 9.3.2). Node emits all requests in a chunk at once, and buffers
- * each response until the earlier ones are sent. To avoid that buffering, a request starts only after the
- * previous response. Consecutive publishes start immediately, because their responses are small and they can
- * share a commit.
+ * Makes pipelined HTTP requests (RFC 9112, 9.3.2) run one after another. Node would start them all at once,
+ * and keep each response in memory until the earlier ones are sent.
+ *
+ * Consecutive publishes do start at once, because their responses are small and they can share a Raft commit.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -11,7 +11,10 @@ import { limits } from "../../../base/limits/limits.js";
 /** The state of the pipelined requests that wait behind a connection's current request. */
 interface Queue {
   waiting: number;
-  /** The number of waiting requests whose handling has not started. */
+  /**
+   * How many of this connection's pipelined requests have not been started, because they wait for an earlier
+   * response to be sent.
+   */
   deferred: number;
   /** Whether the current request and all waiting requests are publishes. */
   isAllPublishes: boolean;
@@ -46,7 +49,8 @@ export class Pipeline {
       queue.deferred += 1;
       this.#deferred += 1;
     }
-    // Node assigns the socket once the earlier responses are sent.
+    // Node emits `socket` on a pipelined response once all earlier responses on its connection have been
+    // sent.
     response.once("socket", () => {
       queue.waiting -= 1;
       if (!isDeferred) return;

@@ -1,6 +1,6 @@
 /**
- * The HTTP server: a listener, fastify as the router, and the routes. Publishes and streams leave fastify
- * once they are routed, and work on Node's own request and response.
+ * Assembles the HTTP server from its listening ports, the Fastify router and the routes. Publishes and event
+ * streams use Fastify at most for routing, and then work directly on Node's request and response objects.
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -61,7 +61,10 @@ export class HttpServer implements ProtocolServer {
   readonly #context: HttpContext;
   readonly #proxies: ProxyWatch;
   #isStopping = false;
-  /** Serves a request that an edge forwards, on a connection that `edgeGate` has accepted. */
+  /**
+   * Serves the HTTP request that an edge node forwards on `socket`. The connection has already been
+   * authorized, and `hasSecret` tells whether the edge node proved that it knows the cluster secret.
+   */
   serveForwarded: (socket: Socket, hasSecret: boolean) => void = (socket) => socket.destroy();
 
   constructor(options: HttpServerOptions, listener: HttpListener) {
@@ -98,7 +101,8 @@ export class HttpServer implements ProtocolServer {
   }
 
   /**
-   * Recent evidence that a proxy exposes this node while authentication is disabled. See `ProxyWatch.sign`.
+   * A description of why a recent request seemed to come through a reverse proxy, or `undefined`. It is set
+   * only while authentication is disabled, when everyone who can reach that proxy is an administrator.
    */
   get signOfProxy(): string | undefined {
     return this.#proxies.sign;

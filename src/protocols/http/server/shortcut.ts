@@ -2,9 +2,9 @@
  * The fast path for publishes on keep-alive connections. It bypasses Node's HTTP server, whose request and
  * response objects cost more than the publish itself.
  *
- * The fast path sees each chunk before Node's parser. As long as every chunk is exactly one complete POST,
- * the parser is between requests, so either can handle the next one. After any other chunk, Node's parser
- * handles the connection permanently.
+ * This module sees each chunk from the socket first. A chunk that is exactly one complete POST can be handled
+ * either here or by Node. Any other chunk may leave Node's parser in the middle of a request, so Node handles
+ * that connection from then on.
  */
 
 import { createServer, STATUS_CODES } from "node:http";
@@ -67,7 +67,10 @@ export interface ShortcutOptions {
    * the first request, because its timeouts depend on seeing it.
    */
   readonly hasResponded: (socket: Socket) => boolean;
-  /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
+  /**
+   * Tries to handle a publish request that was parsed straight from the socket, bypassing Node's HTTP server
+   * for speed. Returns false if that server must handle the request after all.
+   */
   readonly take: (response: WholeResponse, body: Buffer) => boolean;
 }
 
@@ -76,8 +79,9 @@ type ChunkListener = (chunk: Buffer) => void;
 const KEEP_ALIVE_HEADERS = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.httpKeepAliveMs / 1_000}\r\n`;
 
 /**
- * The estimated time that Node needs to close a connection with an open event stream, mostly in later
- * callbacks. It is charged to the scheduler.
+ * The estimated CPU time that Node needs to close an event stream's connection. The scheduler uses it to
+ * limit how many are closed per event loop turn. It cannot measure that time, most of which is spent in later
+ * callbacks.
  */
 const CLOSING_MS = 0.1;
 
@@ -127,15 +131,17 @@ export class Shortcuts {
   }
 
   /**
-   * Installs the fast path on a socket. The socket must have just been passed to Node's HTTP server, so that
-   * the server's listeners are the last ones.
+   * Starts intercepting a socket's data, so that simple publish requests can bypass Node's HTTP parser. Call
+   * it right after passing the socket to Node's HTTP server, because it takes the socket's last `data` and
+   * `end` listeners to be that server's.
    */
   open(socket: Socket): void {
     const parse = socket.listeners("data").at(-1) as ChunkListener;
     const leave = (): Socket => socket.on("data", parse).off("data", read);
     const read: ChunkListener = (chunk) => {
       if (this.#responding.has(socket)) {
-        // Hand a pipelined request to Node's parser, but pause until the previous response is sent (RFC 9112,
+        // Another request has arrived before the previous publish got its response. Hand the connection to
+        // Node's HTTP parser, paused until that response is sent, so that responses stay in order (RFC 9112,
         // 9.3.2).
         leave().pause().unshift(chunk);
         return;
@@ -152,8 +158,8 @@ export class Shortcuts {
 
   #take(request: RequestHead, body: Buffer): boolean {
     const { socket } = request;
-    // Skip the fast path while output is buffered, so that Node applies backpressure to a client that does
-    // not read its responses.
+    // Leave the request to Node's HTTP server if the socket has unsent output. That server applies
+    // backpressure to a client that does not read its responses.
     if (!socket.writable || socket.writableLength > 0 || !this.#options.hasResponded(socket)) return false;
     this.#responding.add(socket);
     if (this.#options.take(new ShortResponse(request, this.#send), body)) return true;
@@ -179,10 +185,12 @@ export class Shortcuts {
 }
 
 /**
- * Withholds a socket's `end` event from Node's HTTP server while the socket is paused. The server pauses a
- * client that is not reading its responses, and discards those responses on `end`, which a socket with a
- * `data` listener emits even while paused. After an upgrade (`isHttp` returns false), the server must not
- * receive the event at all.
+ * Delays a socket's `end` event, so that Node's HTTP server does not discard unsent responses when a client
+ * half-closes the connection.
+ *
+ * The server pauses the socket of a client that reads slowly, but a socket with a `data` listener emits `end`
+ * even while paused. So the event is passed on only after the socket resumes. It is dropped once `isHttp`
+ * returns false, which means that the connection was upgraded.
  */
 function endAfterPause(socket: Socket, isHttp: () => boolean): void {
   const tellServer = socket.listeners("end").at(-1) as () => void;
@@ -190,13 +198,14 @@ function endAfterPause(socket: Socket, isHttp: () => boolean): void {
     if (socket.destroyed || !isHttp()) return;
     systemScheduler.charge(CLOSING_MS);
     if (socket.isPaused()) socket.once("resume", () => setImmediate(ended));
-    // Also wait for buffered output. A pipelined request behind it has not started yet, and Node pauses the
-    // socket only for large responses.
+    // Also delay the `end` event until the socket's unsent output is flushed, because a pipelined request may
+    // be waiting for that to start. The check above is not enough: Node pauses the socket only for large
+    // responses.
     else if (socket.writable && socket.writableLength > 0) socket.write("", () => setImmediate(ended));
     else tellServer();
   };
-  // Handle `end` through the scheduler. Otherwise thousands of streams closing at once would delay heartbeats
-  // for a second.
+  // Spread the handling of closed connections over several event loop turns. Otherwise thousands of event
+  // streams closing at once would delay Raft heartbeats for a second.
   socket.off("end", tellServer).on("end", () => systemScheduler.run(ended, "departures"));
 }
 
@@ -209,8 +218,8 @@ type Send = (socket: Socket, head: string, body: string, isLast: boolean) => voi
 class ShortResponse implements WholeResponse {
   readonly req: RequestHead;
   /**
-   * Always false, so that callers call `end` even if the connection has closed. That call releases its
-   * tracking state.
+   * Always false, so that the publish handler calls `end` even if the client has disconnected. That call
+   * removes the socket from the set of connections that await a response.
    */
   readonly destroyed = false;
   readonly #send: Send;

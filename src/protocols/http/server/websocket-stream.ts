@@ -12,8 +12,8 @@ import type { GatheringStream } from "../../listen/channel.js";
 export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 } as const;
 
 /**
- * The size limit for an incomplete WebSocket message until the server first responds. It fits a CONNECT
- * packet plus framing.
+ * The maximum bytes read of an incomplete WebSocket message before the MQTT server has sent its first packet,
+ * normally CONNACK. It is enough for a CONNECT packet plus WebSocket framing.
  */
 const INITIAL_BYTES_MAX = 2 * limits.connectPacketBytesMax;
 /** The shortest and the longest header of a client's frame (RFC 6455, 5.2). */
@@ -56,8 +56,8 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   onGathered: GatheringStream["onGathered"] = () => undefined;
   readonly #options: WebSocketStreamOptions;
   /**
-   * The bytes received since the last complete message. They are counted only until the server first
-   * responds.
+   * The bytes received of the current, incomplete WebSocket message, which `INITIAL_BYTES_MAX` limits. It
+   * stays 0 once the MQTT server has sent its first packet.
    */
   #initialBytes = 0;
   /**
@@ -78,11 +78,12 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     webSocket.on("message", (data, isBinary) => this.#received(data, isBinary));
     webSocket.on("error", (error) => this.#failed(error));
     webSocket.on("close", () => this.#end());
-    // Count each chunk before `ws` handles it, so that a message completed by the chunk resets the count.
+    // Add each network chunk to the size of the incomplete message before the `ws` library parses it. If the
+    // chunk completes that message, the size is then reset afterwards.
     socket.prependListener("data", this.#count);
     socket.on("data", (chunk: Buffer) => this.onGathered(chunk.length));
-    // Release a control frame's bytes only between messages. Within a fragmented message, each fragment keeps
-    // its whole chunk in memory.
+    // Stop counting a ping or pong frame as buffered memory, unless it arrived in the middle of a fragmented
+    // message. There, each fragment keeps its whole network chunk in memory, including such frames.
     const control = ({ length }: Buffer): void => {
       if (this.#partialBytes === length + FRAME_HEADER_BYTES.min) this.#completed(length);
     };
@@ -113,7 +114,8 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   /**
-   * Closes the WebSocket. It first lifts the initial read limit, so that the closing handshake can finish.
+   * Starts the WebSocket closing handshake. Reading may have been paused because the client's first message
+   * was too large, so that limit is lifted to let the client's close frame through.
    */
   override _final(done: Done): void {
     const { webSocket, closeCode } = this.#options;
@@ -131,7 +133,8 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   #send(chunk: Buffer, done: Done | undefined): void {
     const { webSocket } = this.#options;
     if (webSocket.readyState === WebSocket.OPEN) webSocket.send(chunk, { binary: true }, done);
-    // Drop the bytes, because the connection is closing. The stream's reader is notified of that separately.
+    // The WebSocket is closing, so discard the bytes without an error. The MQTT server learns of the close
+    // when the readable side ends.
     else done?.();
   }
 
@@ -150,8 +153,8 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   /**
-   * Updates the estimate of buffered bytes after a complete message, when `ws` holds at most the rest of the
-   * current chunk.
+   * Lowers the estimate of how many bytes the `ws` library is buffering, after it has delivered a message of
+   * `payloadBytes`. At most the rest of the latest network chunk can remain buffered.
    */
   #completed(payloadBytes: number): void {
     const restBytes = this.#partialBytes - payloadBytes - FRAME_HEADER_BYTES.max;
@@ -160,8 +163,8 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   /**
-   * Counts an incoming chunk, and pauses reading if a message grows too large before the server has first
-   * responded.
+   * Adds a network chunk to the size of the incomplete WebSocket message. Until the MQTT server has sent its
+   * first packet, reading is paused if that size exceeds `INITIAL_BYTES_MAX`.
    */
   readonly #count = (chunk: Buffer): void => {
     this.#chunkBytes = chunk.length;

@@ -51,7 +51,8 @@ export function isFromEdge({ method, url, headers }: IncomingMessage): boolean {
 function isWebSocketUpgrade({ method, url = "", headers, httpVersionMinor }: IncomingMessage): boolean {
   if (method !== "GET" || httpVersionMinor < 1 || headers.upgrade?.toLowerCase() !== "websocket")
     return false;
-  // On other paths, require `Sec-WebSocket-Key`, because some proxies add `Upgrade` to every request.
+  // On paths other than /mqtt, treat a request as a WebSocket handshake only if it has `Sec-WebSocket-Key`.
+  // Some proxies add `Upgrade: websocket` to every request.
   return headers["sec-websocket-key"] !== undefined || pathOf(url) === PATH;
 }
 

@@ -5,7 +5,10 @@
  */
 
 const INITIAL_BYTES = 64 * 1024;
-/** A buffer that grew beyond this size is released at the next `reset`. */
+/**
+ * The largest allocation that a `BatchBuffer` keeps for reuse. A larger one is freed by `reset`, so that one
+ * big batch of messages does not occupy memory permanently.
+ */
 const KEPT_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -70,8 +73,8 @@ export class BatchBuffer {
 }
 
 /**
- * Encoded stream data that any number of responses can share, with and without chunk framing. Both buffers
- * are empty if there is nothing to send.
+ * Event stream output that is encoded once and written to any number of clients. It is available both with
+ * and without HTTP/1.1 chunk framing. Both buffers are empty if there is nothing to send.
  */
 export interface SharedBytes {
   /** The data as one HTTP/1.1 chunk, including the size line and the trailing CRLF. */

@@ -1,5 +1,7 @@
 /**
- * Encodes an event stream's cursor: an event id, plus suffixes for state that the position does not capture.
+ * Builds and parses the cursor from which a client resumes an event stream: an event id with optional
+ * suffixes. For example, `~retained` means that the client has not received all retained messages yet.
+ *
  * The client sends the cursor back when it reconnects, so no node has to store that state. The suffixes need
  * no escaping in URLs or headers (RFC 3986, 2.3).
  */
@@ -7,24 +9,27 @@
 const SUFFIXES = /(?:~(?:retained|open|end)){1,3}$/;
 
 /**
- * Marks a cursor to show that the client has not yet received all retained messages, so that they are sent
- * again after a reconnect.
+ * Appends `~retained` to an SSE event id, meaning that the client has not yet received all retained messages.
+ * If it reconnects with this id, they are sent again.
  */
 export function withRetainedToCome(id: string): string {
   return `${id}~retained`;
 }
 
 /**
- * Marks a cursor to show that a stream with `until=end` has not ended. A stream that starts right after an
- * earlier end message has that message's id as its cursor, so without the suffix a reconnect would get 204.
+ * Appends `~open` to an SSE event id, meaning that the client's `?until=end` stream is still waiting for a
+ * message flagged as final.
+ *
+ * The id itself may belong to an older final message, if the stream started right after one. Without the
+ * suffix, a reconnecting client would then be told that its stream has ended.
  */
 export function withEndToCome(id: string): string {
   return `${id}~open`;
 }
 
 /**
- * Marks a cursor to show that a stream with `until=end` has ended. The suffix stays valid even after
- * retention removes the end message or the topic is deleted.
+ * Appends `~end` to an SSE event id, meaning that the client's `?until=end` stream has delivered its final
+ * message. The server can thus tell that on a reconnect, even if the message or its topic has been deleted.
  */
 export function withEndReached(id: string): string {
   return `${id}~end`;
@@ -34,8 +39,9 @@ export interface Cursor {
   readonly id: string;
   readonly isRetainedToCome: boolean;
   /**
-   * Whether a stream with `until=end` has ended. It is "unknown" for a plain message id, because that message
-   * may be the end message.
+   * Whether the client of an `?until=end` stream has received the message flagged as final, according to the
+   * suffix of its last event id. Without a suffix it is "unknown", and the message with that id must be
+   * checked.
    */
   readonly end: "reached" | "to come" | "unknown";
 }

@@ -6,22 +6,25 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { SharedBytes } from "./chunked.js";
 
 interface Known {
-  /** The message's position, which distinguishes messages that share one payload object. */
+  /**
+   * The sequence number of the message whose encoding is cached. The cache is keyed by payload object, which
+   * different messages can share, so this must match too.
+   */
   readonly position: number;
   readonly block: WeakRef<ArrayBufferLike>;
 }
 
 /**
- * Caches the encodings of large messages in one stream format. The references are weak, so an entry lasts
- * only while a stream or batch holds its bytes.
+ * Caches the SSE or NDJSON bytes of large messages, so that event streams with the same output format share
+ * one copy. The references are weak, so an entry lasts only while something else still uses its bytes.
  */
 export class LargeEvents<Encoded extends SharedBytes> {
   readonly #byPayload = new WeakMap<Uint8Array, Known>();
   readonly #byBlock = new WeakMap<ArrayBufferLike, Encoded>();
 
   /**
-   * Returns the cached encoding if the batch is a single large message that is still cached. Otherwise calls
-   * `encode`.
+   * Returns `messages` encoded for an event stream, by calling `encode`. If there is just one message and it
+   * is large, the result is cached, and other streams reuse it.
    */
   encoded(messages: readonly StoredMessage[], nowMs: number, encode: () => Encoded): Encoded {
     const [message] = messages;

@@ -1,9 +1,10 @@
 /**
- * Detects when the client of an event stream that holds a presence has lost its network connection.
+ * Detects when the client of an event stream with `?presence=` has lost its network connection, so that it is
+ * no longer shown as online.
  *
  * - An HTTP/2 client is probed with PING frames.
- * - An HTTP/1.1 client sends nothing after its request. If it is known to reconnect, its stream is
- *   periodically renewed: closed so that it must connect again. This also works through a proxy.
+ * - An HTTP/1.1 client sends nothing after its request. If it is known to reconnect automatically, its stream
+ *   is closed periodically to make it do so. This also works through a proxy.
  * - For other clients, only the state of the TCP connection is checked.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
@@ -16,8 +17,8 @@ import { isEventSource } from "./stream-formats.js";
 
 export interface WatchedStream {
   /**
-   * Closes the stream so that the client reconnects immediately, which proves that it is alive. Does nothing
-   * if a reconnect is currently unsafe.
+   * Ends the event stream so that the client reconnects immediately, which proves that it is still online.
+   * Does nothing if the client has messages left to read, or if its new request might be rejected.
    */
   renew(): void;
   /** Aborts the stream because its client is unreachable. */
@@ -25,15 +26,16 @@ export interface WatchedStream {
 }
 
 /**
- * The fraction of the renewal period over which forced reconnects are spread, so that clients that connected
- * together do not all reconnect together.
+ * Some event stream clients are forced to reconnect periodically, to prove that they are online. Their
+ * periods differ by up to this fraction, so that clients that connected together do not all reconnect
+ * together.
  */
 const SPREAD = 1 / 4;
 /** The delay before retrying a stream renewal (a forced reconnect) that was skipped. */
 const RENEW_AGAIN_MS = 5_000;
 /**
- * The fractional parts of this number's multiples are evenly distributed, which spreads out timers without
- * randomness.
+ * Staggers the times at which event stream clients are forced to reconnect, without using randomness. The
+ * values `(n * GOLDEN_RATIO) % 1` are spread evenly between 0 and 1.
  */
 const GOLDEN_RATIO = 0.618_034;
 

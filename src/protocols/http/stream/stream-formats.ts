@@ -36,8 +36,8 @@ export function idOnly(id: string): string {
 }
 
 /**
- * Returns an SSE `id` field without a terminating blank line. It becomes part of the next event, whose own id
- * overrides it.
+ * Returns an SSE `id:` line without the blank line that ends an event, for clients that mistake every blank
+ * line for a message. The line becomes part of the next event, whose own id overrides it.
  */
 function idField(id: string): string {
   return `id: ${id}\n`;
@@ -68,12 +68,12 @@ export function isEventSource(headers: IncomingHttpHeaders): boolean {
 const FETCH_OR_HTTPX = /^(?:Mozilla\/|node|undici|Bun\/|Deno\/|python-httpx\/)/;
 
 /**
- * Returns whether the client may treat every blank line as a message, contrary to WHATWG HTML, 9.2.6.
- * `@microsoft/fetch-event-source` and `httpx-sse` do, and are recognized by an explicit `text/event-stream`
- * with a `fetch` or httpx user agent.
+ * Returns whether the SSE client may report an empty message for each blank line, contrary to WHATWG HTML,
+ * 9.2.6. `@microsoft/fetch-event-source` and `httpx-sse` do. They send `Accept: text/event-stream` with a
+ * `fetch` or httpx user agent.
  *
- * Other libraries need the blank line to update their last event id. So does `jangada sub`, which, like
- * `@jangada/client`, is recognized by also accepting `application/problem+json`.
+ * Other libraries and `jangada sub` need blank lines to update their last event id, so they must not match.
+ * `jangada sub` and `@jangada/client` are recognized because they also accept `application/problem+json`.
  */
 function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
   const { accept = "", "user-agent": agent = "" } = headers;
@@ -82,8 +82,12 @@ function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * The kind of SSE client, which decides how its last event id is updated between messages: by an id-only
- * block, by a `position` event, or by an `id` field without a blank line.
+ * The kinds of SSE client. They differ in what the server must send to update their last event id without
+ * delivering a message:
+ *
+ * - "standard": an `id:` line, then a blank line.
+ * - "eventSource": an event named `position`.
+ * - "withoutBlankLines": only an `id:` line.
  */
 export type SseClientKind = "standard" | "eventSource" | "withoutBlankLines";
 
@@ -93,18 +97,20 @@ export function sseClientKindOf(headers: IncomingHttpHeaders): SseClientKind {
 }
 
 /**
- * Returns an SSE heartbeat that advances the client's last event id on a quiet stream, so that a reconnect
- * resumes at the current position. A comment repeats the id for parsers that report comments but not ids
- * without data.
+ * Returns the SSE heartbeat for an idle stream. It sets the client's last event id to `id`, so that a
+ * reconnect resumes from there. `place` formats that update. The id is also sent as an SSE comment, because
+ * some parsers report comments but ignore an id without data.
  */
 function heartbeat(id: string, place = idOnly): string {
   return `:${id}\n${place(id)}`;
 }
 
 /**
- * Returns the SSE `gap` event, which reports that retention removed messages between two event ids. If
- * `movesOn` is true, none remain in that range, and the client's last event id becomes `resumedAt`. Otherwise
- * messages of other topics in the range follow.
+ * Returns the SSE `gap` event, which tells the client that retention deleted messages between the event ids
+ * `after` and `resumedAt`.
+ *
+ * With `movesOn`, the event also sets the client's last event id to `resumedAt`. Pass false if messages of
+ * other topics between those ids may still follow.
  */
 export function gapEvent(after: string, resumedAt: string, movesOn: boolean, nothingLeft = false): string {
   const id = movesOn ? `id: ${resumedAt}\n` : "";
@@ -145,11 +151,13 @@ function writeLines(writer: BatchBuffer, text: Uint8Array): void {
 }
 
 /**
- * Writes a raw payload as an SSE event. A null `id` leaves the client's last event id unchanged.
+ * Writes a message's raw payload as an SSE event, with the optional event name `name`. A null `id` leaves the
+ * client's last event id unchanged.
  *
- * A payload that is not UTF-8 is sent in base64 as `event: binary`, ignoring `name`, whose listener would
- * mistake the base64 for text. Each CRLF, LF or CR starts a new `data:` field, and clients join these with
- * LF, so only the JSON format preserves CR.
+ * A payload that is not UTF-8 is sent in base64, always as `event: binary`. A listener for `name` would
+ * mistake the base64 for text.
+ *
+ * SSE cannot carry CR, so the client receives every line break as LF. Only the JSON format preserves CR.
  */
 export function writePayload(
   writer: BatchBuffer,
@@ -201,11 +209,15 @@ export interface StreamEnd {
 /** An encoded batch and the number of messages in it. Expired messages are omitted. */
 export interface EncodedBatch extends SharedBytes {
   readonly messages: number;
-  /** The earliest expiry among the messages, if any has one. */
+  /**
+   * When the first of this batch's messages expires, which makes the encoded bytes out of date. It is
+   * `undefined` if none of them expires.
+   */
   readonly staleAtMs: number | undefined;
   /**
-   * The batch's first end-of-stream message if the stream uses `until=end`, or else `null`. The batch is
-   * truncated after it, unless it is a batch of retained messages.
+   * The first message in this batch that its publisher flagged as final, which ends an `?until=end` stream.
+   * It is `null` if there is none, and for other streams. Messages after it are left out, except in a batch
+   * of retained messages.
    */
   readonly end: StreamEnd | null;
 }
@@ -221,8 +233,8 @@ export interface StreamFormat {
   /** The text that is sent at the start of every stream. */
   readonly opening: string;
   /**
-   * The text that tells the client to reconnect immediately. The next stream's `opening` restores the normal
-   * reconnect delay.
+   * The SSE `retry` field that makes the client reconnect immediately, sent before the server forces a
+   * reconnect. The next stream restores the normal delay when it opens. It is empty for NDJSON.
    */
   readonly renewal: string;
   /**
@@ -235,8 +247,9 @@ export interface StreamFormat {
    */
   retained(messages: readonly StoredMessage[]): EncodedBatch;
   /**
-   * Returns the notification that messages between two event ids were removed. `movesOn` means that none
-   * remain in that range, as in a single-topic stream. `nothingLeft` means that none remain after it either.
+   * Returns the event which tells the client that messages between the event ids `after` and `resumedAt` were
+   * deleted. `movesOn` also advances the client's last event id to `resumedAt`. `nothingLeft` adds that no
+   * later messages are stored either.
    */
   gap(after: string, resumedAt: string, movesOn: boolean, nothingLeft?: boolean): string;
   deleted(topic: string): string;
@@ -262,8 +275,9 @@ export interface StreamStyle {
 
 export interface StreamFormats {
   /**
-   * Returns the cached format for a style and kind of client. `reader` affects only control output such as
-   * heartbeats, not the encoding of messages.
+   * Returns the shared object that encodes an event stream with the output options in `style`, such as raw or
+   * JSON. `reader` is the kind of SSE client. It affects only output such as heartbeats, not how messages are
+   * encoded.
    */
   of(style: StreamStyle, reader?: SseClientKind): StreamFormat;
 }
@@ -306,8 +320,9 @@ const lineFrame: Frame = {
 };
 
 /**
- * Adapts a format for a stream with `until=end`, by marking each cursor that it sends as not yet ended. See
- * `withEndToCome`.
+ * Adapts an output format for an `?until=end` stream, which runs until a message flagged as final. Event ids
+ * that are sent without a message, as in heartbeats, get the suffix `~open`. On a reconnect, it shows that
+ * the stream has not ended.
  */
 function awaitingEnd(frame: Frame): Frame {
   return {

@@ -35,12 +35,13 @@ import {
 } from "./stream-formats.js";
 
 /**
- * The parts of a stream request that require permissions: the filters that it reads, and the presence topic
- * that it writes.
+ * The parts of an event stream request that need permissions: the topic filters that it reads, and the
+ * `?presence=` topic on which it announces that its client is online.
  */
 export interface StreamSubject {
   /**
-   * The topic filters to subscribe to. The set is empty if the stream only announces its client's presence.
+   * The topic filters to subscribe to. The set is empty if the client opens the stream only to be shown as
+   * online (`?presence=`).
    */
   readonly filters: FilterSet;
   readonly presence: PresenceRequest | null;
@@ -53,25 +54,39 @@ export interface StreamPlan {
   readonly filters: FilterSet;
   readonly presence: PresenceRequest | null;
   readonly format: StreamFormat;
-  /** Where the stream starts: after a position, with new messages only, or with the oldest stored message. */
+  /**
+   * Where the event stream starts. A number means after that message position, "live" means with the next new
+   * message, and "earliest" means with the oldest stored message.
+   */
   readonly start: number | "live" | "earliest";
   /**
-   * The replay requested by `?last=` and `?since=`, or `null` if there is none or an event id overrides it.
-   * Once resolved to a position, it replaces `start`.
+   * The past messages to send first, as requested by `?last=` and `?since=`. The server later converts this
+   * to a position, and stores that in `start`. It is `null` if neither is given, or if the client resumes
+   * from an event id.
    */
   readonly history: ReplayWindow | null;
   /**
-   * Whether the client's cursor shows that the stream has already ended. It is `null` without `until=end`.
+   * With `?until=end`, the stream stops after a message flagged as final. This says whether the client has
+   * already received that message, judging by its last event id. It is `null` for other streams.
    */
   readonly end: Cursor["end"] | null;
-  /** Whether the node computed `start` itself, in which case it may be before the newest message. */
+  /**
+   * Whether the server computed the position in `start`, as for `?last=10`, rather than receiving it from the
+   * client. If so, a response header tells the client that position, so that it can resume from there.
+   */
   readonly isStartFound: boolean;
-  /** The client's last event id, set only if that message was lost in a restore or recovery. */
+  /**
+   * The event id from which the client asked to resume, if that message was lost when the cluster was
+   * restored from a backup or recovered. The stream then begins with a `gap` event.
+   */
   readonly lostId?: string | undefined;
   /**
-   * Which retained messages to send first. It is "none" after a normal reconnect. It is "older" (only those
-   * up to `start`) if the connection broke while they were being sent, because the stream itself delivers
-   * newer ones.
+   * Which MQTT retained messages to send when the event stream opens:
+   *
+   * - "all": every matching one.
+   * - "older": only those up to position `start`, because the stream delivers newer ones anyway. One use is a
+   *   reconnect that interrupted the retained messages.
+   * - "none": they were not requested, or the client received them before reconnecting.
    */
   readonly retained: "none" | "older" | "all";
 }
@@ -134,8 +149,11 @@ function queryCursor(query: Query): string | undefined {
 }
 
 /**
- * Parses the presence parameters, or returns `null` without `?presence=`. In that case `info` and `grace` are
- * ignored, as in older releases, because programs may send them for other purposes.
+ * Parses `?presence=`, the topic on which an event stream announces that its client is online, and its
+ * options `?info=` and `?grace=`.
+ *
+ * Returns `null` without `?presence=`. The two options are then ignored, as in older releases, because
+ * clients may use those names for other purposes.
  */
 function presenceIn(query: Query): PresenceRequest | null {
   const presence = query.one("presence");
@@ -203,8 +221,9 @@ function startOf(
 }
 
 /**
- * Returns a copy of the plan that starts after a position computed by the node. Retained messages after that
- * position are delivered only once, in stream order.
+ * Returns a copy of a parsed stream request that starts after position `start`, which the server has
+ * computed. Retained messages newer than `start` are no longer sent first, because the stream delivers them
+ * anyway.
  */
 export function startingAfter(plan: StreamPlan, start: number): StreamPlan {
   return { ...plan, start, isStartFound: true, retained: plan.retained === "none" ? "none" : "older" };

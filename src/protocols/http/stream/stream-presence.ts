@@ -1,6 +1,7 @@
 /**
- * Manages the presence that an event stream holds. It is acquired before the stream opens, so that a failure
- * can still be sent as an HTTP error.
+ * Shows an event stream's client as online, on the topic given in `?presence=`, for as long as the stream is
+ * open. The client is registered before the stream opens, so that a failure can still be sent as an HTTP
+ * error.
  */
 import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
@@ -10,7 +11,8 @@ import { accessError } from "../access/requirement.js";
 
 export class StreamPresence {
   /**
-   * Called when the client loses permission to write the presence topic. It is set once the stream is open.
+   * Called when the client loses permission to write the topic that shows it as online. Once the event stream
+   * is open, this is set to a function that closes it.
    */
   onRevoked: () => void = () => undefined;
   readonly #hold: Hold;
@@ -19,7 +21,10 @@ export class StreamPresence {
   readonly #identity: Identity;
   #isRevoked = false;
 
-  /** Acquires the presence. The caller must have checked the client's permission to write its topic. */
+  /**
+   * Starts registering the client as online on `request.topic`. The caller must have checked that the client
+   * may write that topic.
+   */
   constructor(presences: Pick<PresenceService, "hold">, request: PresenceRequest, identity: Identity) {
     this.#topic = request.topic;
     this.#identity = identity;
@@ -33,8 +38,8 @@ export class StreamPresence {
   }
 
   /**
-   * Waits for the presence to be registered, and rejects if the cluster refuses it. A missing leader is not
-   * treated as an error, because a browser would stop reconnecting.
+   * Waits until the client is registered as online, and rejects if the cluster refuses that. It does not
+   * reject if there is no leader, because an error response would make a browser stop reconnecting.
    */
   async accepted(): Promise<void> {
     const code = await this.#hold.refusal;
@@ -44,15 +49,20 @@ export class StreamPresence {
     throw new JangadaError(code, `the presence at ${JSON.stringify(this.#topic)} was refused: ${cause}`);
   }
 
-  /** Throws an access error if the permission to write the presence topic has been revoked. */
+  /**
+   * Throws an authorization error if the client has lost permission to write the topic that shows it as
+   * online.
+   */
   assertHeld(): void {
     if (this.#isRevoked) throw accessError(this.#identity, `write ${JSON.stringify(this.#topic)}`);
   }
 
   /**
-   * Keeps the presence alive across a forced reconnect, however short its grace period, by briefly acquiring
-   * it again with `limits.renewalGraceMs`. Resolves to false if the cluster has no capacity for that, in
-   * which case it would also reject the client's next stream.
+   * Keeps the client shown as online while the server forces it to reconnect. It gets `limits.renewalGraceMs`
+   * to come back, even if it asked for a shorter grace period.
+   *
+   * Resolves to false if the cluster has no capacity for that. The client's next stream would then be
+   * rejected too.
    */
   async prolong(): Promise<boolean> {
     const hold = this.#holdForRenewal();

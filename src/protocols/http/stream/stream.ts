@@ -1,8 +1,11 @@
 /**
- * Implements an open event stream: a subscriber that writes to a socket or an HTTP/2 stream. The headers go
- * through Node's response object. Batches are written directly, as bytes shared by all streams of the same
- * format. When the output buffer reaches its limit (plus at most one batch), delivery pauses, and it resumes
- * from the cursor once the buffer has drained.
+ * One open SSE or NDJSON response, which delivers a subscription's messages to an HTTP client.
+ *
+ * The headers go through Node's response object. Messages are written directly to the socket or HTTP/2
+ * stream, so that clients with the same format can share the encoded bytes.
+ *
+ * Delivery pauses when the output buffer reaches its limit, which one batch may exceed. It continues where it
+ * stopped once the buffer has drained.
  */
 
 import type { ServerResponse } from "node:http";
@@ -28,8 +31,8 @@ import type { StreamEnd, StreamFormat } from "./stream-formats.js";
 const RETAINED_PAGE_MESSAGES = 256;
 
 /**
- * How often `heartbeat` is called per `limits.sseCommentPeriodMs`. A keep-alive comment is sent at most one
- * such interval early.
+ * How many times per keep-alive period (`limits.sseCommentPeriodMs`) each event stream checks whether it is
+ * idle and must send a heartbeat. A heartbeat can thus be sent up to a fifth of the period early.
  */
 export const HEARTBEATS_PER_PERIOD = 5;
 
@@ -45,15 +48,20 @@ export interface EventStreamOptions {
   readonly retained: RetainedQueue;
   /**
    * The event id after which the stream starts, or `null` to start at the oldest stored message. With `null`,
-   * an initial gap is reported only if `removal` confirms it.
+   * the client is normally not told that older messages were deleted. The exception is an `?until=end`
+   * stream, whose final message may be among them.
    */
   readonly startId: string | null;
   /**
-   * Returns whether retention has removed messages after a position (see `removalOf`). It is `null` unless
-   * the stream uses `until=end`.
+   * Returns whether retention has deleted none, some or all of this stream's messages after position `after`.
+   * It is set only for an `?until=end` stream, whose client could otherwise wait forever for a deleted final
+   * message.
    */
   readonly removal: ((after: number) => Removal) | null;
-  /** The client's last event id, set only if that message was lost in a restore or recovery. */
+  /**
+   * The event id from which the client asked to resume, if that message was lost when the cluster was
+   * restored from a backup or recovered. The stream then begins with a `gap` event.
+   */
   readonly lostId?: string | undefined;
   readonly connectedAtMs: number;
   readonly metrics: ProtocolMetrics;
@@ -78,17 +86,18 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   readonly #isChunked: boolean;
   #filters: FilterSet;
   #subscription: Subscription | null = null;
-  /** The number of `heartbeat` calls since the last write. */
+  /** How long this stream has written nothing, in ticks of the heartbeat timer. */
   #silentFor = 0;
   #hasBegun = false;
   /**
-   * Whether all retained messages have been sent, so that event ids no longer need the `~retained` suffix.
+   * Whether all the retained messages that begin this stream have been sent. Until then, the client's event
+   * id has the suffix `~retained`, so that a reconnect sends them again.
    */
   #hasSentRetained = false;
   #over = false;
   /**
-   * The first retained message with the end-of-stream flag, if any. The stream ends when its cursor reaches
-   * that message.
+   * The first retained message sent on this `?until=end` stream that its publisher flagged as final, if any.
+   * The stream ends once it has delivered all messages up to that one's position.
    */
   #retainedEnd: StreamEnd | null = null;
   #isComplete = false;
@@ -138,7 +147,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return this.#options.identity;
   }
 
-  /** Whether the stream uses `until=end` and has reached its end-of-stream message. */
+  /**
+   * Whether this stream has ended because it reached a message flagged as final, as the client requested with
+   * `?until=end`.
+   */
   get isComplete(): boolean {
     return this.#isComplete;
   }
@@ -172,9 +184,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Called when the cursor advances. Ends the stream once the cursor reaches a retained end-of-stream
-   * message. That message may never appear in a batch, because it can precede the start or have been removed
-   * by retention.
+   * Called when the subscription has delivered everything up to position `cursor`. Ends an `?until=end`
+   * stream if a retained message flagged as final is at or before that position.
+   *
+   * `deliver` may never see that message, because it can precede the stream's start, or be deleted from the
+   * history.
    */
   moved(cursor: number): void {
     const end = this.#retainedEnd;
@@ -187,8 +201,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   gap(after: number, resumedAt: number): void {
     const { eventId, filters, format, removal, startId } = this.#options;
-    // Skip the retention check if the client has received a retained end-of-stream message, because its
-    // stream will end anyway.
+    // For an `?until=end` stream, check whether retention has deleted messages, since the final one may be
+    // among them. That is unnecessary if the final message was already sent as a retained message.
     const removed = removal === null || this.#retainedEnd !== null ? "none" : removal(after);
     if (startId === null && !this.#hasBegun && removed === "none") return;
     const movesOn = filters.exactTopic !== null;
@@ -228,8 +242,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Ends a caught-up stream, telling the client to reconnect immediately and where to resume. The connection
-   * stays open for that request.
+   * Ends the response and tells the client to reconnect immediately, resuming at the current position. Call
+   * it only when the client has been sent all messages. The HTTP connection stays open for the new request.
    */
   renew(): void {
     const { eventId, format } = this.#options;
@@ -238,8 +252,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Ends a stream whose client has lost its permission. If no output is pending, the connection stays open,
-   * because a connection pool may reuse it immediately.
+   * Ends the event stream because its client is no longer authorized. If there is unsent output, the stream
+   * is aborted. Otherwise the HTTP connection stays open, because the client's connection pool may reuse it
+   * immediately.
    */
   revoke(): void {
     if (this.#over) return;
@@ -329,8 +344,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Sends retained messages as fast as the client reads them, followed by the start event id. Live messages
-   * are held back until then.
+   * Sends the retained messages with which the stream begins, as fast as the client reads them. Then sets the
+   * client's last event id to the stream's start position. Other messages are delivered only after that.
    */
   #sendRetained(): void {
     const { filters, format, retained, scheduler, startId } = this.#options;
@@ -345,8 +360,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     }
     if (this.#hasSentRetained || this.#over || !retained.isEmpty) return;
     this.#hasSentRetained = true;
-    // Check for a retained end-of-stream message before sending the start id, because a client that resumed
-    // from that id would never see the end.
+    // If a retained message was flagged as final, the stream may have to end now. Check that before sending
+    // `startId`: a client that reconnects with that id skips the retained messages, so its stream would never
+    // end.
     if (this.#subscription !== null) this.moved(this.#subscription.cursor);
     if (startId !== null && !this.#over) this.#write(chunkOf(format.place(startId)));
   }

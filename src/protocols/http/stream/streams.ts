@@ -133,8 +133,8 @@ export class EventStreams {
         releaseQuota();
         presence?.release();
         if (stream.isComplete) this.#ending(stream, COMPLETE);
-        // If no reason has been logged yet, a cleanly ended response means that the stream's topic was
-        // deleted.
+        // Log why the stream closed, unless that is already logged. Every cause of a clean end logs its own
+        // reason, except the deletion of the stream's topic, so assume that one.
         this.#ending(
           stream,
           response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
@@ -163,9 +163,10 @@ export class EventStreams {
   }
 
   /**
-   * Returns the position after which the subscription starts, or `null` for new messages only. If `last` or
-   * `since` found nothing because retention removed every message, a stream with `until=end` starts at 0, so
-   * that it reports the gap.
+   * Returns the message position after which an event stream starts, or `null` to send only new messages.
+   *
+   * An `?until=end` stream starts at 0 if it asks for past messages and retention has deleted them all. Its
+   * client is then told of the loss, instead of waiting for a final message that may be gone.
    */
   #cursorOf({ start, history, end }: StreamPlan, filters: FilterSet, retained: RetainedQueue): number | null {
     if (
@@ -180,8 +181,9 @@ export class EventStreams {
 
   #watched(stream: EventStream, presence: StreamPresence): WatchedStream {
     const { broker } = this.#context;
-    // Force a reconnect only if the client is caught up and the node can accept it again. A lagging client
-    // would notice the close too late, and a browser stops retrying once it is rejected.
+    // The server checks that a client is still online by forcing it to reconnect. Skip that if the client has
+    // messages left to read, because it would notice too late. Also skip it if this node would reject the new
+    // request, because a browser would then stop retrying.
     const mayRenew = (): boolean =>
       stream.isCaughtUp && broker.memory.lackFor(stream.identity.user) === null && broker.readiness().ready;
     return {
@@ -202,8 +204,11 @@ export class EventStreams {
   }
 
   /**
-   * Reauthorizes the affected streams after the access rules change. Revocations are applied first, because
-   * extending one stream's filters flushes pending messages to every stream that shares its topic broker.
+   * Rechecks the permissions of open event streams after the access rules change. `isTouched` selects the
+   * affected clients.
+   *
+   * Streams that lost access are closed before others gain topics. Adding topics to a stream flushes pending
+   * messages to all streams with the same filters, which must no longer include unauthorized ones.
    */
   #review(isTouched: (identity: Identity) => boolean): void {
     const widened = new Map<EventStream, FilterSet>();
@@ -236,8 +241,8 @@ export class EventStreams {
   }
 
   /**
-   * Disconnects the streams that are caught up, so that their clients can try another node. Lagging streams
-   * may finish reading the stored messages.
+   * Disconnects the event streams that have sent all of this node's messages, so that their clients can try
+   * another node. Streams that are still sending stored messages stay open. `detail` is the reason to log.
    */
   sendAway(detail: string): void {
     for (const stream of this.#open.values())

@@ -119,8 +119,9 @@ function patchCommand(
 }
 
 /**
- * Returns the JSON record of the message that a patch produced. If the message can no longer be read, the
- * record has no payload. That is not an error, because the patch is already committed.
+ * Returns the response body for a PATCH of a retained message: the resulting message as JSON. If that message
+ * can no longer be read, the payload is omitted. The request must not fail then, because the patch is already
+ * committed.
  */
 async function recordOf(
   broker: NodeBroker,

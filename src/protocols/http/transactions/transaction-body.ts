@@ -96,7 +96,10 @@ export const transactionSchema = z
   })
   .meta({ id: "Transaction" });
 
-/** A job whose consumer has not been looked up yet. */
+/**
+ * A transaction's reference to a message that the client pulled from a consumer: the consumer's name, and the
+ * receipt that came with the message. The consumer has not been looked up yet.
+ */
 export interface NamedJob {
   readonly name: string;
   readonly receipt: Receipt;
@@ -111,8 +114,10 @@ export interface Parts {
 type Idempotency = PublishCommand["idempotency"];
 
 /**
- * The message for an ignored `expiresAt`. The field is ignored because programs republish records that they
- * have read, and a copy that expired with its original would be lost.
+ * The warning or error text for a message in a transaction that has `expiresAt` but no `expires`.
+ *
+ * `expiresAt` is ignored on purpose. Clients republish messages that they have read, including that field,
+ * and the copy would be lost if it expired with the original.
  */
 const NO_EXPIRY = '"expiresAt" sets no expiry: give "expires" in seconds, or leave it out';
 
@@ -122,8 +127,8 @@ export function tooManyParts(): JangadaError {
 }
 
 /**
- * Converts a transaction body to its conditions, writes and completed jobs. Throws a `JangadaError` that
- * names the invalid item.
+ * Converts the body of POST /transactions into the conditions to check, the messages to publish, and the
+ * pulled messages to acknowledge. Throws a `JangadaError` that names the invalid item.
  */
 export async function partsOf(
   context: HttpContext,
@@ -133,8 +138,8 @@ export async function partsOf(
   warn: Warn,
 ): Promise<Parts> {
   const conditions = await each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
-  // Append the index to the idempotency key. A delayed message without its own key then gets one that is
-  // unique within the transaction, and the same on a retry.
+  // Give each message its own idempotency key by appending its index. A delayed message's default key is
+  // derived from it, and must be unique within the transaction but the same on a retry.
   const writes = await each("publish", body.publish, (it, nth) =>
     writeOf(
       context,

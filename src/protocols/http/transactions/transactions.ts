@@ -50,8 +50,8 @@ function assertMaySend({ gate }: HttpContext, identity: Identity, { headers }: I
   if (gate.permissionsOf(identity).write.length > 0) return;
   const bytesMax = limits.managementBodyBytesMax;
   const isSmall = Number(headers["content-length"]) <= bytesMax && headers["content-encoding"] === undefined;
-  // Allow small bodies, because a worker that is listed in a consumer's settings needs no grant to complete a
-  // job and send a reply.
+  // Allow a small transaction even without any write permission. A client that may pull from a consumer needs
+  // none to acknowledge a message and send its reply.
   if (isSmall && gate.admits(identity)) return;
   const remedy = `that needs a grant to write, or credentials and an uncompressed body with a Content-Length of at most ${bytesMax}`;
   throw accessError(identity, "send this transaction", remedy);
@@ -69,8 +69,9 @@ function commandOf(
 ): TransactionCommand {
   const { gate } = context;
   const heldJob = ({ name, receipt: { tag, consumer, number, lease } }: NamedJob): HeldJob => {
-    // A receipt from a different consumer must fail, because the client may have no permission for that
-    // consumer. Give it consumer number 0, which never exists.
+    // The receipt for a pulled message contains its consumer's number, but the permission is checked for the
+    // consumer that the request names. If the two differ, make the transaction fail by using number 0, which
+    // no consumer has.
     const isOwn = pulledConsumer(context, identity, name).number === consumer;
     return { tag, consumer: isOwn ? consumer : 0, job: number, lease };
   };
@@ -152,7 +153,8 @@ export const transactionRoute: Route = route({
   ],
   async assertPermissions(request, context) {
     await context.guard.admit(request, (identity) => assertMaySend(context, identity, request));
-    // Wait for the rate limit here, while the request holds neither a body in memory nor a queue slot.
+    // If the user is over the publish rate limit, delay the request now. Its body has not been read yet, so
+    // waiting uses neither memory nor a concurrency slot.
     await withinRate(context, await identityOf(context, request), 1, 0);
   },
   async handle({ body, request, reply }, context) {

@@ -45,7 +45,10 @@ export const previewSchema = z
 type Preview = z.output<typeof previewSchema>;
 
 export interface LastValue {
-  /** Whether the topic has a retained message, which may be older than the value. */
+  /**
+   * Whether the topic has an MQTT retained message. That message may be older than the one previewed in
+   * `value`.
+   */
   readonly retained: boolean;
   readonly value: Preview | null;
 }

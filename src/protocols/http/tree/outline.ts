@@ -6,7 +6,9 @@ import { firstIndex } from "../../../../common/search.js";
 import type { TopicSelection, TopicTreeEntry } from "./selection.js";
 
 export interface Row extends TopicTreeEntry {
-  /** The row's name without the prefix of its parent branch. */
+  /**
+   * The text to show for this row of the topic tree: its name relative to its parent, such as `b` for `a/b`.
+   */
   readonly label: string;
   readonly depth: number;
   /** The row's index among its parent's children. `siblings` is the number of those children. */
@@ -18,7 +20,10 @@ export interface Row extends TopicTreeEntry {
 export interface Outline {
   readonly rowCount: number;
   rows(offset: number, limit: number): Row[];
-  /** Returns the offset of the row with this name, or of the nearest row if there is none. */
+  /**
+   * Returns the row number at which the topic or branch `name` appears in the displayed topic tree. If it is
+   * not shown, returns the number of the nearest row.
+   */
   offsetOf(name: string): number;
 }
 
@@ -28,8 +33,8 @@ export interface Folding {
   /** The names of the branches that stay collapsed, regardless of the other options. */
   readonly closed: ReadonlySet<string>;
   /**
-   * The number of topics to reveal automatically. Top-level branches are fully expanded, in order, as long as
-   * their combined topic count stays within this number.
+   * The maximum number of topics to show by expanding branches of the topic tree automatically. Top-level
+   * branches are considered in order, and each is fully expanded if all its topics still fit.
    */
   readonly unfold: number;
 }
@@ -86,7 +91,10 @@ class Branch implements Outline {
     return offset;
   }
 
-  /** Returns the index of the child whose subtree contains the row at `offset`. */
+  /**
+   * Converts a row number within this branch of the topic tree to the index of a direct child. The row shows
+   * either that child or one of its descendants.
+   */
   #placeAt(offset: number): number {
     let skipped = 0;
     for (const [at, { rowCount }] of this.#open) {
@@ -112,7 +120,7 @@ class Branch implements Outline {
 }
 
 interface BranchLocation {
-  /** The prefix that all topic names in the branch share. */
+  /** The prefix of all topic names in this branch of the topic tree, such as `sensors/kitchen/`. */
   readonly prefix: string;
   readonly depth: number;
 }
@@ -134,13 +142,16 @@ function isDiscovery({ topics }: TopicSelection, entry: TopicTreeEntry): boolean
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
-  // Skip the ratio check under Home Assistant's default prefix, because some devices publish their states
-  // there too.
+  // Normally at least 90% of a branch's topics must be device discovery topics. Do not require that under
+  // `homeassistant/`, where some devices also publish their states.
   const isUsualPrefix = `${entry.name}/`.startsWith("homeassistant/");
   return length >= DISCOVERY.topicsMin && (isUsualPrefix || length >= DISCOVERY.share * sizeOf(entry));
 }
 
-/** Builds the outline of the topic tree under `prefix`, which is empty or ends with a slash. */
+/**
+ * Lays out the topic tree under `prefix` as numbered rows for display. `folding` says which branches are
+ * expanded. `prefix` is empty or ends with a slash.
+ */
 export async function outlineOf(
   selection: TopicSelection,
   prefix: string,
@@ -160,8 +171,8 @@ export async function outlineOf(
     // looking for.
     const isOffered = folding.unfold > 0 && !(prefix === "" && child.name.startsWith("$"));
     const isWhole = isOffered && size <= remaining && !isDiscovery(selection, child);
-    // Count the branch even if the user has collapsed it. Otherwise collapsing one branch would expand
-    // another.
+    // Deduct this branch's topics from the number that may be shown automatically, even if the user has
+    // collapsed it. Otherwise collapsing one branch would make another expand.
     if (isWhole) remaining -= size;
     const stem = `${child.name}/`;
     const isWanted = wanted.some((name) => `${name}/`.startsWith(stem));
@@ -173,7 +184,10 @@ export async function outlineOf(
   return new Branch(selection, { prefix, depth }, children, open);
 }
 
-/** Returns an outline that shows a range of topics as a flat list, each labelled with its full name. */
+/**
+ * Lays out the topics from index `start` to `end` as a flat list of rows instead of a tree. Each row is
+ * labelled with the topic's full name.
+ */
 export function flatOutlineOf(
   { topics }: TopicSelection,
   { start, end }: TopicTreeEntry["beneath"],

@@ -19,8 +19,8 @@ const VALUE_START = /^.{0,40}/su;
  */
 const EARLIER_MESSAGES = 8;
 /**
- * The maximum number of topics in the cache. Each holds one payload, so the cache takes a few megabytes at
- * most.
+ * The maximum number of topics whose last previewed payload is cached, to detect which JSON fields change.
+ * The cache thus takes a few megabytes at most.
  */
 const TOPICS_MAX = 1_000;
 
@@ -81,8 +81,8 @@ export class PreviewFields {
     for (const earlier of seen === undefined ? await this.#earlierTexts(topic, position) : [seen.text])
       payloads.push(await this.#parse(earlier));
     const changing = changingPaths(payloads);
-    // Keep a field marked as changing once it has changed. Otherwise the fields would be reordered whenever a
-    // value repeats.
+    // A payload's preview lists its changing JSON fields first. Once a field has changed, keep treating it as
+    // changing, or the order would jump whenever a value repeats.
     for (const { path, changes } of seen?.shown ?? []) if (changes) changing.add(path);
     const paths = [...fields.keys()].filter(({ length }) => length <= PATH_CHARACTERS_MAX);
     const shown = sortByInterest(paths, changing)

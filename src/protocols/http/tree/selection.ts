@@ -6,7 +6,10 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import { firstIndex, firstIndexFrom } from "../../../../common/search.js";
 import type { ListedTopic } from "../../../replica/broker.js";
 
-/** The number of counts to add up between scheduler checks. A check costs more than one addition. */
+/**
+ * How many topics' message counts are summed before checking whether to yield to the event loop. Checking
+ * after every topic would cost more than the additions.
+ */
 const SUMS_PER_STEP = 5_000;
 /**
  * The minimum number of children for which a branch's child list is cached. Smaller lists are recomputed for
@@ -33,7 +36,10 @@ export function rangeOf(topics: readonly ListedTopic[], prefix: string): TopicRa
   return { start, end: firstIndexFrom(topics, start, ({ name }) => !name.startsWith(prefix)) };
 }
 
-/** Returns the topic name up to the end of the level that begins at index `from`. */
+/**
+ * Cuts a topic name off at the first slash at or after index `from`. For example, `throughLevel("a/b/c", 2)`
+ * returns "a/b".
+ */
 function throughLevel(name: string, from: number): string {
   const slash = name.indexOf("/", from);
   return slash === -1 ? name : name.slice(0, slash);
@@ -44,20 +50,27 @@ export class TopicSelection {
   readonly #children = new Map<string, readonly number[]>();
   #steps: number;
 
-  /** `steps` is the number of names that were looked at to select the topics. */
+  /**
+   * `topics` is the result of a topic search, sorted by name. `steps` is the number of names that the search
+   * examined, which decides how long the result may be cached.
+   */
   constructor(topics: readonly ListedTopic[], steps = 0) {
     this.topics = topics;
     this.#steps = steps;
   }
 
-  /** The number of steps spent on computing this selection, which measures the cost of rebuilding it. */
+  /**
+   * The cost of repeating this topic search, roughly the number of topic names examined. Costlier results are
+   * cached longer.
+   */
   get steps(): number {
     return this.#steps;
   }
 
   /**
-   * Returns the children of the branch at `prefix`, sorted by name. Each child is represented by the index of
-   * one of its topics.
+   * Returns the direct children of `prefix` in the topic tree, sorted by name. Each is given as the index in
+   * `topics` of a topic at or below it. For example, the child "a/b" of "a/" may be given as the index of
+   * "a/b/c".
    */
   async children(prefix: string): Promise<readonly number[]> {
     const cached = this.#children.get(prefix);
@@ -72,8 +85,8 @@ export class TopicSelection {
         children.push(at);
         last = child;
       } else if (child !== last) {
-        // Insert a child that appears out of order: the topic "a/x" sorts after "a-b", but the child "a"
-        // sorts before it.
+        // Sorted topic names do not always yield sorted children. The topic "a/x" comes after "a-b", but its
+        // first level, "a", comes before "a-b". Insert such a child at the right index.
         const { place, isThere } = this.placeOf(children, prefix, child);
         if (!isThere) children.splice(place, 0, at);
       }
@@ -90,8 +103,8 @@ export class TopicSelection {
   }
 
   /**
-   * Returns the index in `children` of the child that leads to `name`, or its insertion point if there is
-   * none.
+   * Finds the direct child of `prefix` that is, or contains, the topic `name`. `place` is its index in
+   * `children`. If there is no such child, `isThere` is false and `place` is where it would be inserted.
    */
   placeOf(
     children: readonly number[],
@@ -106,8 +119,8 @@ export class TopicSelection {
   }
 
   /**
-   * Returns the child of the branch at `prefix` that contains the topic at index `at`. A level that is not a
-   * topic and has only one child is merged with that child.
+   * Returns the tree entry directly under `prefix` that is, or contains, `topics[at]`. Levels without a topic
+   * or a fork are joined: if the only topics are "a/b/x" and "a/b/y", the root's child is "a/b".
    */
   childAt(at: number, prefix: string): TopicTreeEntry {
     const child = this.entry(throughLevel(this.#nameAt(at), prefix.length));
@@ -117,8 +130,8 @@ export class TopicSelection {
     let { name } = child;
     while (name !== first && last.startsWith(`${throughLevel(first, name.length + 1)}/`)) {
       const longer = throughLevel(first, name.length + 1);
-      // Stop merging if there is a second child: a sibling such as "a-b" can sort between the topics "a" and
-      // "a/x".
+      // Tree levels are joined into one entry only while there is a single child. Comparing the first and
+      // last topic can miss a second child, because "a-b" sorts between "a" and "a/x". Stop in that case.
       if (longer === first && this.entry(longer).beneath.start !== child.beneath.start + 1) break;
       name = longer;
     }
@@ -135,8 +148,8 @@ export class TopicSelection {
   }
 
   /**
-   * Returns the number of messages ever published to an entry and the topics under it. The sum is computed on
-   * demand, so that publishing does not have to update per-branch counters.
+   * Returns the number of messages ever published to a node of the topic tree, including all topics under it.
+   * The sum is computed on demand, so that a publish need not update a counter for each level.
    */
   async published({ topic, beneath }: TopicTreeEntry): Promise<number> {
     let sum = topic?.nextOffset ?? 0;

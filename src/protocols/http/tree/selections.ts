@@ -11,14 +11,19 @@ import { rangeOf, TopicSelection } from "./selection.js";
 
 const CACHED_MAX = 8;
 /**
- * The idle time after which all cached selections are dropped, because they keep deleted topics in memory.
+ * The cached results of topic searches are dropped after this long without a request, because they keep
+ * deleted topics in memory.
  */
 const CACHE_MS = 15_000;
-/** The cost, in steps, below which a selection is always recomputed after a topic was created or deleted. */
+/**
+ * A topic search that examines fewer names than this counts as cheap. Its cached result is never reused after
+ * a topic has been created or deleted.
+ */
 const CHEAP_STEPS = 10_000;
 /**
- * An expensive selection may be served stale for one millisecond per this many steps of its cost. For
- * example, a scan of 200,000 names is reused for 4 s, which limits rescanning to about 1% of a CPU core.
+ * Sets how long the result of an expensive topic search may be reused although topics have changed: 1 ms for
+ * every 50 names examined. A search of 200,000 names is thus reused for 4 s, which limits repeated searches
+ * to about 1% of a CPU core.
  */
 const STEPS_PER_STALE_MS = 50;
 
@@ -72,7 +77,10 @@ async function select(
 export class Selections {
   readonly #topics: Pick<NodeBroker["topics"], "inOrder">;
   readonly #clock: Clock;
-  /** The cached selections, keyed by permissions and search text, least recently used first. */
+  /**
+   * The cached results of topic searches, keyed by the client's read permissions and the search text. The
+   * least recently used comes first.
+   */
   readonly #cache = new Map<string, CachedSelection>();
   #cancelExpiry: Cancel = () => undefined;
 
@@ -82,8 +90,9 @@ export class Selections {
   }
 
   /**
-   * Returns the readable topics that match `search`. With `mayBeStale`, a large selection may not reflect the
-   * topics that were created or deleted in the last few seconds.
+   * Returns the topics that match `search` and that the client may read. With `mayBeStale`, an expensive
+   * search may return a cached result, which misses the topic creations and deletions of the last few
+   * seconds.
    */
   async of(permissions: Permissions, search: string, mayBeStale: boolean): Promise<TopicSelection> {
     const key = JSON.stringify([keyOfPermissions(permissions), search]);
@@ -104,8 +113,8 @@ export class Selections {
   #store(key: string, cached: CachedSelection): void {
     this.#cache.delete(key);
     if (this.#cache.size === CACHED_MAX) {
-      // Evict a cheap selection first, so that many clients with few topics do not evict the selection of a
-      // large tree.
+      // Prefer to evict a search result that is cheap to recompute. Otherwise many clients that can each read
+      // a few topics would push out the result of a search over very many.
       const cheap = [...this.#cache].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
       const [oldest = ""] = this.#cache.keys();
       this.#cache.delete(cheap?.[0] ?? oldest);
