@@ -228,10 +228,11 @@ export class SimNode {
 
   /** Some byte of its disk changes. False when none did. */
   damageDisk(chance: Chance): boolean {
-    const { world, profile } = this.#options.setting;
+    const { world, profile, history } = this.#options.setting;
     this.damage = damageSomewhere(this.#images.files, chance, profile.hasRules);
     if (this.damage === null) return false;
     world.fault(this.damage.kind);
+    if (/messages\/\d+\.seg/.test(this.damage.text)) history.losses.messageFileDamaged(this.id);
     this.#tell(`${this.damage.kind}: ${this.damage.text}`);
     return true;
   }

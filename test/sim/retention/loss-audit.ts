@@ -19,6 +19,8 @@ interface Removals {
   readonly floors: Map<number, number>;
   /** The rounds that are running or were interrupted, whose removals may show later. */
   readonly rounds: Set<Round>;
+  /** The newest position at the time when the simulator last damaged a message file. */
+  damagedThrough: number;
 }
 
 export class LossAudit {
@@ -47,6 +49,10 @@ export class LossAudit {
 
   memberRemoved(node: string): void {
     this.#members.delete(node);
+  }
+
+  messageFileDamaged(node: string): void {
+    removalsOf(this.#disks, node).damagedThrough = this.log.head;
   }
 
   roundBegan(node: string, round: Round): void {
@@ -99,8 +105,13 @@ export class LossAudit {
     const newest = topic?.messages.at(-1);
     if (topic === undefined || newest === undefined) return;
     this.#world.counts["topics ended"] += 1;
+    const isRemovedSomewhere = [...this.#disks.values()].some(
+      ({ floors }) => (floors.get(topicId) ?? 0) >= newest.position,
+    );
     for (const [node, joinedAt] of this.#members) {
       const disk = removalsOf(this.#disks, node);
+      // A repair cannot restore a damaged message that retention has removed on the other members.
+      if (isRemovedSomewhere && disk.damagedThrough >= newest.position) continue;
       // A member that joined after the newest message may also have joined after the leader asked.
       if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
       this.#world.check(
@@ -112,7 +123,7 @@ export class LossAudit {
 }
 
 function removalsOf<Key>(all: Map<Key, Removals>, key: Key): Removals {
-  const removals = all.get(key) ?? { floors: new Map(), rounds: new Set() };
+  const removals = all.get(key) ?? { floors: new Map(), rounds: new Set(), damagedThrough: 0 };
   all.set(key, removals);
   return removals;
 }
@@ -122,5 +133,6 @@ function merge(into: Removals, from: Removals): boolean {
   const higher = [...from.floors].filter(([id, floor]) => floor > (into.floors.get(id) ?? 0));
   for (const [id, floor] of higher) into.floors.set(id, floor);
   for (const round of from.rounds) into.rounds.add(round);
+  into.damagedThrough = Math.max(into.damagedThrough, from.damagedThrough);
   return higher.length > 0;
 }
