@@ -46,4 +46,4 @@ export const limits = (): string =>
     .trim()
     .replace(/\{(?:([\w./-]+)\s+)?(\w+)\}/g, filled)
     .replaceAll("\n  ", " ")
-    .replace(/`(\w+)`/g, (text, name) => (name in CODES ? `[${text}](reference/errors.md#${name})` : text));
+    .replace(/`(\w+)`/g, (text, name) => (name in CODES ? `[${text}](errors.md#${name})` : text));

@@ -143,7 +143,7 @@ export async function routes(): Promise<string> {
   ]);
   const codes: Record<number, string> = {};
   for (const [name, { status }] of Object.entries(REQUEST_ERRORS))
-    codes[status] = joined(", ", codes[status], `[${code(name)}](reference/errors.md#${name})`);
+    codes[status] = joined(", ", codes[status], `[${code(name)}](errors.md#${name})`);
   const schemas = Object.keys(components.schemas)
     .sort()
     .flatMap((name) => {

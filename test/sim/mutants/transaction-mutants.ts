@@ -45,7 +45,7 @@ export const TRANSACTIONS: readonly Mutant[] = [
   planted(
     "the quota of delays is not checked in advance",
     "all or nothing",
-    "../../topics/rules/room",
+    "../../topics/rules/capacity",
     "!delaysFit(state, needs)",
     "!needs.hasParts && !delaysFit(state, needs)",
     /delayed: /,
