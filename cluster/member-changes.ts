@@ -19,7 +19,10 @@ import type { RaftMembership } from "./membership.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { CallParams } from "./transport/transport.js";
 
-/** The address and data directory tag that a peer presented in its handshake. */
+/**
+ * What a peer said about itself when it connected: its address (`peer`), and the random id of its data
+ * directory (`tag`).
+ */
 export interface MetPeer {
   readonly peer: string;
   readonly tag: string;
@@ -53,8 +56,9 @@ export interface MemberChangesOptions {
   readonly onMoved: (id: NodeId, address: string) => void;
   readonly isAlive: (id: NodeId) => boolean;
   /**
-   * Returns whether a learner supports the current cluster version, and so may be promoted. A voter without
-   * that support would stop while applying the log, and its vote would be lost.
+   * Returns whether learner `id` runs a release that is new enough for it to be promoted to voter. A release
+   * that does not support the current cluster version stops while applying the log. The cluster would then
+   * have a voter that is permanently down.
    */
   readonly mayVote: (id: NodeId) => boolean;
   readonly after: (delayMs: number, task: () => void) => () => void;
@@ -146,9 +150,9 @@ export class MemberChanges {
   }
 
   /**
-   * Called when this node has applied the log up to `index`. If that reaches the membership change that this
-   * node proposed, tells the waiting caller whether it took effect. `change` is the membership change in
-   * entry `index`, if any.
+   * Reports the outcome of this node's pending membership change to the caller that requested it. Called
+   * whenever the log has been applied up to `index`; it does nothing until the pending change's index is
+   * reached. `change` is the membership change in entry `index`, if any.
    */
   applied(index: LogIndex, change: MembershipChange | null): void {
     if (this.#pending === null || index < this.#pending.index) return;
@@ -172,8 +176,11 @@ export class MemberChanges {
   }
 
   /**
-   * Whether a new cluster has finished bootstrapping. That is so once the log records the random id of every
-   * member's data directory, and all members have those entries. It can be true only on the leader.
+   * Whether a new cluster has finished bootstrapping. It can be true only on the leader, and has two
+   * conditions:
+   *
+   * - The Raft log records the random id that identifies each member's data directory.
+   * - Every member has replicated the log that far.
    */
   get isFounded(): boolean {
     const { status, membership } = this.#options;
@@ -194,8 +201,9 @@ export class MemberChanges {
   }
 
   /**
-   * Notifies the other members of each member whose address has changed. Only a leader can update the roster,
-   * and members that dial stale addresses may be unable to elect one.
+   * Tells the other members directly when this node sees that a member has a new address. Addresses normally
+   * spread through the Raft log, but that needs a leader. Members that still dial an old address may be
+   * unable to elect one.
    */
   #announceMoved(): void {
     const { id: own, calls, membership, isAlive } = this.#options;
@@ -213,9 +221,9 @@ export class MemberChanges {
   }
 
   /**
-   * Returns the new address of member `id` if it has moved from the address in the replicated membership.
-   * Returns `null` if it has not moved. Also returns `null` if it is unreachable, because it may have moved
-   * again.
+   * Returns the address that member `id` announced when it connected, if that differs from its address in the
+   * replicated membership. Otherwise returns `null`. An unreachable member also gives `null`, because the
+   * address that it announced may be out of date.
    */
   #movedTo(id: NodeId): string | null {
     const { membership, met, isAlive } = this.#options;
@@ -261,8 +269,9 @@ export class MemberChanges {
    * the leader, it calls `here`. Otherwise it sends the RPC `method` to the leader. `first` holds the
    * parameters of the first attempt.
    *
-   * With `waitsForSuccessor`, a failed leadership transfer is retried too. The retry gets an extra parameter,
-   * `failedAt`, with the id of the leader on which the transfer failed.
+   * If `waitsForSuccessor` is true, an operation that fails to transfer leadership is retried too. The
+   * retry's `failedAt` parameter names the leader that failed, so that a new leader can tell that leadership
+   * has moved since.
    */
   async #onLeader(
     method: string,
@@ -315,8 +324,9 @@ export class MemberChanges {
   }
 
   /**
-   * Throws `member_exists` if a member already has the address `peer`. A second member at that address could
-   * never be reached, and its id would be wasted.
+   * Throws `member_exists` if a member already has the address `peer`. A new member with the same address
+   * could never be reached. Adding it would also use up its node id, because ids cannot be reused after a
+   * removal.
    */
   #checkAddress(peer: string): void {
     const { members } = this.#options.membership.roster;
@@ -356,9 +366,11 @@ export class MemberChanges {
   }
 
   /**
-   * Makes sure that a majority has recorded on disk that a member's removal is committed. It does so by
-   * committing one more, no-op membership change, whose write also saves the commit index. The operator can
-   * then shut down the removed member, and the cluster still survives a crash.
+   * Makes a majority of the voters record on disk that a member's removal is committed. Otherwise they could
+   * forget the commit in a crash, and need the vote of a member that the operator has already shut down.
+   *
+   * It commits one more membership change, which changes nothing. Each node saves its commit index when it
+   * writes that entry.
    */
   async #makeRemovalDurable(): Promise<void> {
     const { id } = this.#options;
@@ -369,9 +381,9 @@ export class MemberChanges {
     this.#assertLeads();
     const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
     const { failedAt } = params;
-    // If the transfer request names no target, choose the most up-to-date voter. The exception is a retry of
-    // a transfer that timed out on another leader (`failedAt`). Leadership has then moved after all, so this
-    // node keeps it.
+    // Choose the next leader for a transfer request that names none: normally the most up-to-date voter. If
+    // `failedAt` is another node, the request is a retry of a transfer that timed out while that node was
+    // leader. Leadership has since moved to this node, so the goal is met and this node chooses itself.
     const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
     const to = params["id"] === "" ? unnamed() : idOf(params);
     if (to === id) return { params: { leaderId: id } };
@@ -380,8 +392,8 @@ export class MemberChanges {
     if (!isVoter && !(roster.members[to]?.wantsVote && isAlive(to))) {
       throw new ClusterError("member_unknown", `node ${to} is not a voter; GET /cluster lists the members`);
     }
-    // A leadership transfer blocks writes, so never start one to an unreachable member, and do not retry one
-    // to a member that is far behind.
+    // The leader accepts no writes while it transfers leadership, so avoid attempts that are bound to fail.
+    // Reject an unreachable target. On a retry, also reject a target whose log is far behind.
     if (!isAlive(to)) throw new ClusterError("transfer_failed", `node ${to} cannot be reached`);
     if (!isVoter || (failedAt !== undefined && !this.#hasCaughtUp(to)))
       throw new ClusterError("transfer_failed", `node ${to} is still catching up`);
@@ -456,8 +468,8 @@ export class MemberChanges {
 }
 
 /**
- * Returns the node id in a request. Throws `call_failed` if it is malformed, to keep it out of the log, where
- * every node would apply it.
+ * Returns the node id from a peer's membership request. Throws `call_failed` if the id is malformed, so that
+ * it is never written to the Raft log and applied by every node.
  */
 function idOf({ id }: CallParams): NodeId {
   if (isNodeId(id)) return id;
@@ -465,8 +477,9 @@ function idOf({ id }: CallParams): NodeId {
 }
 
 /**
- * Returns the member record in a request. Throws `call_failed` if its address or tag is malformed, to keep it
- * out of the log.
+ * Parses the description of a member from a peer's membership request. Throws `call_failed` unless the
+ * address (`peer`) and the data directory's id (`tag`) are strings, so that malformed values never reach the
+ * Raft log.
  */
 function memberOf({ peer, tag, wantsVote }: CallParams): RosterMember {
   const address = peer ?? "";

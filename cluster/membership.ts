@@ -60,11 +60,12 @@ export class RaftMembership {
   }
 
   /**
-   * Records that the voters and learners in `votes` take effect at log entry `index`.
+   * Records a new Raft membership that takes effect at log entry `index`. `votes` lists its voters and
+   * learners.
    *
-   * The members' details, such as their addresses, are carried over from the previous membership, unless
-   * `votes` comes from a snapshot and has its own. `change`, if given, then updates the details of one
-   * member.
+   * Members' details, such as their addresses, are taken from `votes` if it has them, as it does in a
+   * snapshot. Otherwise they are copied from the previous membership. `change`, if given, then updates the
+   * details of one member.
    */
   changed(index: LogIndex, votes: ConfState, change: MembershipChange | null = null): void {
     assertInvariant(index > (this.#history.at(-1)?.index ?? 0), "membership changes go forward");
@@ -124,11 +125,11 @@ export class RaftMembership {
 }
 
 /**
- * Returns whether to drop a Raft message to a member that was added after this node's newest snapshot. That
- * member could not install the snapshot, because the Raft engine rejects one that does not list the receiver.
+ * Returns whether to drop a Raft message because its recipient joined after this node's newest snapshot was
+ * taken. A new member starts from a snapshot, but rejects one whose membership does not include it. So it
+ * must wait for the next snapshot.
  *
- * If the member is a voter, only messages that offer a snapshot are dropped. Elections thus never wait for a
- * new snapshot to be written.
+ * A voter is still sent all messages except snapshot offers, so that elections are not held up.
  */
 export function mustWaitForSnapshot(
   { to, snapshot }: PeerMessage,

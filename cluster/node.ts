@@ -66,8 +66,9 @@ export interface RaftNodeOptions {
   readonly isRestored?: boolean;
   readonly space?: Space | undefined;
   /**
-   * Returns the oldest log index still needed by processes that replicate from this node without being Raft
-   * members, or `null` if none needs any. Log compaction tries to keep the entries from that index on.
+   * Returns the oldest log index that an edge node has yet to receive from this node, or `null` if no entries
+   * need to be kept. Edge nodes follow the log without being Raft members. Log compaction tries to keep the
+   * entries from that index on.
    */
   readonly readersNeedFrom?: () => LogIndex | null;
   /** The newest cluster version that the state machine supports. */
@@ -223,8 +224,8 @@ export class RaftNode {
   }
 
   /**
-   * Starts listening for peers and dialing them. Call it before `start` if the operating system chooses the
-   * port.
+   * Starts listening for peers and dialing them. If the operating system chooses the port, call this before
+   * `start`, which needs to be given this node's actual address.
    */
   async listen(): Promise<void> {
     await this.#options.transport.start();
@@ -458,8 +459,8 @@ export class RaftNode {
   #send(message: PeerMessage): void {
     const { transport, group, snapshots } = this.#options;
     if (message.snapshot !== null) {
-      // This message offers a snapshot to a follower, so make sure that the snapshot gets written to disk. A
-      // newly bootstrapped cluster has only its metadata so far.
+      // Raft is offering a snapshot to a follower, so create that snapshot if it is not on disk yet. In a
+      // newly bootstrapped cluster, the first snapshot exists only as metadata and has no files to download.
       this.#keeper?.want(message.snapshot.index);
       this.#sender.offered(message.to, message.snapshot.index);
     }
@@ -561,7 +562,7 @@ export class RaftNode {
 const MAINTENANCE_TICKS = 4;
 /**
  * The factor by which the Raft timer slows down in a single-member cluster, which needs no heartbeats or
- * elections. After startup, the timer first runs this many ticks at normal speed.
+ * elections. It is also the number of ticks after startup before the slowdown may begin.
  */
 const IDLE_TICKS = 20;
 

@@ -1,10 +1,10 @@
 /**
  * Prevents a leader from committing its own removal from the cluster. A new leader can inherit such an
- * uncommitted entry from the previous one, and the Raft engine does not handle that case.
+ * uncommitted entry from the previous leader, and the Raft engine does not handle that case.
  *
- * If the leader committed the entry, it would shut down as the only node that knows of the commit. In a
- * cluster of two voters, the other would then wait for its vote forever. So the leader commits nothing and
- * transfers leadership, and the next leader commits the removal.
+ * Suppose that A and B are the voters, and leader A commits its own removal and shuts down before B learns of
+ * the commit. B would then wait forever for A's vote. So A commits nothing and transfers leadership, and B
+ * commits the removal.
  */
 
 import { EntryKind, type Term } from "./base/types.js";
@@ -14,8 +14,8 @@ import { changeOf } from "./log/change-data.js";
 export class OwnRemoval {
   readonly #raft: Engine["raft"];
   /**
-   * The term in which the log was last searched for this node's removal. One search per term is enough,
-   * because a leader never proposes its own removal.
+   * The term in which this leader last searched its log for an entry that removes it from the cluster. Such
+   * an entry can only come from an earlier leader, so the result stays valid for the whole term.
    */
   #searchedTerm: Term = 0;
   #isInLog = false;

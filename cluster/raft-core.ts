@@ -86,13 +86,13 @@ import { OwnRemoval } from "./own-removal.js";
 import type { Transport } from "./transport/transport.js";
 
 /**
- * Timestamps the batches that the leader appends to the log. The leader's time is used, because a batch may
- * have waited a long time on the node that submitted it.
+ * Adds a timestamp to each batch of commands as the leader appends it to the Raft log. A timestamp from the
+ * submitting node could be stale, because a batch may wait there for a long time.
  */
 export interface Timestamper {
   /**
-   * Returns the current log time (the monotonic clock written into log entries), or `null` while this node
-   * does not know it.
+   * Returns the current time on the cluster's replicated clock, which timestamps Raft log entries. Returns
+   * `null` while this node does not know that time.
    */
   now(): TermTime | null;
   dated(payload: Uint8Array, time: LogTime): Uint8Array;
@@ -216,9 +216,9 @@ export class RaftCore {
   }
 
   /**
-   * Whether this node is the leader and has applied all entries from earlier terms. A new leader appends no
-   * commands before that. It must timestamp each command with the cluster's replicated clock, which those
-   * earlier entries may adjust.
+   * Whether this node is the leader and has applied all entries from earlier terms. Those entries may adjust
+   * the cluster's replicated clock. Until they are applied, a new leader cannot timestamp commands correctly,
+   * and so appends none.
    */
   get isReadyLeader(): boolean {
     if (!this.isLeader) return false;
@@ -251,8 +251,9 @@ export class RaftCore {
   }
 
   /**
-   * Whether this leader must transfer leadership because its log contains its own uncommitted removal. It
-   * commits nothing meanwhile, because it could otherwise stop before any other node learns of that commit.
+   * Whether this leader must transfer leadership, because an uncommitted entry in its log removes it from the
+   * cluster. The leader commits nothing meanwhile. Committing the removal would shut it down, possibly before
+   * any other node learned of the commit.
    */
   get mustHandOver(): boolean {
     return this.isLeader && this.#ownRemoval?.isPending() === true;
@@ -330,18 +331,20 @@ export class RaftCore {
       if (tellsOfCommit && raft.state === StateFollower)
         raft.raftLog.maybeCommit(message.commit, message.rejectHint);
       this.step(message);
-      // The leader announces a new commit index with an append that has no entries. Send no response to it,
-      // because that would only repeat this follower's previous acknowledgement. If that one was lost, the
-      // leader asks again after a heartbeat.
+      // Drop this follower's response to an empty append that only advanced the commit index. The follower's
+      // log has not grown, so the response would just repeat its previous acknowledgement. If that
+      // acknowledgement was lost, the leader asks again after a heartbeat.
       const isNotice = message.kind === pb.MessageType.MsgApp && message.entries.length === 0;
       if (isNotice && raft.raftLog.committed > committed) raft.msgs.pop();
     });
   }
 
   /**
-   * Requests the index for a linearizable read; a later Ready returns it under `context`. Call this only on
-   * the leader, with a new non-empty context for each attempt, because the Raft engine can return a stale
-   * index for a forwarded request that is repeated.
+   * Starts a Raft ReadIndex request for a linearizable read. A later Ready returns the result, labeled with
+   * `context`, which must be non-empty and unique to this attempt.
+   *
+   * Call this only on the leader. On a follower, the Raft engine forwards the request, and can return a stale
+   * index if the request is repeated.
    */
   readIndex(context: string): void {
     this.#input((engine) => engine.readIndex(context));
@@ -410,9 +413,9 @@ export class RaftCore {
     for (const message of ready.messages) {
       if (message.type !== pb.MessageType.MsgPreVote) continue;
       // Add the commit index and its term to each pre-vote request, so that peers learn of commits even
-      // without a leader. Otherwise a learner that missed the commit of its own promotion could block
-      // elections. It would not campaign, and if it had the longest log, it would not vote for anyone else
-      // either.
+      // without a leader. This prevents a deadlock when a learner has been promoted to voter but has not
+      // heard of the commit. That node does not campaign, because it thinks that it is still a learner. If
+      // its log is the longest, it also denies its vote to every other candidate.
       message.commit = raftLog.committed;
       [message.rejectHint] = raftLog.term(raftLog.committed);
     }
@@ -434,11 +437,11 @@ export class RaftCore {
   }
 
   /**
-   * Takes the leader's newly queued append messages, so that they can be sent while a log write is still in
-   * progress. Returns none unless this node is still the leader of `term`.
+   * Removes and returns the leader's queued append messages, so that they can be sent while a log write is
+   * still in progress. Returns none unless this node is still the leader of `term`.
    *
-   * `durable` is the last log index on this node's disk, and a commit beyond it must not be announced yet.
-   * The result ends before the first message that would do so, or that is not an append.
+   * It stops at the first message that must wait for the write. A message must wait if it is not an append,
+   * or if its commit index is above `durable`, the last log index on this node's disk.
    */
   takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
     const { raft } = this.#engine;
@@ -450,11 +453,11 @@ export class RaftCore {
   }
 
   /**
-   * Takes newly committed commands, so that they can be applied while a log write is still in progress. They
-   * are added to the current Raft Ready, so that the next one does not deliver them again.
+   * Returns the commands that have been committed since the current Raft Ready was taken, so that they can be
+   * applied while its log write is still in progress. The next Ready will not deliver them again.
    *
-   * The result ends at `durable`, the last log index on this node's disk. It is empty if the term is no
-   * longer `term`.
+   * Only entries up to `durable`, the last log index on this node's disk, are returned. None are returned if
+   * the current term is no longer `term`.
    */
   takeCommitted(term: Term, durable: LogIndex): readonly RaftEntry[] {
     const { raft } = this.#engine;
@@ -480,8 +483,8 @@ export class RaftCore {
   } {
     const { data } = toEngineEntry(entry);
     checkMembershipChange(this.#engine, data);
-    // Decode the membership change from `entry` rather than from `data`. The Raft engine erases the change's
-    // details from `data` when it applies them.
+    // Decode the membership change from the original log entry. `data`, the Raft engine's copy, cannot be
+    // used because `applyConfChange` erases part of it.
     return { confState: fromEngineConfState(this.#engine.applyConfChange(data)), change: changeOf(entry) };
   }
 

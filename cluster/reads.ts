@@ -35,8 +35,9 @@ const PAUSE_MS = 20;
 const METHOD = "read-index";
 
 /**
- * Returns the total timeout of a linearizable read, which leaves time for an election. An election starts
- * within two election timeouts, and restarts within two more after a split vote.
+ * Returns the total timeout of a linearizable read. It is at least five election timeouts, so that a read
+ * survives the loss of the leader. Starting an election can take two election timeouts, and a split vote can
+ * add two more.
  */
 function readTimeoutMs({ electionMs = 0 }: ReadsOptions): number {
   return Math.max(TIMEOUT_MS, 5 * electionMs);
@@ -123,8 +124,9 @@ export class Reads {
   }
 
   /**
-   * Gets a read index from the leader, retrying until the deadline. A response to an earlier attempt is still
-   * accepted, because in a busy cluster every response might arrive after the next attempt has started.
+   * Gets a read index from the leader, retrying until the deadline. A late response to an earlier attempt is
+   * still accepted. Otherwise a read could never succeed while the leader's responses take longer than the
+   * retry interval.
    */
   async #ask(): Promise<LogIndex> {
     const { monotonicMs, after } = this.#options;
@@ -139,8 +141,9 @@ export class Reads {
       const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
       const index = await Promise.race([firstResponse, attempt, overdue]).finally(cancel);
       if (isCount(index)) return index;
-      // Pause before asking the leader again, but stop pausing if its response to an earlier attempt arrives.
-      // Sleeping on could delay the read until after a shutdown has closed the node's stores.
+      // Pause before asking the leader for a read index again, but end the pause if a late response arrives.
+      // The read should then run at once: if the node is shutting down, its stores could be closed by the end
+      // of the pause.
       const lateIndex = await Promise.race([firstResponse, pause(after, PAUSE_MS)]);
       if (isCount(lateIndex)) return lateIndex;
     }

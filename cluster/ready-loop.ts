@@ -56,8 +56,8 @@ export interface ReadyLoopOptions {
   readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
   readonly hardState: HardState;
   /**
-   * The log index after which the loop starts to process committed entries. The membership loaded at startup
-   * already reflects all changes up to this index.
+   * The Ready loop starts with the committed entry that follows this log index. The Raft membership loaded at
+   * startup already includes all changes up to this index.
    */
   readonly from: LogIndex;
   readonly send: (message: PeerMessage) => void;
@@ -89,15 +89,16 @@ export class ReadyLoop {
   #hardState: HardState;
   /**
    * The log indexes of the membership changes whose commit is not yet recorded on disk, in ascending order.
-   * At startup the entries are not inspected, so every uncommitted entry is listed as a precaution.
+   * At startup, every uncommitted entry is assumed to be a membership change, which avoids reading the
+   * entries.
    */
   #uncommittedChanges: readonly LogIndex[];
   /** The index of the last committed entry that the loop has processed. */
   #applied: LogIndex;
   /**
-   * The log entries that remove a member and have not been applied yet. Messages to that member must stop as
-   * soon as its removal commits. The Raft Ready does not always show this, because it lists no committed
-   * entries while applying is paused.
+   * The log entries that remove a member and have not been applied yet. They are compared with the commit
+   * index, to stop sending to a member as soon as its removal commits. A Ready's list of committed entries is
+   * not enough for that, because the list is empty while the state machine is paused.
    */
   #removals: readonly Removal[] = [];
   /**
@@ -109,8 +110,9 @@ export class ReadyLoop {
   #isStopping = false;
   #isInstalling = false;
   /**
-   * Whether to skip the remaining committed entries of the current Raft Ready, for example because the state
-   * machine asked for a pause. They are left for a later Ready, even if the pause ends sooner.
+   * Whether the loop has stopped applying the committed entries of the current Raft Ready, for example
+   * because the state machine asked for a pause. Once set, it stays set for the rest of this Ready. A later
+   * Ready delivers the unapplied entries again.
    */
   #isCutShort = false;
   #offers: PeerMessage[] = [];
@@ -165,9 +167,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Compacts the Raft log during the replay at startup if disk space is low. This happens just before the
-   * first entry that the state machine must apply again. Returns `ready` without the entries before that one,
-   * which are processed here.
+   * Frees disk space while the Raft log is replayed at startup, if space is low. It first processes the
+   * entries of `ready` that the saved state already includes. It then compacts the log, before any newer
+   * entry is applied. Returns `ready` with only the entries that remain to be applied.
    */
   async #freeSpaceFor(ready: CoreReady): Promise<CoreReady> {
     const { keeper } = this.#options;
@@ -188,8 +190,8 @@ export class ReadyLoop {
     try {
       while (!this.#isStopping) {
         const offer = this.#offers.shift();
-        // Process a snapshot offer only here, because the Raft engine cannot safely handle one while a Ready
-        // is pending.
+        // Pass a leader's snapshot message to the Raft engine here, between two Readys. The engine cannot
+        // safely handle that message while a Ready is being processed.
         if (offer !== undefined) core.step(offer);
         gather();
         const isDue = core.hasReady();
@@ -218,8 +220,8 @@ export class ReadyLoop {
   }
 
   /**
-   * Resolves once no received snapshot is queued or being installed. Only then may a new snapshot replace the
-   * stored one.
+   * Resolves once no snapshot received from the leader is waiting to be installed, or being installed. Await
+   * this before storing another snapshot, which would replace the files that the installation needs.
    */
   async settled(): Promise<void> {
     if (!this.#isSettled) await new Promise<void>((resolve) => this.#awaitSettled.push(resolve));
@@ -246,8 +248,8 @@ export class ReadyLoop {
 
   #sleep(): Promise<void> {
     return new Promise<void>((resolve) => {
-      // Do not sleep if a snapshot offer or a stop request has already arrived, because its wake-up came
-      // before `#wake` was set.
+      // Do not sleep if a snapshot offer or a stop request is already waiting. It arrived while the loop was
+      // awake, so nothing would wake the loop for it again.
       if (this.#offers.length > 0 || this.#isStopping) resolve();
       else this.#wake = resolve;
     });
@@ -277,8 +279,9 @@ export class ReadyLoop {
   /**
    * Returns `ready` without the messages to members whose removal is committed but not yet applied.
    *
-   * Such a message would tell the member of its removal, and it would shut down. The other nodes might still
-   * need it for their quorum at that point. It finds out later instead, when they reject its connections.
+   * A member shuts down when a message tells it that its removal is committed. That could be too early,
+   * because nodes that have not applied the removal still count the member towards their quorum. The member
+   * finds out later instead, when the other nodes reject its connections.
    */
   #withoutMessagesToRemoved(ready: CoreReady): CoreReady {
     const { entries, committed, hardState, messages } = ready;
@@ -314,12 +317,12 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns whether the node may keep applying new commits while it writes this Raft Ready to disk. There are
-   * two conditions:
+   * Returns whether the node may keep applying newly committed entries while it writes this Raft Ready to
+   * disk. There are two conditions:
    *
    * - The Ready only replicates ordinary commands to peers. A single node has no peers, and never qualifies.
-   * - The last entry already on disk is from the current term. The Raft engine counts the leader towards the
-   *   quorum even for entries that it has not written yet, so a commit is safe only up to such an entry.
+   * - The last entry already on disk is from the current term. During the write, only entries on disk can be
+   *   trusted as committed, and Raft commits older terms only through an entry of the current term.
    */
   #isRoutine({ entries, messages, snapshot, hardState }: CoreReady): boolean {
     const firstNew = entries[0]?.index;
@@ -330,9 +333,11 @@ export class ReadyLoop {
   }
 
   /**
-   * Persists a Ready while continuing to send new appends and apply newly committed entries, so that a commit
-   * never waits for the write of later entries. Heartbeats do wait for the write, so that a leader whose disk
-   * hangs loses leadership.
+   * Writes a Raft Ready to disk, and keeps working during the write. It applies earlier entries as they
+   * commit and, if `maySend` is true, sends new appends to followers.
+   *
+   * Heartbeats are held back until the write ends. If the leader's disk hangs, the followers therefore time
+   * out and elect another leader.
    */
   #persistWhileWorking(ready: CoreReady, maySend: boolean): Promise<unknown> {
     const { core, gather, send } = this.#options;
@@ -390,9 +395,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns whether this hard state must be on disk before any message is sent: it has a new term or vote, or
-   * commits a membership change. A node that lost the commit of a removal in a crash would keep counting the
-   * removed member towards its quorum.
+   * Returns whether this hard state must be on disk before any message is sent. That is so if it has a new
+   * term or vote, or if it commits a membership change. Otherwise a crash could make the node forget that a
+   * member's removal was committed, and count that member towards the quorum again.
    */
   #mustPersist({ term, vote, commit }: HardState): boolean {
     const { term: termBefore, vote: voteBefore } = this.#hardState;

@@ -38,8 +38,8 @@ export interface Restart {
    */
   readonly from: LogIndex;
   /**
-   * The snapshot to offer to members that are far behind. In a new cluster, this is the bootstrap snapshot's
-   * metadata. It is `null` if the node has no log yet.
+   * The metadata of the snapshot that this node, as leader, offers to followers that are far behind. In a new
+   * cluster, it describes the initial state. It is `null` if the node has no Raft log yet.
    */
   readonly offer: SnapshotMeta | null;
 }
@@ -120,12 +120,12 @@ async function recoverMachine(
 }
 
 /**
- * Finishes a snapshot installation that a crash interrupted. If the Raft log lacks the snapshot's last entry,
- * the log is emptied and restarts after the snapshot. That is safe, because entries that conflict with a
- * snapshot were never committed.
+ * Makes the Raft log consistent with `snapshot`, in case a crash interrupted the snapshot's installation. If
+ * the log lacks the snapshot's last entry, the log is emptied and restarts after the snapshot. No committed
+ * data is lost: each discarded entry is either covered by the snapshot or was never committed.
  *
- * Call this before restoring the state machine, because a state that is ahead of its log is treated as
- * corruption.
+ * Call this before restoring the state machine. In the other order, another crash could leave the state ahead
+ * of the log, which startup treats as corruption.
  */
 async function resetLogToSnapshot(
   snapshot: SnapshotMeta,
@@ -142,9 +142,9 @@ async function resetLogToSnapshot(
 }
 
 /**
- * Loads the cluster's membership at startup, and returns the last log index that it reflects. It normally
- * comes from the record of the last log compaction. The newest snapshot is used instead if it is more recent
- * and the state machine has reached it.
+ * Loads the Raft membership at startup, and returns the log index as of which it is valid. The membership is
+ * normally the one saved by the last log compaction. The newest snapshot's membership is used instead if that
+ * snapshot is more recent, and the state machine has applied all entries up to it.
  */
 function adoptMembership(
   { machine, snapshots }: Stores,
@@ -170,12 +170,12 @@ function adoptMembership(
 const PAGE_BYTES = 1024 * 1024;
 
 /**
- * Scans the log entries after index `from` for each member's latest address and `tag`, the random id of its
- * data directory. The scan is skipped if `roster` already has every member's tag.
+ * Scans the log entries after index `from` for each member's latest address and tag. A tag is the random id
+ * of a member's data directory, so a member that connects with a different tag has lost its disk. The scan is
+ * skipped if `roster` already has every member's tag.
  *
- * A changed tag reveals a member whose disk was wiped. That check must work even if the stored commit index
- * lags, so uncommitted entries count too. They can be trusted, because the leader got each tag from the
- * member itself.
+ * Uncommitted entries are scanned too, because the commit index on disk may be out of date. Their tags are
+ * reliable, because the leader got each from the member itself.
  */
 export function tagsInLog(
   log: LogStore,

@@ -53,19 +53,19 @@ export interface SnapshotKeeperOptions {
  */
 const HELD_BACK_FACTOR = 8;
 /**
- * The backoff after a failed snapshot, counted in ticks and Ready loop iterations. It is about ten seconds in
- * an idle cluster.
+ * How long to wait before retrying a failed snapshot. Each Raft tick and each processed Ready counts as one,
+ * so this is about ten seconds in an idle cluster.
  */
 const BACKOFF_ROUNDS = 256;
 /**
- * While a lagging follower catches up, the Raft log is compacted in steps behind it. This is the maximum
- * number of such steps between two snapshots. They are limited because each is a log write that delays
- * publishers.
+ * The maximum number of partial compactions of the Raft log between two snapshots. A partial compaction stops
+ * short of the snapshot, to keep entries that a lagging follower needs. The number is limited because each
+ * compaction writes to the log, which delays publishers.
  */
 const PARTIAL_CUTS = 8;
 /**
- * How often to check whether replacing the newest snapshot would free disk space. The interval is counted in
- * events: each Raft tick and each processed Ready counts as one.
+ * How often to check whether the newest snapshot holds so much deleted data that a new one would free disk
+ * space. The check runs after this many Raft ticks and processed Readys combined.
  */
 const CHECK_ROUNDS = 64;
 const LOW_SPACE_CHECK_ROUNDS = 4;
@@ -79,8 +79,9 @@ export class SnapshotKeeper {
   /** The total payload bytes appended to the log since startup. */
   #appendedBytes = 0;
   /**
-   * While a lagging follower catches up, the Raft log is compacted in steps behind it. The next step is
-   * allowed once the total bytes appended to the log (`#appendedBytes`) reach this value.
+   * The next partial compaction of the Raft log must wait until `#appendedBytes` reaches this value, which
+   * keeps such compactions infrequent. A partial compaction stops short of the snapshot, to keep entries that
+   * a lagging follower needs.
    */
   #partialCutAtBytes = 0;
   /**
@@ -92,29 +93,36 @@ export class SnapshotKeeper {
   #isRenewing = false;
   /** Whether the newest snapshot keeps a lot of data on disk that has since been deleted from the state. */
   #isOutgrown = false;
-  /** Whether a new snapshot was requested through `refresh`, for example by a member whose disk is full. */
+  /**
+   * Whether `refresh` has requested a new snapshot that has not been started yet. For example, a member whose
+   * disk is full needs a recent snapshot to catch up.
+   */
   #isAsked = false;
   /**
-   * The log index of the last snapshot that was taken on request (`refresh`). The log must be compacted up to
-   * it promptly. Until then, Raft would send a lagging follower log entries instead of this snapshot.
+   * The log index of the last snapshot that was explicitly requested through `refresh`. The log is compacted
+   * up to this index without delay, so that a lagging follower gets the snapshot. Raft sends a snapshot only
+   * if the log no longer has the entries that the follower needs.
    */
   #askedIndex: LogIndex = 0;
   #rounds = 0;
-  /** The remaining backoff after a failed snapshot, counted in ticks and Ready loop iterations. */
+  /**
+   * The remaining wait before a failed snapshot is retried. Each Raft tick and each processed Ready reduces
+   * it by one.
+   */
   #backoffRounds = 0;
   /**
-   * The planned compactions of the Raft log, one per snapshot, oldest first. `index` is the snapshot's last
-   * entry. `atBytes` is the total of bytes appended to the log when the snapshot was taken, and shows how
-   * much the log has grown since.
+   * The snapshots up to which the Raft log has yet to be compacted, oldest first. `index` is a snapshot's
+   * last entry. `atBytes` is the value of `#appendedBytes` when the snapshot was taken; compaction normally
+   * waits until the log has grown enough since then.
    */
   #cuts: { readonly index: LogIndex; readonly atBytes: number }[] = [];
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
     this.#takeAtBytes = options.log.bytes() + options.snapshotLogBytes;
-    // At startup, plan a log compaction up to the newest snapshot, but only if the state machine has reached
-    // it. A snapshot received from a peer may not be installed yet, and unapplied entries must never be
-    // compacted.
+    // At startup, plan a log compaction up to the newest snapshot on disk. Skip this if the state machine is
+    // behind that snapshot, as when it was received from a peer but not yet installed. The compaction would
+    // then discard entries that have not been applied.
     const newest = options.snapshots.latest()?.meta.index ?? 0;
     if (newest > 0 && newest <= options.machine.durableIndex) this.#cuts.push({ index: newest, atBytes: 0 });
   }
@@ -170,7 +178,7 @@ export class SnapshotKeeper {
   /**
    * Starts a snapshot if one is due and none is in progress. It is called after each Raft Ready, and also
    * from the tick timer, because an idle node may have no Readys. `rounds` is the number of ticks or Readys
-   * that this call stands for.
+   * since the last call, which is how this class measures time.
    */
   takeWhenDue(rounds = 1): void {
     const { log, snapshots, snapshotLogBytes } = this.#options;
@@ -196,8 +204,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Whether a log compaction is due that must not wait for the next Raft Ready. A node with a full disk may
-   * not get another Ready.
+   * Whether the Raft log must be compacted now, even though there is no Ready to process. Compaction normally
+   * runs after a Ready. A node with a full disk stops accepting entries, so its next Ready may never come.
    */
   get hasUrgentCut(): boolean {
     if (!this.hasCutAhead || !this.isUrgent) return false;
@@ -238,9 +246,11 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Whether the Raft log should be compacted without the usual delay. One reason is that the log is too large
-   * for the remaining disk space. The other is that a member has requested a snapshot, which Raft sends only
-   * once the entries that it covers are compacted.
+   * Whether to compact the Raft log right after a snapshot, instead of keeping the entries for a while. That
+   * is so in two cases:
+   *
+   * - The log is too large for the remaining disk space.
+   * - A member has asked for a snapshot. Raft sends one only if the entries that the member needs are gone.
    */
   get isUrgent(): boolean {
     const { log } = this.#options;
@@ -251,30 +261,30 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns the index up to which the Raft log may be compacted now. That is normally a snapshot's index. It
-   * is lower, and `isPartial` is true, if a lagging node still needs earlier entries.
+   * Returns the index up to which the Raft log may be compacted now. That is normally a snapshot's index. If
+   * a lagging node still needs earlier entries, the index is lower and `isPartial` is true.
    *
-   * Compaction normally waits until the log has grown by half of `snapshotLogBytes` since the snapshot. This
-   * lets slightly lagging followers catch up from the log.
+   * A snapshot normally counts only after the log has grown by another half of `snapshotLogBytes`. The delay
+   * lets slightly lagging followers catch up from the log, without downloading the snapshot.
    */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
     const tailBytes = isAlone() || this.isUrgent ? 0 : snapshotLogBytes / 2;
     const due = this.#cuts.findLast((cut) => this.#appendedBytes - cut.atBytes >= tailBytes);
     if (due === undefined) return { index: 0, isPartial: false };
-    // If a log file is corrupt, do not keep entries for lagging members. They could not use the file, and it
-    // would prevent this node from restarting.
+    // If a log file is corrupt, compact without regard for lagging members, so that the file can be deleted.
+    // Its entries cannot be sent to them anyway, and this node cannot restart while the file exists.
     const needed = log.repairs?.damaged().length ? null : neededFrom();
     const isWhole = needed === null || needed > due.index || log.bytes() >= this.#heldBackMaxBytes();
     return isWhole ? { index: due.index, isPartial: false } : { index: needed - 1, isPartial: true };
   }
 
   /**
-   * Returns how large the Raft log may grow while it keeps entries for lagging followers.
+   * Returns how large the Raft log may grow while compaction is postponed for lagging followers.
    *
-   * The limit is at least the snapshot's size, because a follower that downloads a snapshot then needs all
-   * entries written meanwhile. Those fit as long as the download is faster than the writes. If they do not
-   * fit, sending another snapshot is cheaper.
+   * The limit is at least the snapshot's size. A follower that downloads a snapshot also needs the entries
+   * written during the download. If it downloads faster than the cluster writes, those entries are smaller
+   * than the snapshot. If they are larger, sending a new snapshot is cheaper than sending them.
    */
   #heldBackMaxBytes(): number {
     const { snapshots, snapshotLogBytes } = this.#options;
@@ -289,8 +299,8 @@ export class SnapshotKeeper {
       onBeyondRepair(error);
       return;
     }
-    // A snapshot fails with `not_ready` while the state machine is repairing a file. Log the underlying error
-    // in that case, because only it names the file.
+    // Taking a snapshot fails with `not_ready` while the state machine is repairing a corrupt file. That
+    // error does not say which file, so log its `cause`, which does.
     const cause = systemCode(error) === "not_ready" ? asError(error).cause : undefined;
     onWarning(
       { error: cause ?? error },
@@ -349,8 +359,8 @@ export interface LogNeeds {
    */
   readonly ofTransfers: LogIndex | null;
   /**
-   * The oldest log index still needed by processes that replicate from this node without being Raft members,
-   * or `null` if none needs any.
+   * The oldest log index that an edge node has yet to receive from this node, or `null` if no entries need to
+   * be kept. Edge nodes follow the log without being Raft members.
    */
   readonly ofReaders?: LogIndex | null;
 }

@@ -36,8 +36,9 @@ export interface SnapshotReceiverOptions {
 
 const CHUNK_TIMEOUT_MS = 1_500;
 /**
- * The limit up to which the timeout for a snapshot chunk doubles. The timeout grows because, on a slow
- * connection, a repeated request only queues behind the first.
+ * The longest timeout for downloading one snapshot chunk. The timeout doubles each time it expires, up to
+ * this value. On a slow connection, retrying with the same timeout would fail again, because the retry waits
+ * behind the data of the first request.
  */
 const CHUNK_TIMEOUT_MAX_MS = 12_000;
 /** The maximum number of attempts to fetch one snapshot chunk, or to report a transfer's outcome. */
@@ -63,7 +64,8 @@ export class SnapshotReceiver {
   /** The timeout for the next chunk request of the current snapshot transfer. */
   #chunkTimeoutMs = CHUNK_TIMEOUT_MS;
   /**
-   * The peers that have been notified that any snapshot transfer from before this node's restart has failed.
+   * The peers that this node has connected to since it started. On the first connection, a peer is told to
+   * abandon any snapshot transfer that this node's restart interrupted.
    */
   readonly #met = new Set<NodeId>();
   #isStopping = false;
@@ -93,7 +95,8 @@ export class SnapshotReceiver {
     this.#offer = offer;
     if (this.#from === null) this.#begin(offer);
     // A new leader offers a snapshot while this node is still downloading one from the old leader. If the old
-    // leader is unreachable, abort that download now, because the cluster may need this node for a quorum.
+    // leader is unreachable, abort that download instead of waiting for it to time out. The cluster may be
+    // unable to commit until this node has caught up.
     else if (this.#from !== offer.from && !isAlive(this.#from))
       calls.giveUp(this.#from, SNAPSHOT_METHODS.read);
   }
@@ -124,7 +127,8 @@ export class SnapshotReceiver {
     // Wait until this node has finished taking or installing any other snapshot. That one may be recent
     // enough to make the download unnecessary.
     await idle();
-    // Loops because the same leader may offer a newer snapshot during the transfer.
+    // Download until this node has the latest snapshot that the leader has offered. That can take several
+    // downloads, because the leader may offer a newer snapshot during a transfer.
     for (let received: SnapshotSource | null = null; !(await this.#hasOffered(from, received)); ) {
       const { params } = await calls.call(from, SNAPSHOT_METHODS.open, {}, { timeoutMs });
       const listing = listingOf(params);
@@ -141,8 +145,9 @@ export class SnapshotReceiver {
       .call(from, SNAPSHOT_METHODS.close, { isComplete: true }, { timeoutMs })
       .catch(() => undefined);
     const newest = snapshots.latest();
-    // Hand Raft the newest snapshot on disk, even if it is newer than the one that the leader offered. This
-    // is safe because both come from the same committed log.
+    // Give the Raft engine the newest snapshot on disk, even if it is newer than the one that the leader
+    // offered. Snapshots hold only committed entries, so the newer one includes everything in the offered
+    // one.
     if (newest === null || this.#isStopping) return;
     onReady({ ...(this.#offer ?? offer), snapshot: newest.meta });
     void this.#reportInstalled(from, newest.meta.index);

@@ -45,9 +45,9 @@ export interface SnapshotSenderOptions {
 /** The time within which a peer must start downloading an offered snapshot, or the offer fails. */
 const OFFER_MS = 1_000;
 /**
- * How long a follower that is downloading a snapshot may go without requesting a chunk before the transfer
- * fails. It is longer than the follower's own timeout for a chunk. A follower that restarts reports the
- * failure itself, without this wait.
+ * How long the sender of a snapshot waits for the follower to request the next chunk before it fails the
+ * transfer. It exceeds the follower's timeout for a chunk, so that the follower has time to retry. A follower
+ * that restarts does not cause this wait, because it tells the sender that the transfer failed.
  */
 const IDLE_MS = 15_000;
 /** The time within which a peer must install a downloaded snapshot and report that it has done so. */
@@ -92,11 +92,11 @@ export class SnapshotSender {
   }
 
   /**
-   * Called when `peer` is unreachable. Marks a snapshot transfer to it as failed, so that Raft offers the
-   * snapshot again. The first offer may have been lost, or the peer may have crashed while installing; if
-   * not, repeating the offer is harmless.
+   * Fails the snapshot transfer to an unreachable `peer`, so that Raft offers the snapshot again. The peer
+   * may never have received the offer, or may have crashed while installing the snapshot. An unnecessary
+   * second offer is harmless.
    *
-   * A transfer that is in the middle of its download is left alone, because the peer resumes it.
+   * If the peer is in the middle of the download, nothing is done, because it resumes when it reconnects.
    */
   unreachable(peer: NodeId): void {
     const state = this.#transfers.get(peer)?.state;
@@ -126,7 +126,10 @@ export class SnapshotSender {
     return { index, bytes: files.reduce((sum, { name, bytes }) => sum + bytes - (sent.get(name) ?? 0), 0) };
   }
 
-  /** Discards the snapshot transfers that Raft no longer waits for, and fails those that have timed out. */
+  /**
+   * Cleans up the snapshot transfers to peers. It discards those that are no longer needed, and fails those
+   * that have timed out. `awaits` returns whether Raft is still waiting for a peer to install a snapshot.
+   */
   settle(awaits: (peer: NodeId) => boolean): void {
     const nowMs = this.#options.monotonicMs();
     for (const [peer, transfer] of this.#transfers) {
@@ -205,8 +208,8 @@ export class SnapshotSender {
 
   /**
    * Handles an error from reading the snapshot at log index `index`. Calls `onDamaged` if the error means
-   * corruption and that snapshot is still the newest. Other disk errors are ignored here, because the next
-   * disk operation reveals them.
+   * corruption and that snapshot is still the newest. Other errors need no report from here: if the disk
+   * itself is failing, the node's next disk operation fails too.
    */
   #reportDamage(error: unknown, index: LogIndex): void {
     if (

@@ -60,9 +60,11 @@ export class WallClocks {
   }
 
   /**
-   * Polls all voters' clocks, and returns the time bounds that a majority supports, or `null` if no majority
-   * responds in time. Calls `onLeaderTime` as soon as the leader responds, without waiting for the other
-   * voters.
+   * Asks all Raft voters for their wall-clock times. Returns an interval that contains the true time if a
+   * majority of the clocks are correct, or `null` if no majority responds in time.
+   *
+   * `onLeaderTime` gets the leader's reading of the cluster's replicated clock as soon as it arrives, without
+   * waiting for the other voters.
    */
   async poll(onLeaderTime: (time: LeaderTime) => void): Promise<ClockPoll | null> {
     const asked = this.#voters();
@@ -73,7 +75,8 @@ export class WallClocks {
     const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLeaderTime)));
     const nowMs = this.#own.monotonicMs();
     // Discard this node's own clock reading if its wall clock jumped while it waited for the other voters.
-    // Otherwise two clocks that were wrong at different moments could look like a majority for a wrong time.
+    // The old reading may be a wrong time that has since been corrected. If another voter's clock is wrong
+    // now, the two readings could form a majority for a wrong time.
     const isSet = ({ offsetMs }: ClockReading): boolean =>
       Math.abs(this.#own.nowMs() - nowMs - offsetMs) > DRIFT_MS_MAX;
     const responses = all.filter(
@@ -109,8 +112,8 @@ export class WallClocks {
       .catch(() => null);
     const atMs = own.monotonicMs();
     const ageMs = atMs - askedMs;
-    // Check the timeout explicitly, because a process that was suspended may read a stale response before its
-    // timer fires.
+    // Ignore a response that took longer than the timeout. The RPC's own timer does not guarantee this: a
+    // process that resumes after being suspended may read the response before the overdue timer fires.
     if (response === null || ageMs > this.#timeoutMs) return null;
     const { wallMs, timeMs, lagMs, offsetMs } = objectFields(response.params);
     const isLeader = voter === this.#core.leaderId && term === this.#core.followedTerm;
@@ -124,10 +127,11 @@ export class WallClocks {
 
 /**
  * Computes an interval that contains the true time if a majority of the voters have correct clocks.
- * `clocksMs` holds the times of the voters that responded, and `voters` counts all voters.
+ * `clocksMs` holds the times of the voters that responded, and `voters` counts all voters. Returns `null` if
+ * no majority responded.
  *
- * A majority of the clocks show `earliestMs` or later, and a majority show `latestMs` or earlier. Returns
- * `null` if no majority responded.
+ * With three voters, the times 10, 11 and 99 give the interval from 11 to 11. If only 10 and 99 are known,
+ * either could be wrong, so the interval is from 10 to 99.
  */
 export function boundsOf(clocksMs: readonly number[], voters: number): TimeBounds | null {
   const sorted = [...clocksMs].sort((a, b) => a - b);

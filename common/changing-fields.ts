@@ -15,8 +15,9 @@ const RADIO = endingIn("link_?quality|lqi|rssi|snr");
 const FIRMWARE = /^update\.(?:state|\w+_version)$/;
 const SUPPLY = endingIn("battery(?:_low|_level)?|voltage");
 /**
- * Matches a device's primary readings. They get a higher rank because Zigbee2MQTT sorts fields by name, which
- * would put them after `current` and `humidity`.
+ * Matches the JSON fields that are usually a device's main reading, such as `temperature`, so that they can
+ * be shown first. The payload's own order is no guide: Zigbee2MQTT sorts fields by name, which puts
+ * `humidity` before `temperature`.
  */
 const MAIN = endingIn("temperature|(?<!color_)temp|power|state|contact|occupancy|value");
 

@@ -184,7 +184,10 @@ const ZERO_CHUNK = Buffer.alloc(1024 * 1024);
 
 /**
  * Writes zeros to the byte range from `from` to `to`. `afterChunk` runs after each MiB, and can return false
- * to stop. Background callers sync there, so that a log append never waits behind many dirty pages.
+ * to stop.
+ *
+ * A background job should sync the file in `afterChunk`. One large sync at the end would keep the disk busy,
+ * and delay appends to the Raft log.
  */
 export async function zeroFill(
   file: DiskFile,

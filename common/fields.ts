@@ -14,7 +14,8 @@ export const ANALYSED_CHARACTERS_MAX = 256 * 1024;
 const PATH_CHARACTERS_MAX = 4 * 1024 * 1024;
 
 /**
- * The pseudo-path of a payload that is a single value. A real key with this name is written `["(value)"]`.
+ * The field path that stands for the whole payload, for payloads such as `21.5` that have no fields. To
+ * select a JSON key that is literally named `(value)`, write `["(value)"]`.
  */
 export const WHOLE = "(value)";
 

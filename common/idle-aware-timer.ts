@@ -12,8 +12,8 @@ export interface IdleAwareTimerOptions {
    */
   readonly task: (periods: number) => void;
   /**
-   * Returns how long the timer may pause before the next run, unless `wake` is called. It is called after
-   * each run, and may return 0 or `Infinity`.
+   * Called after each run of the task. Returns how long the timer may sleep before the next run: 0 to keep
+   * the normal interval, or `Infinity` to sleep indefinitely. `wake` ends the sleep early.
    */
   readonly restMs: () => number;
 }

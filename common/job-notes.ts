@@ -9,8 +9,9 @@ const NO_PIECE = { job: "", ms: 0 };
 let longest = NO_PIECE;
 
 /**
- * Records `job` as running until `work` settles, for reports of event loop stalls. Returns `work` itself, so
- * the caller must handle its rejection.
+ * Records that the background job named `job` is running until the promise `work` settles. If the event loop
+ * stalls meanwhile, the log line about the stall lists this job. Returns `work` itself, so the caller must
+ * handle its rejection.
  */
 export function asJob<Result>(job: string, work: Promise<Result>): Promise<Result> {
   const note = { job };

@@ -1,11 +1,11 @@
 /** The types of the clock information that nodes exchange. */
 
 /**
- * A reading (`timeMs`) of the cluster's replicated clock, the monotonic clock with which the leader
- * timestamps log entries.
+ * A reading of the cluster's replicated clock, with which the leader timestamps Raft log entries. `timeMs` is
+ * the time on that clock.
  *
- * After an outage, the cluster may not know exactly how long it was down. A wall-clock time derived from the
- * reading may then be too early by up to `lagMs`.
+ * `lagMs` is how far the clock may have fallen behind real time. It can fall behind in an outage, because the
+ * cluster may not know exactly how long it was down.
  */
 export interface LogTime {
   readonly timeMs: number;
@@ -43,21 +43,23 @@ export interface TimeBounds {
 /** The result of asking the voters for their clocks. */
 export interface ClockPoll extends TimeBounds {
   /**
-   * The round-trip time of the slowest voter that reported its clock, in milliseconds. `earliestMs` and
-   * `latestMs` may be too early by this much, because the responses aged in transit.
+   * The longest round-trip time of the requests for the voters' clocks, in milliseconds. A clock keeps
+   * running while its reading is in transit, so the estimated time (`earliestMs` to `latestMs`) may be too
+   * early by this much.
    */
   readonly ageMs: number;
   /**
-   * The latest Raft term in which this node had seen another node as leader when it collected the voters'
-   * clock readings. It shows whether the readings predate a leader change.
+   * The last Raft term in which this node followed another leader, as of when the voters' clocks were read.
+   * If the node has followed a leader in a later term since, the readings are from before that leader change.
    */
   readonly term: number;
   /**
-   * The time on the cluster's replicated clock according to the voters: a majority of them read this value or
-   * less. It is `null` if fewer than a majority reported a reading.
+   * The voters' combined reading of the cluster's replicated clock, which timestamps log entries. It is the
+   * median of their readings, with a missing reading counted as the highest. It is `null` if fewer than a
+   * majority reported a reading.
    */
   readonly runningMs: number | null;
-  /** Whether the polling node is the only voter. */
+  /** Whether the node that asked for the voters' clocks is itself the only Raft voter. */
   readonly isAlone: boolean;
   /**
    * Whether any voter runs an older release that reports only its wall clock, and not its reading of the

@@ -6,13 +6,15 @@
 import { RoundRobin } from "./fair-queue.js";
 
 /**
- * The minimum time budget for long-running work per event loop turn. It is small because a message needs
- * about five turns to be stored and delivered, and each can be delayed by this much.
+ * The minimum time that long-running background work may use in each event loop turn. It is small to keep
+ * message latency low. Storing and delivering a message takes about five turns, so background work can delay
+ * it by five times this value.
  */
 const BUDGET_MS_MIN = 1;
 /**
- * The time budget for long-running work, as a fraction of the previous event loop turn. Turns get long under
- * heavy load, so with a fixed budget checkpoints and retention would never catch up.
+ * The time that background work may use in an event loop turn, as a fraction of the previous turn's duration.
+ * Under heavy load, turns are long and few. A fixed time per turn would then be too little for work such as
+ * saving the state and deleting expired messages.
  */
 const BUDGET_RATIO = 0.25;
 const BUDGET_MS_MAX = 10;
@@ -53,9 +55,9 @@ interface Waiting {
 export class Scheduler {
   readonly #clock: SchedulerClock;
   /**
-   * The tasks waiting to run, with one queue per category of work. Users' tasks are stored separately, in
-   * `#ofUsers`. Each is represented here by the string `"user"`, so that all users share one turn in the
-   * rotation.
+   * The tasks waiting to run, in one queue per category of work. The queues are served round-robin. All users
+   * together count as one category. Its queue holds only the placeholder `"user"`, which means "run the next
+   * task from `#ofUsers`".
    */
   readonly #waiting = new RoundRobin<Waiting | "user">();
   readonly #ofUsers = new RoundRobin<Waiting>();
@@ -67,8 +69,8 @@ export class Scheduler {
   #steps = 0;
   #atOnceMs = 0;
   /**
-   * The monotonic time at which the scheduler was last active. The time since then shows how busy the event
-   * loop is, and determines how long queued tasks may run next.
+   * The monotonic time at which the scheduler last ran. The longer the event loop has spent on other work
+   * since then, the more time the queued tasks get in the next turn.
    */
   #steppedMs = 0;
 
@@ -95,11 +97,12 @@ export class Scheduler {
   }
 
   /**
-   * Runs a short task that a client is waiting for, normally at once and ahead of queued background work. A
-   * delay could change the result: the retained message due to a new subscriber might be replaced meanwhile.
+   * Runs a short task that a client is waiting for, normally at once and ahead of queued background work. An
+   * example is sending a retained message to a new subscriber; if that waited, the message might be replaced
+   * first.
    *
    * To smooth out bursts, the task is queued if this event loop turn has already run many such tasks. It is
-   * also queued if `owner` has earlier tasks waiting.
+   * also queued if `owner`, the user or category of work that it belongs to, has earlier tasks waiting.
    */
   run(task: () => void, owner: WorkOwner = "maintenance"): void {
     const isBehind = typeof owner === "string" ? this.#waiting.has(owner) : this.#ofUsers.has(owner.user);
@@ -114,15 +117,16 @@ export class Scheduler {
   }
 
   /**
-   * Queues `task` to run within the budget of a later event loop turn. This is the callback form of
-   * `nextTurn`.
+   * Queues `task` to run in a later event loop turn, within the time allowed for background work. This is the
+   * callback form of `nextTurn`.
    */
   later(task: () => void, owner: WorkOwner = "maintenance"): void {
     this.#add(owner, { run: task, isAsync: false });
   }
 
   /**
-   * Deducts `ms` from this turn's budget, to account for work that a task has triggered but not run itself.
+   * Reduces the time that scheduled tasks may still use in this event loop turn by `ms`. Call it for work
+   * that the scheduler cannot measure because it happens after the task returns, such as closing a socket.
    */
   charge(ms: number): void {
     this.#budgetMs -= ms;
@@ -165,17 +169,17 @@ export class Scheduler {
 
   /**
    * Runs up to `left` queued tasks, and stops early when the time allowed for this event loop turn is used
-   * up. `left` starts as the queue's length at the beginning of the turn. A task that keeps queuing itself
-   * again therefore cannot block client I/O.
+   * up. `left` counts only the tasks that were queued when the turn began. Without that limit, a task that
+   * keeps queuing itself again could block client I/O.
    */
   #serve(left: number): void {
     for (; left > 0; left -= 1) {
       const taken = this.#waiting.take();
       const next = taken === "user" ? this.#ofUsers.take() : taken;
       next?.run();
-      // This task only resolved a promise, and its real work follows in microtasks. Let those finish before
-      // starting the next task. A `nextTick` requested from a microtask does that, because it runs after all
-      // microtasks.
+      // This task resumes an async function, which continues in microtasks. Let that function run before
+      // starting the next task. A `nextTick` callback that is registered from a microtask runs only after all
+      // microtasks have finished.
       if (next?.isAsync) {
         queueMicrotask(() => process.nextTick(() => this.#serve(this.isDue() ? 0 : left - 1)));
         return;

@@ -70,11 +70,11 @@ export class FrameReader {
   }
 
   /**
-   * Searches the log file, from offset `position`, for a frame that was written after frame number
-   * `sequence`. Returns the offset of its header, or -1 if there is none.
+   * Searches the log file, from offset `position`, for a frame whose sequence number is above `sequence`.
+   * Returns the offset of its header, or -1 if there is none.
    *
-   * Finding one proves that frame `sequence` was completely written. Leftover frames in a reused file never
-   * match, because their numbers are lower.
+   * Frames are written one at a time, so finding a later one proves that the write of frame `sequence` had
+   * finished. Leftover frames in a reused file never match, because their numbers are lower.
    */
   findLaterFrame(position: number, sequence: number): number {
     for (let at = position; at + FRAME_HEADER_BYTES <= this.#options.end; ) {
@@ -108,8 +108,8 @@ export class FrameReader {
    * Returns `length` bytes of the log file from offset `position`, or fewer at the end of the file. The
    * result is a view of the read buffer.
    *
-   * With `some`, the caller accepts a shorter result to save a disk read. It gets the bytes that are already
-   * buffered, provided that they are longer than a frame header.
+   * If `some` is true, it may return only the bytes that are already buffered, to save a disk read. It does
+   * that only if more than a frame header's worth of bytes is buffered.
    */
   #view(position: number, length: number, some = false): Buffer {
     const wanted = Math.min(length, this.#options.end - position);

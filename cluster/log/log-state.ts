@@ -1,7 +1,8 @@
 /**
- * The in-memory state of the Raft log: the hard state, the base (the last compacted index), and each entry's
- * term and file location. It does no I/O. Recovery and appends update it through the same methods, and the
- * in-memory log of the tests shares the validation functions.
+ * The in-memory state of the Raft log: the hard state, the last compacted index, and each entry's term and
+ * file location. It does no I/O. Both startup recovery and new appends update this state.
+ *
+ * The functions that validate appends and compactions are also used by the tests' in-memory log.
  */
 import { assertInvariant, invariantError } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";

@@ -124,11 +124,11 @@ export interface LogStore {
   bytes(from?: LogIndex): number;
 
   /**
-   * Starts erasing the Raft log's current files from disk. The log stops writing to them, and deletes the old
-   * files that it had kept for reuse.
+   * Starts erasing all current files of the Raft log from disk. The log stops writing to those files.
+   * Obsolete files that were kept for reuse are deleted at once.
    *
-   * The returned function finishes the erasure: it deletes the files once their entries are compacted, and
-   * reports whether all are gone. An in-memory log does not have this method.
+   * Call the returned function after compacting the log. It deletes the remaining files if their entries are
+   * compacted, and returns whether all are gone. An in-memory log does not have this method.
    */
   retireFiles?(): Promise<() => Promise<boolean>>;
 

@@ -11,8 +11,8 @@ import type { LogIndex, RaftEntry } from "../base/types.js";
 const ENTRY_OVERHEAD_BYTES = 128;
 /**
  * The maximum number of recent Raft log entries cached in memory. A follower that lags further is served from
- * disk. A larger cache would keep small entries alive so long that the garbage collector moves them to its
- * old generation.
+ * disk. The cache is small to keep garbage collection cheap: entries that stayed longer would be moved to
+ * V8's old generation, which is costly to collect.
  */
 const ENTRIES_MAX = 256;
 

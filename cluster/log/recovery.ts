@@ -1,14 +1,15 @@
 /**
- * Recovers the Raft log from its directory after a shutdown or a crash. Every frame is read and verified,
- * starting with the oldest segment.
+ * Recovers the Raft log from its directory after a shutdown or a crash. The log consists of segment files,
+ * which hold one checksummed frame per append. Every frame is read and verified, oldest first.
  *
- * Only one append is in flight at a time, so only the last frame can be incomplete. An invalid frame is
- * therefore treated as a torn write if no valid frame follows it. If one does follow, or if the end mark
- * shows that the frame was complete, the log is corrupt: it fails to open, and nothing is modified.
+ * Appends run one at a time, so a crash can leave only the last frame incomplete. An invalid frame is
+ * therefore discarded as a torn write if no valid frame follows it. If one does follow, the log is corrupt.
+ * It is also corrupt if the separate file that records the last completed write (`EndMark`) covers the
+ * invalid frame. A corrupt log fails to open, and nothing is modified.
  *
- * A segment file gets its final name only when its header is durable and the previous segment is complete,
- * and segments are deleted oldest first. A crash can therefore never cause a missing segment, a bad header or
- * a gap in the frame sequence; these always mean corruption.
+ * A segment file gets its final name only when its header is durable and the previous segment is complete.
+ * Segments are deleted oldest first. A crash can therefore never cause a missing segment, a bad header or a
+ * gap in the frame sequence; these always mean corruption.
  */
 import { join } from "node:path";
 import { type Disk, readFully, writeFully, zeroFill } from "../../common/disk.js";
@@ -45,7 +46,10 @@ export interface LogRecovery {
   readonly state: LogState;
   readonly nextSequence: number;
   readonly tornBytes: number;
-  /** Whether the directory already contains the end mark file, which records the last complete frame. */
+  /**
+   * Whether the Raft log's directory already contains the small file that records the log's last completed
+   * write.
+   */
   readonly hasEndMark: boolean;
   /** The names of the preallocated spare files found in the log directory. */
   readonly spareNames: readonly string[];
@@ -303,10 +307,11 @@ interface Tail {
 }
 
 /**
- * Measures the bytes that a crash left half-written after the last valid frame of a log file.
+ * Measures the bytes that a crash left half-written after the last valid frame of a Raft log file.
  *
- * A new file starts out as zeros, so all non-zero data after that frame counts. A reused file still has
- * harmless old data there, so bytes count only if they start with a valid header for the next frame.
+ * A new file starts out as zeros, so any non-zero data after that frame is from the interrupted write. A
+ * reused file also has old data there. In such a file, the interrupted write is recognized by a valid frame
+ * header with the next sequence number, `sequence`.
  */
 function tailOf(segment: SegmentFile, reader: FrameReader, sequence: number, lastFrameBytes: number): Tail {
   const { end } = segment;

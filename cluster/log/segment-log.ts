@@ -53,9 +53,9 @@ const SEGMENT_BYTES_MIN = 4096;
 const SEGMENT_BYTES_MAX = 1024 * MIB;
 const CACHE_BYTES_MAX = 32 * MIB;
 /**
- * How long the Raft log must be idle before it saves the number of its last completed write to a separate
- * file. Recovery uses that number to tell corruption from an interrupted write. A log that is never idle
- * saves it after `END_MARK_WAITS_MAX` such periods.
+ * How long the Raft log must be idle before it records its last completed write in a separate file. If that
+ * write is later found damaged, recovery knows that the cause is corruption and not a crash in mid-write. A
+ * log that is never idle updates the file after `END_MARK_WAITS_MAX` such periods.
  */
 const END_MARK_IDLE_MS = 100;
 const END_MARK_WAITS_MAX = 10;
@@ -97,8 +97,8 @@ export class SegmentLog implements LogStore {
   #isClosed = false;
   readonly #damaged = new WeakSet<SegmentFile>();
   /**
-   * The segments marked for erasure by `retireFiles`. Like corrupt segments, they are deleted instead of
-   * being recycled.
+   * The Raft log files whose contents must be erased from disk (see `retireFiles`). After compaction, they
+   * are deleted instead of being kept for reuse.
    */
   readonly #retired = new WeakSet<SegmentFile>();
   #onDamage: (() => void) | null = null;
@@ -277,8 +277,8 @@ export class SegmentLog implements LogStore {
       checkAppend(this.#state, batch);
       const { snapshot } = batch;
       await this.#write(snapshot === undefined ? batch : { ...batch, marker: snapshot, installs: true });
-      // After a snapshot is installed, remove all older segments regardless of their indexes. They may hold
-      // superseded entries with indexes above the snapshot's.
+      // Installing a snapshot discards all existing entries, even those with indexes above the snapshot's. So
+      // remove every log file except the newest, whatever indexes it holds.
       if (snapshot !== undefined) void this.#drop(this.#segments.length - 1).catch(() => undefined);
       this.#prepareAhead();
       this.#markEndSoon();
@@ -301,8 +301,10 @@ export class SegmentLog implements LogStore {
 
   /**
    * Switches the Raft log to a new, small file, so that the current large one can be deleted to free disk
-   * space. `base` is the last compacted index; the large file is deleted at once if no entry follows it. Call
-   * this after older files have been removed, which makes space for the new one.
+   * space. The large file is deleted at once if the log has no entries after `base`, the last compacted
+   * index.
+   *
+   * Remove obsolete log files before calling this, so that the disk has space for the new file.
    */
   #leaveSegment(base: LogIndex): Promise<void> {
     return this.#exclusive(async () => {
@@ -430,9 +432,9 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Schedules saving the number of the log's last completed write to a separate file. Recovery uses that
-   * number to tell corruption from an interrupted write. It is saved in the background, so appends do not
-   * wait.
+   * Schedules a background update of the small file that records the Raft log's last completed write. If that
+   * write is later found damaged, recovery knows that the cause is corruption and not a crash in mid-write.
+   * Appends do not wait for the update.
    */
   #markEndSoon(): void {
     if (this.#isMarkingEnd || this.#endMark === null) return;

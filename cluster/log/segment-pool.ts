@@ -18,9 +18,9 @@ import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 
 /**
- * The maximum number of unused files kept for future segments of the Raft log. Three covers the two files
- * that compaction frees after a snapshot, plus one that was already waiting. With fewer, each snapshot would
- * cause one file to be deleted and another zero-filled, which both slow down appends.
+ * The maximum number of unused files that the Raft log keeps for reuse. A compaction usually frees two files,
+ * and one unused file may already exist, which makes three. With a lower limit, each compaction would delete
+ * a file that must soon be created again. Deleting and creating files both slow down appends.
  */
 const SPARES_MAX = 3;
 /**
@@ -41,9 +41,9 @@ const PAGE_BYTES = 4096;
 const FILL_PAUSE_MS = 10;
 
 /**
- * The number of Raft log files to create on demand, after a failed preallocation, before preallocating again.
- * It doubles with each further failure. Retries must be rare, because each fills up a nearly full disk and
- * makes other writes fail.
+ * After preallocating a Raft log file has failed, preallocation is suspended until the log has used this many
+ * more files. The number doubles with each further failure. On a nearly full disk, each attempt uses up the
+ * remaining space and makes other writes fail, so attempts must be rare.
  */
 const BACKOFF_SEGMENTS_MIN = 16;
 const BACKOFF_SEGMENTS_MAX = 1_024;

@@ -18,9 +18,9 @@ export interface SnapshotSink {
    */
   write(name: string, bytes: Uint8Array): Promise<void>;
   /**
-   * Adds the first `bytes` bytes of an existing append-only file to the snapshot as `name`, using a hard link
-   * where possible. Those bytes must never change. Returns how many of them the previous snapshot already
-   * contained.
+   * Adds the first `bytes` bytes of the append-only file at `sourcePath` to the snapshot, as `name`. Those
+   * bytes must never change, because the file is hard-linked instead of copied where possible. Returns how
+   * many of those bytes were already part of the previous snapshot.
    */
   link(name: string, sourcePath: string, bytes: number): Promise<number>;
 }

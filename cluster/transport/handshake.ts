@@ -122,8 +122,9 @@ const SHUT_OUT =
 const FORMER_IDS_MAX = 8;
 
 /**
- * Returns the id for a recovered cluster: `fresh`, followed by the previous cluster ids. These let the new
- * cluster recognize members of the clusters that it replaced.
+ * Returns the id for a cluster rebuilt by `jangada recover`. It is the new id `fresh`, followed by the old
+ * cluster's id, `former`. Including the old id lets the rebuilt cluster recognize a node of the old cluster
+ * that tries to connect.
  */
 export function successorId(former: string, fresh: string): string {
   return [fresh, ...former.split("-", FORMER_IDS_MAX)].join("-");
@@ -184,9 +185,11 @@ export class DialerHandshake {
   }
 
   /**
-   * Parses the VERDICT message. Returns the reason for a rejection, or `null` if this node was accepted.
-   * Throws `peer_frame` if the MAC is invalid, except for `peer_unauthorized`, which cannot be authenticated
-   * because the secrets differ.
+   * Parses VERDICT, the handshake message in which the peer accepts or rejects this node. Returns the reason
+   * for a rejection, or `null` if this node was accepted.
+   *
+   * Throws `peer_frame` if the message's MAC is invalid. A `peer_unauthorized` rejection is exempt: it means
+   * that the two nodes have different secrets, so its MAC cannot be verified.
    */
   verdict(content: Buffer): { readonly code: HandshakeRefusalCode; readonly text: string } | null {
     const [verdict, mac] = splitMac(content);

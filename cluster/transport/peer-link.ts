@@ -37,8 +37,9 @@ import type { Lane } from "./transport.js";
 const WRITE_BYTES = 1024 * 1024;
 
 /**
- * The number of failed connection attempts after which one warning is logged. They take several hundred
- * milliseconds, longer than a restarting peer needs to start listening.
+ * The number of failed attempts to connect to a peer after which one warning is logged. That many attempts
+ * take several hundred milliseconds. A peer that is merely restarting is listening again by then, and causes
+ * no warning.
  */
 const FAILURES_BEFORE_WARNING = 6;
 
@@ -77,10 +78,7 @@ export interface PeerLinkOptions {
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #queue: PeerSendQueue;
-  /**
-   * The peer address used for the latest connection attempt. `#wasThere`, below, is true if the handshake
-   * succeeded there.
-   */
+  /** The `host:port` that was dialed in the latest attempt to connect to the peer. */
   #address = "";
   #wasThere = false;
   #connection: PeerConnection | null = null;
@@ -281,8 +279,8 @@ export class PeerLink {
     const { peer, lane, onWarning, nowMs, timings } = this.#options;
     const wasUp = this.#isUp;
     if (wasUp && nowMs() - this.#upMs >= timings.silenceMs) this.#failures = 0;
-    // Fall back to plaintext only if the peer aborted the TLS handshake. Socket errors have a `code`, and
-    // this node's own timeouts do not.
+    // Retry without TLS only if the peer aborted the TLS handshake, as older releases without TLS support do.
+    // The test for `code` excludes this node's own timeouts, because only socket errors have that property.
     this.#triesPlain = this.#isTls && this.#isConnected && this.#handshake === null && "code" in reason;
     this.#connection = null;
     this.#handshake = null;
@@ -306,8 +304,8 @@ export class PeerLink {
   /** Handles a failed attempt or a lost connection: discards the queued frames and schedules a reconnect. */
   #lost(wasUp: boolean): void {
     const { onUnreachable, ticker, nowMs, timings } = this.#options;
-    // If data arrived recently, the peer closed the connection. Otherwise this node closed it on the silence
-    // timeout.
+    // Work out whether it was the peer that closed the connection. This node closes it after `silenceMs`
+    // without incoming data, so an earlier close is attributed to the peer.
     const hasHungUp = wasUp && nowMs() - this.#heardMs < timings.silenceMs;
     this.#wasThere = wasUp;
     this.#isFullReported = false;
@@ -317,8 +315,9 @@ export class PeerLink {
   }
 
   /**
-   * Warns that the peer is unreachable after repeated failures. Only the control connection warns, and not
-   * again until it has been up for a while.
+   * Logs a warning after repeated failures to connect to the peer. Of the three connections to a peer, only
+   * the one for heartbeats ("control") logs it, to avoid duplicates. The warning is not repeated until a
+   * connection has succeeded and stayed up for a while.
    */
   #reportFailure(reason: Error): void {
     const { peer, lane, onWarning } = this.#options;

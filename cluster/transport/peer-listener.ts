@@ -1,10 +1,10 @@
 /**
- * Listens on the peer port, authenticates incoming connections, and delivers the frames of accepted members.
- * On these connections, this node sends only handshake messages and pongs. It sends its own frames over the
- * connections that it dials.
+ * Listens for connections from other nodes, authenticates them, and delivers the frames that cluster members
+ * send. This node replies only with handshake messages and pongs. It sends everything else over separate
+ * connections that it dials itself.
  *
- * A client without the cluster secret can hold a few KiB for a few seconds, and learns nothing about the
- * membership.
+ * An attacker without the cluster secret can tie up only a few KiB of memory per connection, for a few
+ * seconds, and learns nothing about the membership.
  */
 
 import type { NodeId } from "../base/types.js";

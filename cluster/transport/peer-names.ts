@@ -1,7 +1,9 @@
 /**
- * Resolves peers' host names. The system runs only a few DNS lookups at a time, and one that gets no response
- * blocks its slot for many seconds. Each name therefore has at most one lookup in progress, and other callers
- * get the previous result meanwhile. This way, unresolvable names cannot cut this node off from known peers.
+ * Resolves the host names of Raft peers. Each name has at most one DNS lookup in progress, and other callers
+ * get the name's previous result meanwhile.
+ *
+ * The system runs only a few lookups at a time, and an unanswered one takes many seconds. Repeated lookups of
+ * one bad name could otherwise block all others, and cut this node off from healthy peers.
  */
 import { systemCode } from "../../common/errors.js";
 import type { HostAddresses, PeerNameResolver } from "./peer-sockets.js";

@@ -47,8 +47,8 @@ export interface TcpTransportOptions {
   /** Returns the recorded tag that identifies a member's data directory, or "" if it is unknown. */
   readonly tagOf?: (member: NodeId) => string;
   /**
-   * Called when an authenticated peer dials this node's id, but expects the node to have a different data
-   * directory.
+   * Called when an authenticated peer connects, but has a different data directory id on record for this
+   * node. That happens, for example, if this node's disk was wiped.
    */
   readonly onOtherDirectoryExpected?: (peer: PeerIdentity) => void;
   /**
@@ -111,7 +111,10 @@ export class TcpTransport implements Transport {
   #isStopped = false;
   #timer: IdleAwareTimer | null = null;
   #tickedMs = 0;
-  /** Total time that this node's event loop stalled; it does not count as silence of the peers. */
+  /**
+   * The total time for which this node's event loop has been stalled. It is excluded from connection
+   * timeouts, because the node could not read from its peers during that time.
+   */
   #stalledMs = 0;
 
   constructor(options: TcpTransportOptions) {
@@ -282,9 +285,9 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Calls `onRefused` when a peer rejects a connection from this node. This node dials three connections to
-   * each peer, and all get the same rejection. To avoid duplicates, only one of them ("control") reports an
-   * error code that was already reported.
+   * Calls `onRefused` when a peer rejects a connection from this node. A new error code is always reported. A
+   * repeated code is reported only for the "control" connection, because all three connections to a peer get
+   * the same rejection.
    */
   #refused(peer: NodeId, lane: Lane, code: HandshakeRefusalCode, text: string): void {
     const isNews = this.#refusals.get(peer) !== code;

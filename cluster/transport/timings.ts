@@ -7,14 +7,15 @@ export interface TransportTimings {
   /** The interval between pings on a connection. By default, it is a fifth of `silenceMs`. */
   readonly pingMs: number;
   /**
-   * The time without incoming data after which an outbound connection is closed and redialed. After a
-   * partition, TCP's own retransmission may be many seconds away. The value must not be shorter than the
-   * longest stall of a busy node.
+   * The time without incoming data after which a connection to a peer is closed and redialed. When a network
+   * partition heals, redialing is faster than waiting many seconds for TCP to retransmit. The value must
+   * cover the longest event loop stall of a busy peer, or healthy connections would be closed.
    */
   readonly silenceMs: number;
   /**
-   * The time without incoming data after which an inbound connection is closed. It is longer than
-   * `silenceMs`, because the dialing side is responsible for reconnecting.
+   * The time without incoming data after which this node closes a connection that a peer dialed. It is longer
+   * than the dialing side's timeout (`silenceMs`), so that the side that has to reconnect notices the failure
+   * first.
    */
   readonly acceptedSilenceMs: number;
   /** The timeout for establishing a TCP connection. */
@@ -49,8 +50,9 @@ export const DEFAULT_TIMINGS: TransportTimings = Object.freeze({
 });
 
 /**
- * Returns transport timeouts scaled up to match the election timeout. A stall that is too short to trigger an
- * election must not drop a member's connections, or its clients' sessions.
+ * Returns the timeouts for peer connections, scaled up in proportion to a long Raft election timeout. A
+ * member that stalls for less than the election timeout must not be treated as down. That would drop its peer
+ * connections and its clients' sessions.
  */
 export function timingsFor(electionTimeoutMs: number): Partial<TransportTimings> {
   const { silenceMs, acceptedSilenceMs, connectMs } = DEFAULT_TIMINGS;

@@ -13,8 +13,9 @@ export interface ErrorRow<ReasonName extends string = string> {
    */
   readonly reasons?: readonly ReasonName[];
   /**
-   * If set, an MQTT publisher is disconnected so that it resends its message, which it would not do after any
-   * acknowledgement (MQTT-4.4.0-2). The value gives the reason:
+   * If set, an MQTT publish that fails with this error closes the connection, so that the client resends the
+   * message. An error acknowledgement would not do, because clients never resend after one (MQTT-4.4.0-2).
+   * The value says why the message should be resent:
    *
    * - "unanswerable": the node can report neither success nor failure with certainty.
    * - "transient": an immediate retry may succeed, on this node or another.
@@ -22,7 +23,10 @@ export interface ErrorRow<ReasonName extends string = string> {
    *   those versions have no negative acknowledgement.
    */
   readonly resend?: "unanswerable" | "transient" | "recoverable";
-  /** Whether an MQTT 5.0 client is redirected to another node, if one is available (MQTT 5.0, 4.11). */
+  /**
+   * Whether an MQTT 5.0 client that gets this error is redirected to another node, if one is available (MQTT
+   * 5.0, 4.11).
+   */
   readonly redirects?: true;
   /** The default error message for the client or the log. It states the cause and the remedy. */
   readonly text?: string;
@@ -202,7 +206,8 @@ export const REQUEST_ERRORS = {
     status: 404,
     text: "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
   },
-  // This error uses status 424. Browsers retry a 408, and on a 504 proxies retry or mark the node as down.
+  // This timeout uses HTTP status 424, because the usual timeout statuses have side effects. Browsers resend
+  // the request after a 408. After a 504, proxies resend it or mark the node as down.
   no_reply: {
     status: 424,
     text: "no reply came in time, and the request is not delivered any more, though it may have been; check that a responder is subscribed and replies to the Response Topic, name its own topic in ?reply=, or allow a longer ?timeout=",
@@ -542,19 +547,22 @@ export class ConfigError extends Error {
 export { assertInvariant, FatalError } from "../../common/errors.js";
 
 /**
- * The `memory_full` message for rejecting a connection, stream or subscription that would use memory only on
- * this node.
+ * The text of the `memory_full` error when a node has no memory for another connection, event stream or
+ * subscription. These use memory only on that node, so another node may still accept them.
  */
 export const NO_MEMORY_FOR_CLIENTS =
   "this node has no memory for more clients or subscriptions: use another node, delete topics or sessions over HTTP, or give it more memory";
 
-/** The error message with which a member rejects clients while its replication is paused by a full disk. */
+/**
+ * The error message with which a member rejects clients while its disk is too full to store new Raft log
+ * entries.
+ */
 export const PAUSED =
   "this member's disk is full and it is behind the cluster: use another member, and delete topics or shorten their retention there";
 
 /**
- * The `login_failed` message for credentials that were valid but no longer are. Both the protocol servers and
- * the state machine use it.
+ * The text of the `login_failed` error for credentials that used to be valid, for example before a password
+ * change.
  */
 export const AUTHENTICATION_ENDED =
   "the credentials are no longer valid or the user is blocked: authenticate again, or ask an administrator";

@@ -86,8 +86,9 @@ function quoted(text: string): string {
 }
 
 /**
- * Returns whether a change counts as growing the access rules. Removing permissions never counts, so that it
- * still works when a limit is reached or the disk is full.
+ * Returns whether an access control change may add a user, a permission or a token issuer. Such changes can
+ * be rejected when a size limit is reached or the disk is full. Changes that take access away return false,
+ * because they must still work then.
  */
 export function addsRule(change: AccessChange): boolean {
   if (change.op === "set-user") return change.blocked !== true;

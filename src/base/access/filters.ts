@@ -42,8 +42,8 @@ export function overlap(a: string, b: string): string | null {
 }
 
 /**
- * Whether `outer` matches every topic that `inner` matches. Allocates nothing, because one SUBSCRIBE may have
- * 100,000 filters.
+ * Whether the topic filter `outer` matches every topic that the filter `inner` matches. It avoids
+ * allocations, because it may run for each of 100,000 filters in one SUBSCRIBE packet.
  */
 export function covers(outer: string, inner: string): boolean {
   if (!filterMatches(outer, inner)) return false;
@@ -58,9 +58,9 @@ function isReserved(filter: string): boolean {
 }
 
 /**
- * Returns whether two lists hold the same topic filters in the same order. It is used to detect a change in
- * which parts of a subscription a client may read. `undefined` stands for the whole subscription, and equals
- * only itself.
+ * Returns whether two lists hold the same topic filters in the same order. Each list holds the filters to
+ * which a client's permissions restrict one subscription. `undefined` means that the subscription is
+ * unrestricted, and equals only `undefined`.
  */
 export function areSameParts(a: readonly string[] | undefined, b: readonly string[] | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;

@@ -9,8 +9,8 @@ export interface Logout {
   /** The identifier of the revoked cookie, as in `Identity.cookie`. */
   readonly cookie: string;
   /**
-   * The version number of the access rules just after this logout. Each logout increments that number, so it
-   * shows which cookies were issued earlier.
+   * The version number of the access rules just after this logout, which incremented it. Each session cookie
+   * carries the version at which it was issued, so a cookie with a lower number predates this logout.
    */
   readonly revision: number;
 }
@@ -19,12 +19,15 @@ export interface UserLogouts {
   /** The user's most recent logouts, oldest first. */
   readonly recent: readonly Logout[];
   /**
-   * The cutoff for the user's session cookies: any cookie issued under a lower version number of the access
-   * rules is revoked. When an old logout is dropped from the `recent` list, this cutoff keeps its cookie
-   * invalid.
+   * The user's session cookies are all revoked if they were issued before this version of the access rules.
+   * Only a limited number of logouts fit in `recent`. When the oldest is dropped, this value is raised so
+   * that the logged-out cookie stays invalid.
    */
   readonly endsBefore: number;
-  /** The time by which all of the user's revoked cookies have expired. */
+  /**
+   * The time by which all session cookies that this user has logged out of will have expired. The logouts
+   * need not be remembered after that.
+   */
   readonly untilMs: number;
 }
 

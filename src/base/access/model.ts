@@ -13,8 +13,9 @@ export const ANONYMOUS = "@anonymous";
 /** The built-in group of all authenticated clients. */
 export const USERS = "@users";
 /**
- * The built-in group that has every permission. Certificates and login services never confer membership, and
- * a token does so only through its issuer's `adminGroup`.
+ * The built-in group of administrators, who have every permission. A client certificate or an external login
+ * service can never make a client an administrator. A token can, but only if it lists the group that is
+ * configured as `adminGroup` for its issuer.
  */
 export const ADMINS = "@admins";
 export const BUILT_IN_GROUPS: readonly string[] = [ADMINS, ANONYMOUS, EVERYONE, USERS];
@@ -34,7 +35,10 @@ export interface User {
 export type Permission = "read" | "write";
 
 export interface AccessGrant {
-  /** The user or group that receives the grant. The user does not need a stored record. */
+  /**
+   * The name of the user or group that gets this permission. It may name a user that the broker does not
+   * store, such as one who authenticates with a token.
+   */
   readonly to: string;
   readonly right: Permission;
   /**
@@ -66,15 +70,16 @@ export interface Issuer {
 }
 
 /**
- * Returns the group (with its `@` prefix) that makes the holder of an issuer's token an administrator, or ""
- * if there is none. Releases before cluster version 8 do not store this field.
+ * Returns a token issuer's `adminGroup` setting, with its `@` prefix, or "" if it is not set. A client whose
+ * token from this issuer lists that group is an administrator. The setting exists since cluster version 8.
  */
 export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
   try {
     const { adminGroup } = JSON.parse(settings);
     return typeof adminGroup === "string" ? adminGroup : "";
   } catch {
-    // Tolerate invalid JSON, because the state machine has always accepted any text as an issuer's settings.
+    // Treat invalid JSON as "no administrator group". A token issuer's stored settings may be any text,
+    // because the state machine has never validated them.
     return "";
   }
 }
@@ -85,8 +90,8 @@ export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
  */
 export type AccessChange =
   /**
-   * Creates a user, or fails with `user_exists`. If the cluster does not require authentication yet, the user
-   * also joins `@admins`.
+   * Creates a user, or fails with `user_exists`. If the cluster does not require authentication yet, this
+   * first user turns it on and becomes an administrator (joins `@admins`).
    */
   | ({ readonly op: "add-user" } & User)
   /** Creates or updates a user. Omitted fields are left unchanged. */
@@ -104,8 +109,8 @@ export type AccessChange =
   /** Sets the random key that signs cookies. It has no effect if a key is already set. */
   | { readonly op: "set-key"; readonly key: string }
   /**
-   * Records that a node uses a login service. Like adding the first issuer, this permanently enables
-   * authentication for the cluster. Available since cluster version 7.
+   * Records that a node checks credentials with an external login service. From then on, the whole cluster
+   * permanently requires clients to authenticate. Available since cluster version 7.
    */
   | { readonly op: "use-login-service" };
 
@@ -140,13 +145,16 @@ export interface Identity {
   readonly user: string;
   /** The groups conferred by the token, the certificate or the login service, each with its `@` prefix. */
   readonly groups: readonly string[];
-  /** The grants returned by the login service. Absent for other authentication methods. */
+  /**
+   * The topic filters that an external login service allowed this client to read and write. Absent if the
+   * client authenticated in another way.
+   */
   readonly grants?: OwnGrants;
   /** The token's issuer, or "" for other authentication methods. */
   readonly issuer: string;
   /**
-   * The revision of the access rules against which the credentials were checked. A later password change,
-   * block or issuer change invalidates the identity.
+   * The version number of the access rules at the time when the client authenticated. The client loses access
+   * if a later version changes its password, blocks its user, or changes the issuer of its token.
    */
   readonly revision: number;
   /**

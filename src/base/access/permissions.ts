@@ -22,8 +22,9 @@ interface Narrowed {
 }
 
 /**
- * Returns whether a subscription must be denied because no part of its filter is readable. A shared
- * subscription must be fully readable, or the subscriber could be assigned messages that it may not receive.
+ * Returns whether a subscription must be denied for lack of read permission. An ordinary subscription is
+ * denied only if the client may read none of the matching topics. A shared subscription is denied unless the
+ * client may read all of them, because any matching message could be assigned to it.
  */
 export function isSubscriptionDenied({ within, share }: Narrowed & { readonly share: string }): boolean {
   return within !== undefined && (within.length === 0 || share !== "");
@@ -95,9 +96,9 @@ export class Permissions {
   /**
    * Returns whether the client may publish to `topic`.
    *
-   * A mosquitto bridge publishes its status to `$SYS/broker/connection/ID/state`. A client that may write to
-   * `#` may also publish there, if ID is its `clientId`. Any other client needs explicit permission for that
-   * topic, or it could take the id of a bridge that is down and forge its status.
+   * There is one special case: `$SYS/broker/connection/ID/state`, where a mosquitto bridge reports its
+   * status. Permission to write to `#` also covers that topic if ID equals `clientId`. A matching client id
+   * alone is not enough, because any client could connect with an offline bridge's id and forge its status.
    */
   mayWrite(topic: string, clientId = ""): boolean {
     if (this.isAdmin || this.#write.has(topic)) return true;
@@ -128,17 +129,17 @@ export class Permissions {
   }
 
   /**
-   * Checks that a change of permissions took nothing away from a subscription to `filter`. Returns true if
-   * the client can still read every matching topic that it could read with its old permissions, `before`.
+   * Returns whether a subscription to `filter` keeps all its topics when the client's permissions change from
+   * `before` to these. It is false if a matching topic was readable before, but no longer is.
    */
   keeps(before: Permissions, filter: string): boolean {
     return this.mayReadAll(before.within(filter) ?? [filter]);
   }
 
   mayReadAll(filters: readonly string[]): boolean {
-    // For a long list, first look each filter up in a set of the granted filters, which is faster than
-    // wildcard matching. Exact hits are common: a subscription to `#` expands to all granted filters,
-    // possibly thousands.
+    // With many filters to check, first look for each in a set of the client's permitted filters, which is
+    // faster than wildcard matching. The lookup often succeeds, because a subscription to `#` is replaced by
+    // exactly those permitted filters, possibly thousands of them.
     const granted = new Set(filters.length > FEW_FILTERS ? this.read : []);
     return filters.every((filter) => granted.has(filter) || this.mayRead(filter));
   }

@@ -24,9 +24,9 @@ import {
 import { ALL_PERMISSIONS, NO_PERMISSIONS, Permissions } from "./permissions.js";
 
 /**
- * A stored user or token issuer, with a cutoff for the clients that authenticated through it. `revision` is a
- * version number of the access rules. A client that authenticated under an earlier version, for example
- * before a password change, is no longer accepted.
+ * A stored user or token issuer, plus the version of the access rules (`revision`) from which its logins are
+ * valid. For example, a password change raises the user's `revision`, so clients that logged in before the
+ * change are no longer accepted.
  */
 type Revised<Value> = Value & { readonly revision: number };
 
@@ -44,7 +44,9 @@ export class AccessRules {
    * login service.
    */
   isClosed = false;
-  /** Whether any node has ever been configured with a login service. */
+  /**
+   * Whether any node has ever been configured to check clients' credentials with an external login service.
+   */
   usesLoginService = false;
   /** A counter that increases with each command that changes the access rules. */
   revision = 0;
@@ -76,9 +78,9 @@ export class AccessRules {
   }
 
   /**
-   * Whether more than one user may have access to the broker. Counting the stored users is not enough,
-   * because users with a token or certificate need not be stored. They are assumed to exist if a permission
-   * is granted to a group or an unknown name, or if tokens can confer administrator status.
+   * Whether more than one user may have access to the broker. Users who authenticate with a token or
+   * certificate need not be stored, so they cannot be counted. The result is therefore also true if the rules
+   * could give such users access, for example through a permission for a group or for an unknown name.
    */
   get hasSeveralUsers(): boolean {
     if (!this.isClosed) return false;
@@ -149,9 +151,9 @@ export class AccessRules {
     const conferred = [...new Set([...joined, ...groups])].filter(
       (group) => group.startsWith("@") && group !== ADMINS && !isImpliedGroup(group),
     );
-    // A token makes its holder an administrator only if the token itself lists its issuer's administrator
-    // group. The groups stored for that user name must not count, because any issuer can put any user name in
-    // a token.
+    // A client with a token is an administrator only if the token itself lists the group that is configured
+    // as its issuer's `adminGroup`. Ignore the groups of the stored user with the same name. Otherwise any
+    // issuer could gain administrator access by putting an administrator's name in a token.
     const adminGroup = by === "token" ? this.#adminGroups.get(issuer) : undefined;
     if (adminGroup !== undefined && groups.includes(adminGroup)) conferred.push(ADMINS);
     return [name, EVERYONE, USERS, ...conferred];
@@ -180,7 +182,10 @@ export class AccessRules {
     return this.#compile(this.subjectsOf(identity), identity, clientId);
   }
 
-  /** Returns the permissions of an identity, excluding the grants that unauthenticated clients also have. */
+  /**
+   * Returns a client's permissions without those that it has only through the public groups, `@everyone` and
+   * `@anonymous`.
+   */
   privatePermissionsOf(identity: Identity): Permissions {
     const subjects = this.subjectsOf(identity).filter(
       (subject) => subject !== EVERYONE && subject !== ANONYMOUS,

@@ -11,8 +11,8 @@ import { FatalError } from "../errors.js";
 const VARINT_SHIFT_MAX = 2 ** 49;
 
 /**
- * The maximum byte length of a string in the decoding cache. This small hash table avoids decoding frequent
- * strings (topics, content types, origins) repeatedly.
+ * The maximum byte length of a string that `sharedText` caches. The cache avoids decoding frequent strings,
+ * such as topic names and content types, again and again.
  */
 const SHARED_TEXT_MAX = 64;
 const SHARED_SLOTS = 4096;

@@ -14,12 +14,12 @@ export interface EnvelopeSoFar {
 export interface CommandCodec<Command> {
   /**
    * The one or two bytes that identify this type of command in a Raft log entry. They precede the command's
-   * fields. The code that encodes and decodes the whole entry handles them, so `write` and `read` must not.
+   * fields. The caller writes and reads these bytes, so `write` and `read` handle only the fields.
    */
   readonly code: readonly [first: number] | readonly [first: number, second: number];
   /**
-   * A command with a one-byte type code may store flags in unused bits of that byte. This is the mask of
-   * those bits. `write` sets them with `ByteWriter.addFlags`.
+   * The mask of the bits in the command's first byte that hold flags instead of the command's type. Only
+   * commands with a one-byte type code can have such flags. `write` sets them with `ByteWriter.addFlags`.
    */
   readonly flagBits?: number;
   /** Encodes the command. Throws `FatalError` with code `invalid_command` if a number is out of range. */

@@ -37,8 +37,9 @@ export class EqualityIndex<Item> {
   }
 
   /**
-   * Finds the indexed conditions that hold when the JSON field `field` equals `value`. Appends the item
-   * registered with each of them to `into`. `field` must be one of the objects that `fields()` returns.
+   * Finds the conditions, such as `id = 7`, that are true for a payload whose `field` has this `value`. For
+   * each, it appends the item that was indexed under that condition to `into`. `field` is compared by
+   * identity, so it must come from `fields()`.
    */
   collect(field: FieldPath, value: FieldValue, into: Item[]): void {
     const byValue = this.#byField.get(field);

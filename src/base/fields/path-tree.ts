@@ -1,6 +1,7 @@
 /**
- * A trie of field paths, in which the scanner looks up each key and array element of a payload. A node's
- * children are built only when a payload reaches it, because a path may have hundreds of steps.
+ * A trie of the field paths, such as `a.b[0]`, to extract from JSON payloads. While a payload is scanned, the
+ * trie says which keys and array elements are wanted. A path may be hundreds of levels deep, so trie nodes
+ * are built only when a payload actually contains that level.
  */
 import { EqualityIndex } from "./equality-index.js";
 import type { FieldValue } from "./field-value.js";
@@ -9,8 +10,8 @@ import type { FieldCondition, FieldPath } from "./syntax.js";
 import { afterString, BACKSLASH, decode, QUOTE, stringOf } from "./tokens.js";
 
 /**
- * The maximum number of nodes in a trie of JSON field paths that may cache their child nodes. It bounds the
- * trie's memory. The other nodes rebuild their children each time a payload reaches them.
+ * The maximum number of nodes in a trie of JSON field paths that keep their children in memory. This bounds
+ * the trie's size. Any further node builds its children again for each payload that needs them.
  */
 const CACHED_NODES_MAX = 1_024;
 
@@ -35,7 +36,10 @@ export class PathNode {
    */
   readonly ending: FieldPath[] = [];
   readonly continuing: FieldPath[] = [];
-  /** The sequence number of the last scan that reached this node. It is used to detect duplicate keys. */
+  /**
+   * The number of the last payload scan that visited this trie node. If the same scan visits the node again,
+   * the JSON has a duplicate key.
+   */
   lastScan = 0;
   readonly #depth: number;
   readonly #budget: CacheBudget;
@@ -65,7 +69,10 @@ export class PathNode {
     (path.length === this.#depth ? this.ending : this.continuing).push(path);
   }
 
-  /** Returns the child nodes to use when the JSON value at this node is an object. */
+  /**
+   * Returns this trie node's children by JSON object key. At the node for `a`, the field paths `a.b` and
+   * `a.c` give children for the keys `b` and `c`.
+   */
   members(): Members {
     if (this.#members !== null) return this.#members;
     const members = new Members(this.#childrenBy((step) => (typeof step === "string" ? step : null)));
@@ -73,7 +80,10 @@ export class PathNode {
     return members;
   }
 
-  /** Returns the child nodes to use when the JSON value at this node is an array. */
+  /**
+   * Returns this trie node's children for the elements of a JSON array. At the node for `a`, the field paths
+   * `a[0]` and `a[n=temp]` each give one child.
+   */
   elements(): Elements {
     if (this.#elements !== null) return this.#elements;
     const conditions = new Interned<FieldCondition>();
@@ -109,7 +119,10 @@ export class PathNode {
   }
 }
 
-/** The children of a trie node, indexed by JSON object key. */
+/**
+ * The keys to look for in one JSON object. It maps each key to the trie node of the requested field paths
+ * that use that key.
+ */
 class Members {
   readonly #byKey: ReadonlyMap<string, PathNode>;
   /**
@@ -159,8 +172,8 @@ function spells(bytes: Uint8Array, start: number, end: number, text: string): bo
 }
 
 /**
- * The children of a trie node for a JSON array. A path step selects an element by index, or by a condition
- * such as `[n=temp]`.
+ * The elements to look for in one JSON array, each mapped to the trie node of the field paths that select it.
+ * A path selects an element by index, as in `a[0]`, or by the value of one of its fields, as in `a[n=temp]`.
  */
 export class Elements {
   readonly byIndex: ReadonlyMap<number, PathNode>;
@@ -178,8 +191,9 @@ export class Elements {
   }
 
   /**
-   * Finds the selectors, such as `[n=temp]`, that match one element of a JSON array, and returns their trie
-   * nodes. `fields` holds the element's values for the fields that the selectors test, here `n`.
+   * Returns the trie nodes of the field paths that select a JSON array element by its contents. For example,
+   * `a[n=temp]` selects an element whose field `n` is "temp". `fields` holds the values that were read from
+   * the element, here that of `n`.
    */
   selectedBy(fields: ReadonlyMap<FieldPath, FieldValue>): PathNode[] {
     const selected: PathNode[] = [];

@@ -27,8 +27,8 @@ import {
 } from "./tokens.js";
 
 /**
- * Returns a payload's value at `path`. The path must be one of the same objects that were passed to the
- * `FieldScanner`.
+ * Returns the value of the field at `path` in one JSON payload. Paths are compared by identity, so pass the
+ * very object that was given to the `FieldScanner` constructor.
  */
 export type FieldLookup = (path: FieldPath) => FieldValue | undefined;
 
@@ -66,8 +66,9 @@ export class FieldScanner {
 
   /**
    * Returns the first occurrence of each requested field in a JSON payload, keyed by field path. The scan
-   * stops once all are found. The payload may have any size, and may be truncated. A path that was requested
-   * twice appears only under the first of its path objects.
+   * stops once all are found. The payload may have any size, and may be truncated.
+   *
+   * If the constructor was given two equal paths, only the first is a key of the result.
    */
   firstValues(payload: Uint8Array): Found {
     return Scan.first(payload, startOf(payload), this.#root);
@@ -75,8 +76,8 @@ export class FieldScanner {
 }
 
 /**
- * Returns the first string or number at `path` in canonical form (see `FieldValue.canonical`), or `null` if
- * there is none.
+ * Returns the first string or number at `path` in a JSON payload, or `null` if there is none. The result is
+ * normalized for comparison, so that `1500` and `1.5e3` give the same string.
  */
 export function fieldValueAt(payload: Uint8Array, path: FieldPath): string | null {
   return new FieldScanner([path]).firstValues(payload).get(path)?.canonical() ?? null;
@@ -90,7 +91,10 @@ export function textAt(payload: Uint8Array, path: FieldPath): string | null {
   return new FieldScanner([path]).scan(payload)(path)?.text ?? null;
 }
 
-/** A single pass over a JSON value. It descends only into objects and arrays that lie on a requested path. */
+/**
+ * Reads through one JSON value once, and collects the requested fields. Nested objects and arrays that cannot
+ * contain a requested field are skipped.
+ */
 class Scan {
   readonly #bytes: Uint8Array;
   readonly #isWhole: boolean;
@@ -135,8 +139,8 @@ class Scan {
   }
 
   /**
-   * Scans the JSON value at offset `start`, and returns the offset after it. `node` says what the caller
-   * wants from it: the value itself, fields nested in it, or both. Those are saved in `#found`.
+   * Scans the JSON value at offset `start`, and returns the offset after it. `node` holds the requested field
+   * paths that point to this value or into it. The values at those paths are saved in `#found`.
    */
   #visit(start: number, node: PathNode): number {
     const end = node.continuing.length > 0 ? this.#descend(start, node) : afterValue(this.#bytes, start);
@@ -147,11 +151,11 @@ class Scan {
   }
 
   /**
-   * Scans the JSON object or array at offset `start`, and saves the nested fields that `node` asks for.
-   * Returns the offset after it, unless the scan stops early because all fields are found.
+   * Scans the JSON object or array at offset `start`, and saves the values of the field paths in `node`.
+   * Returns the offset after the object or array, unless the scan stops early because all fields are found.
    *
-   * Even for malformed JSON, that offset is the same as if the value had been skipped with `afterValue`.
-   * Requesting one field therefore never changes the result for another.
+   * Scanning a value must end at the same offset as skipping it (`afterValue`), even in malformed JSON.
+   * Otherwise the fields after it would be read differently depending on which other fields were requested.
    */
   #descend(start: number, node: PathNode): number {
     const bytes = this.#bytes;
@@ -176,11 +180,11 @@ class Scan {
   }
 
   /**
-   * Handles duplicate JSON keys. Given the trie node for a key, it returns the node if the key's value should
-   * be read, and `undefined` to skip it.
+   * Decides whether to read the value of a JSON key, which may be a duplicate. `node` is the key's node in
+   * the trie of requested fields. Returns `node` to read the value, and `undefined` to skip it.
    *
-   * When a key repeats, `Scan.whole` discards the earlier value and reads the new one. `Scan.first` keeps the
-   * earlier value.
+   * A scan of the whole payload uses the last of duplicate keys, so it discards what it found under the
+   * earlier one. A scan for first occurrences skips the duplicate.
    */
   #enter(node: PathNode | undefined): PathNode | undefined {
     if (node === undefined) return undefined;

@@ -32,8 +32,8 @@ export const CONDITION_RULE = "a field, one of = != < <= > >=, and a value, such
 
 export const PATH_LENGTH_MAX = 1_024;
 /**
- * The maximum number of selectors such as `[n=temp]` in one path. Each makes the scanner read its array's
- * elements once more.
+ * The maximum number of array selectors, such as `[n=temp]`, in one JSON field path. They are limited because
+ * each costs an extra scan of the array's elements to find the matching one.
  */
 const PICKS_MAX = 4;
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
@@ -41,13 +41,19 @@ const PATH_STEP = new RegExp(
   String.raw`(?:^|(?<!^)\.)([^.[\]"]+)|\[(\d+)\]|\[(${QUOTED})\]|\[([^[\]"=!<>]+)=(${QUOTED}|[^[\]"=]+)\]`,
   "gy",
 );
-/** Splits a condition into field, operator and value, at the first operator outside brackets. */
+/**
+ * Splits a condition such as `temperature < 80` into field, operator and value. An operator inside brackets,
+ * as in `[n=temp].v < 80`, is part of the field.
+ */
 const CONDITION = new RegExp(
   String.raw`^((?:[^[\]=!<>]|\[(?:${QUOTED}|[^\]"])*\])*)(==?|[!<>]=|[<>])\s*(${QUOTED}|[^"=<>]*)$`,
   "s",
 );
 
-/** Parses a field path. The special name `(value)` selects the whole payload. */
+/**
+ * Parses the path of a JSON field, such as `power.phases[0]`. The special name `(value)` selects the whole
+ * payload. `invalid` creates the error to throw for malformed text.
+ */
 export function parseField(text: string, invalid: Invalid): FieldPath {
   return text === WHOLE ? [] : parseFieldPath(text, invalid);
 }

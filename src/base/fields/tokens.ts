@@ -70,8 +70,8 @@ export function afterValue(bytes: Uint8Array, start: number, openBrackets = 0): 
 }
 
 /**
- * Matches a valid JSON string literal. It is tested before `JSON.parse`, because an exception for each
- * invalid key in a payload could take seconds in total.
+ * Matches a valid JSON string literal. Strings are tested with it first, so that `JSON.parse` never throws.
+ * Exceptions are slow, and a payload with many invalid keys could otherwise take seconds to scan.
  */
 const STRING = /^"(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/;
 

@@ -10,31 +10,28 @@ export interface QuotaPolicy {
    */
   readonly ofRest: number;
   /**
-   * The smallest quota that any user gets, as a fraction of a resource that all users share. A user who
-   * consumes less is rejected only when the whole resource is exhausted.
+   * The minimum quota of each user, as a fraction of a shared resource such as memory. With 0.01, a user who
+   * holds less than 1% may take more, unless the whole resource is exhausted.
    */
   readonly least: number;
 }
 
 /**
  * The per-user quota for creating long-lived data, such as topics. A user may take 90% of the capacity that
- * others leave free. The quota is never below 1% of the total, so that many small users, such as one per
- * device, can together use all of it.
+ * other users leave free. The quota is never below 1% of the total. That minimum lets many small users, such
+ * as one per device, fill the capacity completely.
  */
 export const GROWTH_QUOTA: QuotaPolicy = { ofRest: 0.9, least: 0.01 };
 /**
- * The per-user quota for the small amounts of a shared resource that routine work needs, such as a new
- * connection or a slightly longer retained message. It is more generous than `GROWTH_QUOTA`. A user who may
- * create no more data can thus keep working, but still cannot exhaust the resource.
+ * The per-user quota for routine operations, such as opening a connection or replacing a retained message
+ * with a slightly longer one. It is higher than the quota for creating data (`GROWTH_QUOTA`). A user who has
+ * reached that lower quota can therefore keep working, but cannot take all capacity from other users.
  */
 export const WORK_QUOTA: QuotaPolicy = { ofRest: 0.97, least: 0.5 };
 
 export interface SharedUse {
   readonly max: number;
-  /**
-   * How much of a shared resource, such as memory, all users consume together. `held`, below, is the part
-   * consumed by the user whose quota is being checked.
-   */
+  /** How much of a shared resource, such as memory, all users consume together. */
   readonly used: number;
   readonly held: number;
 }
@@ -43,8 +40,9 @@ export interface SharedUse {
  * Returns how much more of a shared resource one user may take. `max` is the capacity, `used` is everyone's
  * usage, and `held` is this user's part of it.
  *
- * Heavy users run out first, which leaves capacity for light ones. The formula needs no list of users,
- * because the broker has none for users with tokens or certificates.
+ * A user's quota is the fraction `ofRest` of what the others leave free, but no less than the fraction
+ * `least` of the capacity. Heavy users thus run out first. Equal shares are not possible, because the broker
+ * does not know how many users have tokens or certificates.
  */
 export function remainingQuota({ max, used, held }: SharedUse, { ofRest, least }: QuotaPolicy): number {
   return Math.max(Math.floor(ofRest * (max - (used - held))), Math.ceil(least * max)) - held;

@@ -19,15 +19,15 @@ const HOUR_MS = 3_600_000;
  */
 const stateLimits = {
   /**
-   * The maximum length of a topic name or filter in UTF-8 bytes. MQTT allows 65,535, but names are kept in
-   * memory and in every record's index.
+   * The maximum length of a topic name or filter in UTF-8 bytes. It is far below MQTT's 65,535, because topic
+   * names take space in memory and in the indexes of stored messages.
    */
   topicBytesMax: 1 * KIB,
   /** The maximum number of levels in a topic name or filter. The cost of matching grows with each level. */
   topicLevelsMax: 128,
   /**
-   * The default of `--max-topics`, which is checked when a command is submitted. A node that reaches its
-   * memory limit (memory.ts) rejects new topics sooner.
+   * The default of `--max-topics`, the maximum number of topics. A node checks it before proposing a command
+   * to Raft. A node that is out of memory rejects new topics even below this limit.
    */
   topicsMax: 500_000,
   /**
@@ -45,18 +45,19 @@ const stateLimits = {
   topicLookPeriodMs: 30_000,
 
   /**
-   * The limits on stored sessions, their subscriptions and their will messages (payload and properties),
-   * which every node holds in memory. They affect command results, so they cannot be configurable. A session
-   * with ten subscriptions takes about 1.6 KiB.
+   * The cluster-wide limits on MQTT sessions, their subscriptions, and the total size of their will messages
+   * (payload and properties). Every node holds these in memory; a session with ten subscriptions takes about
+   * 1.6 KiB. The limits are not configurable, because the replicated state machine must enforce the same
+   * values on every node.
    */
   sessionsInStateMax: 1_000_000,
   subscriptionsInStateMax: 10_000_000,
   willBytesInStateMax: 256 * MIB,
 
   /**
-   * The number of unacknowledged messages at which a shared subscription skips a subscriber. A higher value
-   * would withhold messages from faster subscribers, and a lower one would stall a subscriber until its
-   * acknowledgements commit.
+   * A shared subscription assigns no more messages to a subscriber that has this many unacknowledged. With a
+   * higher limit, a slow subscriber would hold messages that faster ones could process. With a lower limit, a
+   * subscriber would sit idle while Raft commits its acknowledgements.
    */
   sharedOutstandingMax: 256,
   /**
@@ -65,21 +66,24 @@ const stateLimits = {
    */
   sharedBacklogMax: 100_000,
   /**
-   * The limits on messages across all shared subscriptions, which every node tracks in memory: messages
-   * assigned to a subscriber (about 100 bytes each), and queued messages (about 70).
+   * The limits on the messages that all shared subscriptions together track in each node's memory. The first
+   * is for messages that are assigned to a subscriber, at about 100 bytes each. The second is for messages
+   * that still wait for a subscriber, at about 70 bytes each.
    */
   sharedHeldInStateMax: 1_000_000,
   sharedWaitingInStateMax: 1_000_000,
 
   /**
-   * How long a presence, a retained message that shows that a client is online, is kept after the client's
-   * last connection closes. This is the default, and the maximum follows. It covers a page reload, which
-   * takes a second or two.
+   * How long, by default, a client is still shown as online after its last connection closes. The delay keeps
+   * a browser from appearing offline during a page reload, which takes a second or two.
    */
   presenceGraceMs: 10_000,
   presenceGraceMsMax: 24 * HOUR_MS,
   presenceInfoBytesMax: 1 * KIB,
-  /** How long the `$clients/ID` message stays retained after a non-persistent session ends. */
+  /**
+   * How long the broker keeps a client's connection status, the retained message on `$clients/ID`, after the
+   * client's non-persistent session has ended.
+   */
   goneClientMs: 7 * 24 * HOUR_MS,
 
   /**
@@ -103,14 +107,15 @@ const stateLimits = {
   delayedBytesMax: 1024 * MIB,
   delayKeyBytesMax: 255,
   /**
-   * The longest delay of a message, about ten years. A longer delay is assumed to be given in the wrong unit.
+   * The longest time by which a publisher may delay a message's delivery, about ten years. A larger value is
+   * most likely a mistake, such as milliseconds given as seconds.
    */
   delayDaysMax: 3_660,
 
   /**
    * The limits on the number and total size of retained messages, which every node holds in memory. A cluster
-   * that has not been upgraded from the first cluster version uses the two lower `...AtFirstMax` limits
-   * instead.
+   * that still runs at cluster version 1 uses the lower `retainedMessagesAtFirstMax` and
+   * `retainedBytesAtFirstMax` instead.
    */
   retainedMessagesMax: 1_000_000,
   retainedBytesMax: 1024 * MIB,
@@ -120,14 +125,21 @@ const stateLimits = {
 
 /**
  * Limits on consumers, which deliver stored messages to worker programs, webhooks or remote MQTT brokers. The
- * limits down to `pullBytesMax` affect the replicated state machine, so they must be the same on all nodes.
+ * fields from the first through `pullBytesMax` affect the replicated state machine, so they must be the same
+ * on all nodes.
  */
 const consumerLimits = {
   consumersMax: 10_000,
   consumerFiltersMax: 64,
-  /** The maximum number of users and groups that a consumer can list as its workers. */
+  /**
+   * The maximum length of a queue consumer's `workers` setting, which lists the users and groups that may
+   * fetch its messages.
+   */
   consumerWorkersMax: 1_000,
-  /** The highest allowed value of a consumer's `maxOpen` setting. */
+  /**
+   * The upper bound of a queue consumer's `maxOpen` setting, the number of messages that may be delivered but
+   * not yet acknowledged.
+   */
   consumerOpenMax: 10_000,
   /**
    * The upper bound of two settings of a queue consumer: the time that a worker has to acknowledge a message,
@@ -144,23 +156,28 @@ const consumerLimits = {
   jobsInStateMax: 200_000,
   consumerReadAheadBytes: 64 * MIB,
   /**
-   * The lower and upper bound on the pending messages per topic that a queue consumer tracks in memory, if it
-   * delivers each topic in order. Within these bounds, its topics share half of the consumer's total
-   * (`consumerWindowMax`).
+   * These bounds apply to a queue consumer that delivers each topic's messages in order. They limit how many
+   * pending messages it tracks in memory for one topic. That number is half of the consumer's overall limit
+   * (`consumerWindowMax`) divided by its number of topics, clamped to these bounds.
    */
   laneJobsMin: 32,
   laneJobsMax: 256,
   /**
-   * The maximum number of gaps in a consumer's dead-letter queue. A gap arises when a message is retried or
-   * discarded by id while an older one stays in the queue. Adjacent removed messages form one gap.
+   * The maximum number of gaps that a consumer tracks in its dead-letter queue. A gap is a run of messages
+   * that were retried or discarded while an older message stayed. For example, removing messages 2, 3 and 5
+   * from a queue of 1 to 6 leaves two gaps.
    */
   settledRangesMax: 10_000,
-  /** The initial retry delay after a push to an endpoint that is down. It doubles up to `outageMsMax`. */
+  /**
+   * The initial delay before a delivery is retried when its destination, such as a webhook, is down. It
+   * doubles up to `outageMsMax`.
+   */
   outageFirstMs: 1_000,
   outageMsMax: 300_000,
   /**
-   * How long all deliveries to a push target, such as a webhook, may fail before a repeatedly rejected
-   * message is moved to the dead-letter queue. Each consumer can override this default.
+   * How long a webhook or bridge may go without any successful delivery before the broker gives up on one
+   * repeatedly failing message. That message is moved to the dead-letter queue. Each consumer can override
+   * this default.
    */
   giveUpMs: 3 * 24 * HOUR_MS,
   /**
@@ -189,17 +206,19 @@ const consumerLimits = {
    */
   ackBodyBytesMax: 6 * MIB,
   /**
-   * The maximum body size of a request that creates or updates a consumer. It fits all filters at maximum
-   * length, a URL and a bridge's CA bundle (all public CAs together take 250 KiB).
+   * The maximum body size of an HTTP request that creates or updates a queue consumer. It has room for the
+   * longest allowed list of topic filters, a destination URL, and the CA certificates for a remote MQTT
+   * broker. All public CAs together take 250 KiB.
    */
   consumerBodyBytesMax: MIB,
   /**
-   * The maximum length of the reason for a failed job attempt, in characters. A longer reason is truncated.
+   * The maximum length, in characters, of the text that says why processing a queue message failed. A longer
+   * text is truncated.
    */
   reasonLengthMax: 500,
   /**
-   * The limits on the number and total body size of one node's concurrent push deliveries. Further pushes are
-   * queued.
+   * The limits on the number and total body size of the deliveries, such as webhook requests, that one node
+   * pushes to other servers at a time. Further deliveries are queued.
    */
   pushesMax: 1_024,
   pushBytesMax: 64 * MIB,
@@ -220,13 +239,13 @@ const consumerLimits = {
   /** The initial delay before a bridge reconnects. It doubles up to `bridgePauseMsMax`. */
   bridgePauseFirstMs: 250,
   bridgePauseMsMax: 30_000,
-  /** The longest delay that an endpoint can request with `Retry-After`. */
+  /** The longest retry delay that a webhook endpoint can request with a `Retry-After` response header. */
   retryAfterMsMax: 24 * HOUR_MS,
 };
 
 /**
- * Limits on users and permissions. The limits down to `logoutMarginMs` affect the replicated state machine,
- * so they must be the same on all nodes.
+ * Limits on users and permissions. The fields from the first through `logoutMarginMs` affect the replicated
+ * state machine, so they must be the same on all nodes.
  */
 const accessLimits = {
   /**
@@ -236,11 +255,14 @@ const accessLimits = {
   accessNameBytesMax: 256,
   groupsPerUserMax: 1_000,
   /**
-   * The maximum total number of users, grants, limits and issuers. Each takes about 300 bytes of memory on
-   * every node.
+   * The maximum total number of access control records: users, granted permissions, user and group limits,
+   * and token issuers. Each takes about 300 bytes of memory on every node.
    */
   accessRulesMax: 2_000_000,
-  /** The maximum number of grants of one user or group, which are stored in a single state record. */
+  /**
+   * The maximum number of topic permissions granted to one user or group. They are all saved to disk as one
+   * record, so this bounds that record's size.
+   */
   grantsPerSubjectMax: 20_000,
   /**
    * The maximum total size of one session's topic filters after expansion, in UTF-8 bytes. A wildcard
@@ -249,11 +271,15 @@ const accessLimits = {
    */
   narrowedBytesMax: 4 * 1024 * 1024,
   /**
-   * The maximum number of logouts that are tracked individually per user. When one is evicted, all of the
-   * user's cookies issued before it are revoked.
+   * The maximum number of logged-out session cookies that are remembered for one user. Beyond it, the oldest
+   * logout is forgotten. To keep its cookie invalid, all cookies that the user was issued before that logout
+   * are revoked.
    */
   logoutsPerUserMax: 100,
-  /** How long a logout is kept after its cookie has expired, in case a node's clock is behind. */
+  /**
+   * How long a logged-out session cookie stays on the revocation list after it has expired. Without this
+   * margin, a node whose clock is behind would accept the cookie again.
+   */
   logoutMarginMs: 3_600_000,
 
   /**
@@ -267,8 +293,8 @@ const accessLimits = {
    */
   userWaitMsMax: 5_000,
   /**
-   * The maximum size of one MQTT connection's publishes that are delayed by a rate limit. Beyond it, the node
-   * stops reading from the connection.
+   * The maximum total size of the publishes from one MQTT connection that may wait because the user has
+   * exceeded a rate limit. Beyond this size, the node stops reading from the connection.
    */
   pacedBytesMax: 1024 * 1024,
 };
@@ -310,7 +336,10 @@ const httpLimits = {
   /** The maximum size of a request's headers, equal to Node's default. */
   headerBytesMax: 16 * KIB,
   managementBodyBytesMax: 64 * KIB,
-  /** The maximum number of objects in a JSON request body or record, unless the route sets its own limit. */
+  /**
+   * The maximum number of objects in one JSON document of an HTTP request body, unless the route sets its own
+   * limit. Many tiny objects take far more memory when parsed than as text.
+   */
   bodyEntriesMax: 10_000,
   /**
    * The maximum total size, across all connections, of large request bodies (over `managementBodyBytesMax`)
@@ -329,15 +358,19 @@ const httpLimits = {
    */
   accessDocumentBytesMax: 32 * MIB,
   /**
-   * How long a node waits to catch up with the leader before denying a request, in case it has not applied
-   * the latest access rules yet.
+   * Before a node denies an HTTP request, it waits up to this long to catch up with the Raft leader. The user
+   * or permission that the request needs may have just been added, in an entry that this node has not applied
+   * yet.
    */
   accessCatchUpMs: 500,
-  /** How long a logout waits for its commit. `@jangada/client` gives up after 5 s. */
+  /**
+   * How long a logout request waits for Raft to commit the revocation of its session cookie. The response
+   * clears the cookie in the browser, so it must be sent before `@jangada/client` times out after 5 s.
+   */
   logoutWaitMs: 2_000,
   /**
-   * The maximum number of accepted `Host` header values that are cached. A bound is needed because a client
-   * can spell `localhost` in any number of ways.
+   * The maximum number of accepted `Host` header values that are cached. Without a bound, a client could grow
+   * the cache forever, because names such as `a.localhost` and `b.localhost` are all accepted.
    */
   hostsRememberedMax: 64,
   /** The maximum number of user properties in the headers of one HTTP publish. */
@@ -359,25 +392,34 @@ const httpLimits = {
   httpBodyBytesPerSecondMin: 500,
   httpBodyTimeoutMs: 30_000,
   /**
-   * The idle timeout of an HTTP connection. A POST sent just as the server closes is lost and not retried, so
-   * the client must close first. Cloud load balancers keep idle connections for up to ten minutes.
+   * The idle timeout of an HTTP connection. It exceeds the ten minutes for which cloud load balancers keep
+   * idle connections, so that the load balancer closes first. If the server closed first, a POST sent at that
+   * moment would be lost and not retried.
    */
   httpKeepAliveMs: 620_000,
   /** The maximum total size of large responses that clients have not read yet, across all connections. */
   httpResponseBytesMax: 64 * MIB,
   /**
-   * The limits on request-reply calls: how many may wait for a reply in one process, and for how long. Node's
-   * `fetch` times out after five minutes.
+   * The limits on HTTP requests that publish a message and wait for a reply: how many may wait in one
+   * process, and for how long. The longest wait is four minutes, because a caller that uses Node's `fetch`
+   * gives up after five.
    */
   waitingRequestsMax: 10_000,
   requestTimeoutMsMax: 240_000,
-  /** The size of each process's cache of recent replies, which serves retried request-reply calls. */
+  /**
+   * The size of each process's cache of replies to recent request-reply calls. A client that retries such a
+   * call can get its reply from this cache.
+   */
   recentReplyBytesMax: 4 * MIB,
-  /** The maximum JSON size of the field value that correlates a reply with its request. */
+  /**
+   * In a request-reply call, the reply can be recognized by a JSON field, such as `id`, that has the same
+   * value as in the request. This is the maximum size of that value.
+   */
   matchedFieldBytesMax: 1 * KIB,
   /**
-   * The limits on how many backups a node sends concurrently, and how long one may stall. A running backup
-   * prevents deleted messages from being removed from disk.
+   * The limits on backup downloads: how many a node serves at once, and how long one may make no progress. A
+   * stalled download must not last forever, because deleted messages cannot be removed from disk while a
+   * backup is running.
    */
   backupsMax: 4,
   backupStallMs: 120_000,
@@ -404,22 +446,25 @@ const httpLimits = {
   http2ControlBurst: 2_000,
   http2ControlPerSecond: 200,
   /**
-   * The interval between SSE keep-alive comments, which prevent idle timeouts in proxies. `sseRetryMs` is the
-   * reconnection delay sent in `retry:`.
+   * The interval between the keep-alive comments on an SSE stream, which keep proxies from closing it as
+   * idle. The next field, `sseRetryMs`, tells clients how long to wait before reconnecting.
    */
   sseCommentPeriodMs: 15_000,
   sseRetryMs: 1_000,
   /**
-   * The interval between HTTP/2 PINGs to a client that is shown as online for as long as its SSE stream is
-   * open. The client counts as gone if it does not respond within `presencePingPeriodsMax` intervals.
+   * The interval between the HTTP/2 PINGs that check whether an SSE client is still connected. They are sent
+   * to clients whose online status (presence) the broker publishes. A client counts as gone if it does not
+   * respond within `presencePingPeriodsMax` intervals.
    */
   presencePingPeriodMs: 12_000,
   presencePingPeriodsMax: 2,
   /**
-   * How often an HTTP/1.1 client that is shown as online must prove that it is still there. The server closes
-   * its SSE stream after at most this time, provided that the client reconnects automatically.
+   * How often the server closes an HTTP/1.1 SSE stream to check that its client is still there. HTTP/1.1 has
+   * no PING, so reconnecting serves as the proof. This applies only to clients whose online status (presence)
+   * the broker publishes, and that reconnect automatically.
    *
-   * The client reconnects after `renewalRetryMs`. It stays online for at least `renewalGraceMs` meanwhile.
+   * The client reconnects after `renewalRetryMs`. It is shown as online for at least `renewalGraceMs`
+   * meanwhile.
    */
   presenceRenewalMs: 60_000,
   renewalRetryMs: 250,
@@ -434,9 +479,11 @@ const connectLimits = {
    */
   connectPacketBytesMax: 64 * KIB,
   /**
-   * The time allowed for a new connection's MQTT CONNECT or first HTTP request. A modem may need over ten
-   * seconds for the first byte. Each chunk of a CONNECT restarts the timer, up to `connectMsMax` in total,
-   * which allows 64 KiB at 220 bytes per second.
+   * The time allowed for a new connection to send its MQTT CONNECT or first HTTP request. It is long because
+   * a device on a modem may need over ten seconds to send its first byte.
+   *
+   * The timer restarts whenever part of a CONNECT arrives, up to `connectMsMax` in total. That is enough for
+   * the largest CONNECT, 64 KiB, at 220 bytes per second.
    */
   connectTimeoutMs: 30_000,
   connectMsMax: 300_000,
@@ -457,8 +504,8 @@ const connectLimits = {
   handshakesMax: 1_024,
   /**
    * The maximum total size of the large MQTT CONNECT packets held in memory while an external login service
-   * checks their credentials. They need their own limit, because the queue for that service counts only the
-   * credentials, not whole packets.
+   * checks their credentials. The limit on queued login attempts does not cover this memory. It counts only
+   * the credentials, and not the rest of a packet, such as a will message.
    */
   waitingConnectBytesMax: 32 * MIB,
   /**
@@ -468,9 +515,9 @@ const connectLimits = {
    */
   shortConnectBytesMax: 4 * KIB,
   /**
-   * The maximum number of connecting MQTT clients that wait for Raft to commit their session. At this number,
-   * the node stops reading from new connections. Otherwise they would pile up during an election, and then
-   * all be processed in one long event loop turn.
+   * The maximum number of MQTT CONNECTs that may wait for Raft to commit their session. At this number, the
+   * node stops reading from new connections. Nothing commits during an election, so without a limit CONNECTs
+   * would pile up, and then stall the event loop by all completing at once.
    */
   sessionsOpeningMax: 512,
   /** How long an MQTT client has to read the remaining bytes after the node closes its connection. */
@@ -481,15 +528,15 @@ const connectLimits = {
    */
   tlsHandshakeMs: 5_000,
   /**
-   * If more than this many connections have sent nothing since their TLS handshake, they must send their
-   * first byte within `tlsHandshakeMs`.
+   * The number of connections that may stay silent for long after completing their TLS handshake. If there
+   * are more, those that send nothing within `tlsHandshakeMs` are closed.
    */
   tlsSilentMax: 32,
   /** The size of the largest plaintext TLS record, including its header (RFC 8446, 5.1). */
   tlsHelloBytesMax: 16 * KIB + 5,
   /**
-   * The lifetime of a TLS session ticket and of its key. A leaked key could decrypt the TLS 1.2 sessions
-   * recorded during that time.
+   * The lifetime of a TLS session ticket, and of the key that encrypts tickets. Replacing the key limits the
+   * harm if it leaks: an attacker could decrypt only the TLS 1.2 sessions recorded during its lifetime.
    */
   tlsSessionMs: 24 * 3_600_000,
   /** The interval at which the certificate's files are checked for changes. */
@@ -503,8 +550,9 @@ const connectLimits = {
 /** Limits on a connected MQTT client. */
 const mqttLimits = {
   /**
-   * The default of `--max-subscriptions`, the maximum number of topic filters per client. Gateways subscribe
-   * to each value of each device, and need tens of thousands.
+   * The default of `--max-subscriptions`, the maximum number of topic filters per client. It is high because
+   * an IoT gateway may subscribe separately to every reading of every device, which takes tens of thousands
+   * of filters.
    */
   subscriptionsMax: 50_000,
   /**
@@ -513,20 +561,22 @@ const mqttLimits = {
    */
   subscriptionsPerSessionMax: 100_000,
   /**
-   * Two older limits per MQTT session: on its subscriptions, and on its QoS 2 publishes that await PUBREL.
-   * They apply only until the cluster is upgraded to the version `HIGHER_LIMITS_SINCE`.
+   * The limits per MQTT session in a cluster that still runs at cluster version 1 (see
+   * `HIGHER_LIMITS_SINCE`). The first is for subscriptions, and the second for QoS 2 publishes that await
+   * PUBREL.
    */
   subscriptionsPerConnectionMax: 1_000,
   unreleasedMax: 4_096,
   /**
-   * The limits on one connection's uncommitted publishes. At either limit, the node stops reading from the
-   * connection.
+   * The limits on the number and total size of one MQTT connection's publishes that wait for a Raft commit.
+   * At either limit, the node stops reading from the connection.
    */
   publishesInFlightMax: 1_024,
   publishBytesInFlightMax: 4 * MIB,
   /**
-   * The server's MQTT Receive Maximum, set to the highest possible value. Popular clients ignore a lower
-   * value and would be disconnected, so the server applies backpressure by pausing reads instead.
+   * The Receive Maximum that the server announces to MQTT 5 clients, set to the highest possible value.
+   * Popular clients ignore this limit, so with a lower value they would exceed it and be disconnected. The
+   * server slows a fast publisher by pausing reads from its socket instead.
    */
   receiveMax: 65_535,
   /** The maximum number of topic aliases that a client may define. Each keeps a topic name in memory. */
@@ -542,9 +592,9 @@ const mqttLimits = {
    */
   replyBytesMax: 64 * KIB,
   /**
-   * The maximum size of a SUBSCRIBE or UNSUBSCRIBE packet. A reconnecting client sends all its filters in one
-   * packet, and this fits 50,000 filters of 80 bytes. The packet becomes one command, which must not be
-   * larger than a batch of messages.
+   * The maximum size of a SUBSCRIBE or UNSUBSCRIBE packet. It fits 50,000 filters of 80 bytes, because a
+   * reconnecting client sends all its filters in one packet. The packet is replicated as one command in the
+   * Raft log, so this must not exceed the limit for a batch publish, `batchBytesMax`.
    */
   subscribePacketBytesMax: 4 * MIB,
   /**
@@ -558,8 +608,9 @@ const mqttLimits = {
    */
   pendingFiltersMax: 50_000,
   /**
-   * How much of an oversized PUBLISH packet is buffered in order to reject it: enough for the longest
-   * possible topic and the allowed properties.
+   * How many bytes at the start of an oversized PUBLISH packet are buffered. The node needs the fields before
+   * the payload to send a proper rejection. This size fits the longest possible topic and the largest allowed
+   * properties.
    */
   refusedPublishBytesMax: 130 * KIB,
 
@@ -572,11 +623,12 @@ const deliveryLimits = {
   /** The maximum number of unacknowledged QoS 1 and 2 messages sent to one connection. */
   inflightMax: 1_024,
   /**
-   * How many bytes of messages may be sent to a new MQTT client before it acknowledges any. This is close to
-   * TCP's initial window (RFC 6928).
+   * The initial limit on the bytes of unacknowledged messages sent to an MQTT client. It is close to TCP's
+   * initial window (RFC 6928). The limit then adapts to the amount that the client acknowledges within
+   * `lineWaitMs`.
    *
-   * The limit then adapts to the amount that the client acknowledges within `lineWaitMs`. Sending more would
-   * delay responses such as PINGRESP, which queue behind the messages.
+   * Without this limit, messages would pile up on a slow network, and responses such as PINGRESP would be
+   * stuck behind them.
    */
   lineBytesStart: 16 * KIB,
   lineBytesMin: 1 * KIB,
@@ -589,8 +641,10 @@ const deliveryLimits = {
   lineSilenceMs: 4_000,
   /**
    * The outgoing bytes that may be buffered in the socket of a new or slow MQTT client. A fast client gets up
-   * to `subscriberBufferBytesMax`. This value must not be below the socket's high-water mark (64 KiB in newer
-   * Node versions), or no "drain" event would fire.
+   * to `subscriberBufferBytesMax`.
+   *
+   * At this limit, sending pauses until the socket's "drain" event. Node emits that event only if the buffer
+   * has reached its high-water mark (64 KiB in newer versions), so the limit must not be lower.
    */
   backlogBytesStart: 64 * KIB,
   /**
@@ -606,18 +660,19 @@ const deliveryLimits = {
   copiesMax: 64,
   /**
    * The maximum number of QoS 0 messages from shared subscriptions that are queued for one subscriber.
-   * Further messages are dropped, because a subscriber cannot slow the publishers.
+   * Further messages are dropped. Publishers never wait for a slow subscriber, so the queue would otherwise
+   * grow without bound.
    */
   sharedWaitingMax: 4_096,
   /**
-   * How many milliseconds' worth of messages a shared subscription assigns to a subscriber in advance, on top
-   * of its Receive Maximum. Each assignment needs a Raft commit, so without this reserve a fast subscriber
-   * would sit idle.
+   * A shared subscription assigns each subscriber extra messages beyond its Receive Maximum, enough to keep
+   * it busy for this long. Assigning messages takes a Raft commit. Without the extra messages, a fast
+   * subscriber would sit idle during each commit.
    */
   sharedAheadMs: 100,
   /**
-   * How often the acknowledgements from MQTT subscribers are committed to the Raft log. An idle session also
-   * saves how far it has read, but only every `cursorPeriodMs`.
+   * How often the acknowledgements from MQTT subscribers are committed to the Raft log. A session with
+   * nothing to acknowledge commits its position in the message stream less often, every `cursorPeriodMs`.
    */
   progressPeriodMs: 50,
   cursorPeriodMs: 10_000,
@@ -647,11 +702,14 @@ const readingLimits = {
    */
   flushDelayMsMax: 50,
   /**
-   * The number of bytes buffered in a subscriber's socket at which it counts as slow, and switches from live
-   * delivery to reading from the store.
+   * A subscriber counts as slow once this many unsent bytes are buffered in its socket. It is then no longer
+   * sent new messages as they arrive, and catches up from the stored messages instead.
    */
   subscriberBufferBytesMax: 256 * KIB,
-  /** From this size on, subscribers share one copy of a payload even if their filters differ. */
+  /**
+   * A payload of at least this size is sent to all its subscribers from one shared buffer. Smaller payloads
+   * are copied into batches of packets, once for each distinct set of subscribed filters.
+   */
   sharedPayloadBytesMin: 64 * KIB,
   /** The maximum size of one page that is read from the store for a subscriber that is catching up. */
   catchUpPageBytesMax: 256 * KIB,
@@ -669,8 +727,8 @@ export const limits = Object.freeze({
   ...readingLimits,
 
   /**
-   * The default of `--max-payload-bytes`. A payload stays in memory from its arrival until the slowest live
-   * subscriber has received it.
+   * The default of `--max-payload-bytes`, the maximum size of a message's payload. Large payloads are costly,
+   * because each stays in memory until it has been sent to every subscriber that is keeping up.
    */
   payloadBytesMax: 2 * MIB,
   contentTypeBytesMax: 256,
@@ -678,8 +736,8 @@ export const limits = Object.freeze({
   /** The maximum number of messages in one NDJSON batch publish, which is committed as a single log entry. */
   batchMessagesMax: 10_000,
   /**
-   * The maximum number of conditions, of messages to publish, and of queue jobs in one HTTP transaction. Each
-   * of the three is counted separately. The size of the request body is limited by `batchBytesMax`.
+   * The maximum length of each list in an HTTP transaction: the conditions to check, the messages to publish,
+   * and the queue messages to acknowledge. The size of the request body is limited by `batchBytesMax`.
    */
   transactionPartsMax: 1_000,
   /** The maximum body size of one NDJSON batch publish. */
@@ -691,8 +749,8 @@ export const limits = Object.freeze({
   batchPropertiesBytesMax: 16 * MIB,
 
   /**
-   * The target size of the commands batched into one log entry. Disks perform best at 64 to 256 KiB per
-   * commit.
+   * Commands are batched into Raft log entries of about this size. Disks perform best when each synced write
+   * has 64 to 256 KiB.
    */
   proposalBytesTarget: 256 * KIB,
   /** The maximum number of log entries that one process has proposed but not yet applied. */
@@ -704,17 +762,19 @@ export const limits = Object.freeze({
   submitBytesMax: 32 * MIB,
   submitCommandsMax: 100_000,
   /**
-   * How long a caller waits for its command to be applied. It is long enough for several leader elections.
+   * How long a node waits for Raft to commit and apply a command, such as a publish, before it reports a
+   * failure. It is long enough for several leader elections.
    */
   submitTimeoutMs: 10_000,
   /**
-   * The default of `--election-timeout`, the same as in etcd. It exceeds the longest event loop turns during
-   * a connection storm.
+   * The default of `--election-timeout`, the same as in etcd. It is longer than the event loop stalls that
+   * occur when many clients connect at once, so those do not trigger an election.
    */
   electionTimeoutMs: 1_000,
   /**
-   * How long the cluster may have no leader before the node rejects commands immediately and reports that it
-   * is not ready. The effective value is at least two election timeouts.
+   * How long a node tolerates having no Raft leader. After that, it rejects new commands at once instead of
+   * queuing them, and reports that it is not ready. If two election timeouts are longer than this, they apply
+   * instead.
    */
   leaderlessMsMax: 2_000,
 
@@ -749,8 +809,9 @@ export const limits = Object.freeze({
    */
   snapshotBytesPerSecondMax: 64 * MIB,
   /**
-   * The pacing of the scrub, a background integrity check of a member's files. It reads for at most 1% of the
-   * time, but never pauses for more than a day.
+   * The schedule of the background job that reads a member's files to detect corruption. After each run, the
+   * job pauses for `restFactor` times the run's duration, so it reads for about 1% of the time. The pause is
+   * never longer than a day.
    */
   scrub: {
     firstAfterMs: 2_000,
@@ -770,7 +831,7 @@ export const limits = Object.freeze({
   messageSegmentBytes: 64 * MIB,
   /** The growth of the Raft log that triggers the next snapshot. */
   snapshotLogBytes: 128 * MIB,
-  /** How often a node asks whether a checkpoint is due. */
+  /** How often a node checks whether it is time to save its in-memory state to disk (a checkpoint). */
   checkpointPeriodMs: 500,
   /**
    * When a busy node takes a checkpoint, which saves its in-memory state to LMDB. Reaching any one threshold
@@ -793,8 +854,9 @@ export const limits = Object.freeze({
   retentionBytes: 1024 * MIB,
   retentionPeriodMs: 10_000,
   /**
-   * The timing of erasure, which removes deleted topics' data from disk within a day. It starts 12 hours
-   * after the deletion, leaving the other 12 for the work and anything that it must wait for.
+   * The schedule for erasing a deleted topic's data from disk, which should be done within a day. Erasing
+   * starts 12 hours after the deletion, which leaves 12 hours to finish even if it is held up. `lookPeriodMs`
+   * is how often a node checks whether erasing is due.
    */
   erasure: { afterMs: 12 * HOUR_MS, lookPeriodMs: 60_000 },
   erasureNamesMax: 10_000,
@@ -805,14 +867,14 @@ export const limits = Object.freeze({
   retentionRulesMax: 1_000,
 
   /**
-   * The extra bytes of messages, beyond `retentionBytes`, that are kept for persistent sessions that are
-   * behind.
+   * How far the stored messages may exceed the normal size limit (`retentionBytes`), in order to keep
+   * messages that persistent sessions have not received yet.
    */
   sessionBacklogBytes: 1024 * MIB,
 
   /**
-   * How long a shutdown waits for its clients' `close-session` commands to commit; long enough for an
-   * election.
+   * How long a node that is shutting down waits for Raft to commit the disconnection of its MQTT clients. It
+   * is long enough for a leader election.
    */
   sessionsCloseMs: 3_000,
   /** The maximum duration of a graceful shutdown, from SIGTERM to exit. */
@@ -851,25 +913,28 @@ export const authenticationLimits = {
   /** The longest password that can be set. */
   passwordBytesMax: 4 * KIB,
   /**
-   * The highest cost parameters accepted in an imported password hash. They take a few seconds, and exceed
-   * what any guideline recommends for a server.
+   * The highest cost parameters accepted in an imported password hash. At these values, checking one password
+   * takes a few seconds. No security guideline recommends that much for a server.
    */
   pbkdf2RoundsMax: 2_000_000,
   argon2KibMax: 256 * KIB,
   argon2KibPassesMax: 1 * MIB,
 
   /**
-   * The maximum memory of the authentication attempts that are queued for checking. It applies separately to
-   * the queue for passwords and the queue for token signatures. One IP address may fill half a queue, which
-   * is about 20,000 passwords.
+   * The maximum memory for login attempts that wait to be verified. Passwords and token signatures have
+   * separate queues, each with this limit. One IP address may use half of the limit, which is about 20,000
+   * password attempts.
    */
   waitingBytesMax: 128 * MIB,
   /**
-   * How long a client waits for its password check before it is told to retry. The hash is still computed and
-   * cached.
+   * How long a client waits for its password to be checked before it is told to retry. The check still runs
+   * and its result is cached, so that the retry can be answered quickly.
    */
   hashWaitMs: 25_000,
-  /** The hashing thread holds tens of MiB, so it ends when it has had no work for this long. */
+  /**
+   * The worker thread that hashes passwords is stopped after being idle for this long, to free the tens of
+   * MiB that it uses.
+   */
   hashThreadIdleMs: 10_000,
   /**
    * The maximum number of entries in each authentication cache: verified passwords, verified tokens, wrong
@@ -886,42 +951,46 @@ export const authenticationLimits = {
 
   /**
    * The number of wrong tokens that one IP address may try against the external login service before it is
-   * rate limited. They are counted by address because tokens come without a user name. The same number
-   * applies to wrong long passwords, counted per user name.
+   * rate limited. The count is per address, because a token comes without a user name.
+   *
+   * This is also the number of wrong passwords allowed per user name, for passwords that are too long to
+   * guess (`unguessableLength`).
    */
   tokenGuessesMax: 100,
   tokenGuessPeriodMs: 100,
   /**
-   * The length from which a password or token is considered impossible to guess. Failed attempts with such a
-   * secret and no user name are not rate limited. Otherwise one attacker could lock out all clients behind
-   * the same proxy.
+   * The length from which a password or token is considered impossible to guess. Failed logins with such a
+   * secret and no user name are not rate limited. They could only be counted per IP address, which would let
+   * one attacker lock out all clients behind the same proxy.
    */
   unguessableLength: 32,
   /**
-   * How long a request to the login service may be queued before it is dropped and the client is told to
-   * retry.
+   * How long a client's credentials may wait in the queue for the external login service. After that, the
+   * attempt is dropped and the client is told to retry.
    */
   questionWaitMs: 25_000,
   /**
-   * How long a rejection by the login service is cached. It is short, so that a user who has just signed up
-   * can connect.
+   * How long the node remembers that the external login service rejected a client's credentials. It is short,
+   * so that a user who was rejected and then signs up is not kept out by the cached rejection.
    */
   refusalCacheMs: 1_000,
   /**
-   * After the external login service has accepted an HTTP client, requests on the same connection reuse that
-   * result for this long. The credentials are then looked up again in the node's cache of the service's
-   * responses.
+   * How long an HTTP connection stays authenticated after the external login service has accepted its
+   * credentials. The next request after that is authenticated again, usually from the node's cache of the
+   * service's responses.
    */
   connectionCacheMs: 1_000,
   responseCacheBytesMax: 64 * MIB,
   /**
-   * The maximum number of groups, and of grants, in a login service response. Each session and each HTTP
-   * publish writes them to the Raft log.
+   * The maximum number of groups that the external login service may return for one client, and likewise of
+   * topic permissions. They are limited because they are written to the Raft log with each of the client's
+   * sessions and HTTP publishes.
    */
   responseEntriesMax: 256,
   /**
    * The maximum total size of the group names and permitted topic filters that the external login service may
-   * return for one client. It matches the HTTP header limit, which bounds the same data in a token.
+   * return for one client. It equals the size limit of HTTP headers, so the service can return as much as a
+   * bearer token could carry.
    */
   responseBytesMax: 16 * KIB,
   responseBodyBytesMax: 64 * KIB,
@@ -931,8 +1000,8 @@ export const authenticationLimits = {
   cookieBytesMax: 4_000,
 
   /**
-   * The default lifetime of a ticket, the signed credential in a URL that opens one event stream. A web page
-   * that stays open for a day needs only one.
+   * The default lifetime of a ticket, the signed credential in a URL that opens one event stream. It lets a
+   * web page keep using the same URL for a whole day.
    */
   ticketMs: 24 * HOUR_MS,
   ticketMsMax: 7 * 24 * HOUR_MS,
@@ -949,7 +1018,10 @@ export const authenticationLimits = {
 
   /** The clock skew allowed when a token's `nbf` (not before) claim is checked. */
   issuerAheadMs: 60_000,
-  /** The maximum number of keys per issuer. A token without a `kid` header is tried against every key. */
+  /**
+   * The maximum number of signing keys per token issuer. It bounds the cost of verifying a JWT without a key
+   * id (`kid`), which has to be tried against every key.
+   */
   issuerKeysMax: 100,
   jwksBytesMax: 1 * MIB,
   jwksTimeoutMs: 5_000,
@@ -959,8 +1031,9 @@ export const authenticationLimits = {
    */
   jwksFreshMs: 300_000,
   /**
-   * The minimum interval between JWKS fetches triggered by unknown keys, and after a failed fetch. Any client
-   * can send a token with an unknown key.
+   * The minimum wait before a token issuer's keys (JWKS) are fetched again, after a failed fetch or because a
+   * token names an unknown key. Without it, any client could trigger a flood of fetches by sending tokens
+   * with made-up key ids.
    */
   jwksPauseMs: 10_000,
   /** How long cached JWKS keys stay in use while the issuer is unreachable. */
@@ -991,8 +1064,9 @@ export function diskBounds(totalBytes: number) {
      */
     full: part(192, 10),
     /**
-     * The disk space kept for lighter users when the disk is nearly full. The user who writes the most is
-     * rejected this many bytes before the `full` threshold rejects everyone.
+     * The disk space that the user who writes the most must leave for other users. That user's writes are
+     * rejected once free space falls below `full` plus this amount. The other users can write until it falls
+     * below `full`.
      */
     shared: part(128, 10),
     /**
@@ -1011,14 +1085,15 @@ export function diskBounds(totalBytes: number) {
      */
     reserveBytes: part(48, 16),
     /**
-     * The size at which the Raft log is compacted while disk space is low. It is small, so that a compaction
-     * alone never frees enough space for a full disk to accept publishes again.
+     * The size at which the Raft log is compacted while disk space is low. It is smaller than the gap between
+     * the thresholds at which publishing stops (`full`) and restarts (`resume`). Otherwise each compaction
+     * could restart publishing, only for the growing log to fill the disk again.
      */
     tightLogBytes: part(16, 160),
     /**
-     * On a small disk, these cap the default size of a message file, of a Raft log file, and of the log's
-     * growth between snapshots. A disk that counts as full then still has space to rewrite any one message
-     * file.
+     * Upper bounds on three default sizes, which matter on a small disk: a message file, a Raft log file, and
+     * the log's growth between snapshots. Removing deleted messages from a file means writing a new copy of
+     * it. Files must be small enough for that copy to fit on a nearly full disk.
      */
     messageSegmentBytes: fileBytes(32),
     logSegmentBytes: fileBytes(64),

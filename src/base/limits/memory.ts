@@ -1,6 +1,6 @@
 /**
- * Computes how much of a node's memory the replicated state and the clients may use. The state's size
- * estimates are in state-machine/footprint.ts.
+ * This module computes how much of a node's memory may be used for the replicated state and for client
+ * connections. The size of the state itself is estimated in state-machine/footprint.ts.
  */
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -22,9 +22,9 @@ export interface StateSize {
   readonly outsideBytes: number;
   readonly topicCount: number;
   /**
-   * Memory that is not in use yet, but will be needed to save the state to disk or to run scheduled work. It
-   * counts when the node decides whether to accept new data. It does not count when a starting node checks
-   * that the state fits in memory.
+   * Memory that is not in use yet, but that pending delayed messages will need when they are saved to disk or
+   * published. It counts when the node decides whether to accept new data. It does not count when a starting
+   * node checks that the state fits in memory.
    */
   readonly reservedBytes?: number;
 }
@@ -39,8 +39,8 @@ export interface MemoryUse {
 }
 
 /**
- * The minimum memory of a node. With less, a flood of messages and their subsequent compression get the
- * process killed.
+ * The minimum memory that a node needs. With less, the process runs out of memory and is killed when it
+ * receives a flood of messages and then compresses them for storage.
  */
 export const MEMORY_BYTES_MIN = 128 * MIB;
 
@@ -48,21 +48,21 @@ export type MemoryBounds = ReturnType<typeof memoryBounds>;
 
 /**
  * Returns the sizes of the heap, caches and buffers for a node with `totalBytes` of memory. Caches and
- * buffers scale with the memory, up to about 2 GiB of it.
+ * buffers grow in proportion to `totalBytes`, and reach their maximum sizes on a node with about 2 GiB.
  */
 export function memoryBounds(totalBytes: number) {
   const part = (mibMax: number, divisor: number): number =>
     MIB * Math.max(1, Math.min(mibMax, Math.floor(totalBytes / divisor / MIB)));
   return {
     /**
-     * The heap limit to set with `--max-old-space-size`. It is large enough for the replicated state to reach
-     * its allowed fraction of the memory (`TOTAL_RATIO`). V8's default would be half of the memory, but at
-     * least 256 MiB.
+     * The heap limit to set with `--max-old-space-size`. At 57% of the node's memory, it fits the largest
+     * allowed replicated state (`TOTAL_RATIO`, 40%) plus headroom for garbage collection. V8's default, half
+     * of the memory but at least 256 MiB, is too large for a small node.
      */
     oldSpaceBytes: MIB * Math.ceil((0.57 * totalBytes) / MIB),
     /**
-     * V8's semi-space size for the main thread and the maintenance thread. The young generation is three
-     * times this size.
+     * The value of V8's `--max-semi-space-size` for the main thread and the background maintenance thread.
+     * The part of the heap that holds new objects is three times this size.
      */
     semiSpaceBytes: part(16, 128),
     /**
@@ -76,8 +76,9 @@ export function memoryBounds(totalBytes: number) {
      */
     recentMessageBytes: part(16, 64),
     /**
-     * The size of the cache of recently sent message batches, which are kept in encoded form for subscribers
-     * that are slightly behind. A second cache, a quarter of this size, holds messages read from disk.
+     * The size of the cache of message batches that were recently sent to subscribers. It lets a subscriber
+     * that is slightly behind get a batch without encoding it again. A separate cache for messages read from
+     * disk gets a quarter of this size.
      */
     recentBatchBytes: part(32, 64),
     /**
@@ -86,15 +87,18 @@ export function memoryBounds(totalBytes: number) {
      */
     messageSegmentBytes: part(64, 16),
     /**
-     * The size of the cache for the indexes of open segment files. An additional half is used for
-     * decompressed data.
+     * The size of the cache for the indexes of the message files on disk. A separate cache for decompressed
+     * messages gets half of this size.
      */
     readCacheBytes: part(32, 64),
-    /** The size of the cache of aggregates for time series queries. It is on the heap. */
+    /**
+     * The heap memory for caching the aggregated values that time series queries compute from stored
+     * messages.
+     */
     seriesCacheBytes: part(16, 128),
     /**
-     * The maximum size of the HTTP response to a query for several time series. It must allow for up to
-     * twelve such responses being built in memory at once.
+     * The maximum size of the HTTP response to a query for several time series. It is at most 1% of the
+     * node's memory, because up to twelve such responses may be built at once.
      */
     seriesResponseBytes: part(24, 100),
     /** The size of a group of messages that are compressed together. */
@@ -103,9 +107,9 @@ export function memoryBounds(totalBytes: number) {
 }
 
 /**
- * Returns how many bytes all client connections together may buffer, normally an eighth of the memory. It is
- * at least eight times the maximum payload, so that one message always fits. Encoding for SSE can make a
- * payload seven times larger.
+ * Returns how many bytes all client connections together may buffer, normally an eighth of the memory. One
+ * message must always fit, and encoding for SSE can make a payload seven times larger. The result is
+ * therefore at least eight times `payloadBytesMax`.
  */
 export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
   return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);
@@ -118,19 +122,20 @@ export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadByt
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
 /**
- * The fraction of the heap that the replicated state and the clients may use, after subtracting the node's
- * own fixed needs. The rest is headroom for the garbage collector, and for the permitted overshoot of the
- * memory limit (`ALLOWANCES`).
+ * The fraction of the heap that the replicated state and client connections may use, after subtracting what
+ * an empty node needs. The rest is headroom for the garbage collector. It also covers the requests, such as
+ * new connections, that a node still accepts above its memory limit (`ALLOWANCES`).
  */
 const HEAP_RATIO = 0.68;
 /**
- * The fraction of the total memory above the baseline that the state and the clients may use. It is low
- * because installing a snapshot holds the payloads twice, and the heap contains garbage.
+ * The fraction of the process's memory that the replicated state and client connections may use, after
+ * subtracting what an empty node needs. It is below half, because the old and the new state's payloads are
+ * both in memory while a snapshot is installed. Uncollected garbage needs room too.
  */
 const TOTAL_RATIO = 0.4;
 /**
- * The largest fraction of the available heap that the replicated state may fill for the node to run at all.
- * It is higher than the fraction at which the node rejects all new data (`HEAP_RATIO` times the largest of
+ * A node refuses to run if the replicated state needs more than this fraction of the available heap. Normal
+ * growth stays below it, because a node rejects all new data at 85% (`HEAP_RATIO` times the largest of
  * `ALLOWANCES`).
  */
 const HEAP_RATIO_MAX = 0.95;
@@ -140,17 +145,18 @@ const HEAP_RATIO_MAX = 0.95;
  *
  * - `lasting`: data that stays until it is deleted, such as a topic.
  * - `passing`: data that is freed in normal operation, such as an idempotency key.
- * - `connection`: a new connection. Clients must reach a full node to continue their work or delete data.
- * - `session`: a new session. This is highest because sessions are replicated, and a connection storm on one
- *   member must not lock clients out of the others.
+ * - `connection`: a new connection. Clients must still be able to connect to a node at its limit, to
+ *   continue their work or delete data.
+ * - `session`: a new MQTT session. Sessions are replicated, so one full member blocks them for the whole
+ *   cluster. This value is above `connection`, so that a flood of connections to one member cannot do that.
  */
 export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
 
 /** The measured heap usage of a node's local clients, in bytes. */
 const CLIENT_COSTS = Object.freeze({
   /**
-   * The heap bytes used by one MQTT connection or SSE stream. A client that subscribes also uses `delivery`
-   * bytes once, and `filter` bytes per subscription.
+   * The heap bytes used by one MQTT connection or SSE stream. The next two fields are the extra bytes for a
+   * client that subscribes: `delivery` per client, and `filter` per subscription.
    */
   client: 3.5 * KIB,
   delivery: 4 * KIB,
@@ -161,8 +167,9 @@ const CLIENT_COSTS = Object.freeze({
    */
   otherSocket: 6 * KIB,
   /**
-   * The extra memory counted for a connection that uses TLS. It takes 3 KiB of heap and 20 KiB outside the
-   * heap. The latter counts at 40% (`TOTAL_RATIO`), which gives 11 KiB in total.
+   * The extra memory counted for a TLS connection: 3 KiB of heap, plus 40% of the 20 KiB that it uses outside
+   * the heap. The outside part is scaled down because the node's memory limit is itself only 40% of the
+   * available memory (`TOTAL_RATIO`).
    */
   tls: 11 * KIB,
 });
@@ -179,8 +186,9 @@ export function clientBytesOf(
 /** The measured heap usage of a request that is waiting for its reply, excluding its socket. */
 export const WAITING_REQUEST_BYTES = 6 * KIB;
 /**
- * The fraction of the memory limit that requests waiting for a reply may use. Requests to offline devices
- * must leave memory for those devices to reconnect.
+ * The fraction of the node's memory limit that may be used by HTTP requests that wait for a device's reply.
+ * Without this cap, requests to offline devices could fill the memory, and those devices could not reconnect
+ * to answer them.
  */
 const WAITING_REQUESTS_RATIO = 0.25;
 
@@ -189,7 +197,11 @@ export function waitingRequestsWithin(memory: GivenMemory): number {
   return Math.floor((WAITING_REQUESTS_RATIO * memoryLimitOf(memory)) / bytes);
 }
 
-/** The fields of a `FilterSet` that determine its memory cost. */
+/**
+ * The data from which the memory of a subscriber's topic filters is estimated. `asked` holds the filters that
+ * the client requested, and `filters` those that remain after applying its permissions. `key` is the whole
+ * set as one string.
+ */
 interface Filters {
   readonly asked: readonly unknown[];
   readonly filters: readonly { readonly filter: string }[];
@@ -197,25 +209,25 @@ interface Filters {
 }
 
 /**
- * The standard memory estimate for a client assumes topic filters of this length, and up to `USUAL_WILDCARDS`
- * filters with wildcards. Anything beyond that is counted as extra memory.
+ * The topic filter length that the fixed memory estimate per subscription allows for. Longer filters are
+ * counted as extra memory. So are a client's wildcard filters beyond the first `USUAL_WILDCARDS`.
  */
 const USUAL_FILTER_LENGTH = 48;
 const USUAL_WILDCARDS = 16;
 /**
  * The estimated memory of a subscriber's topic filters, in bytes:
  *
- * - `character`: per character, which takes up to two bytes and is stored twice, in the filter and in a
- *   lookup key.
- * - `wildcard`: per wildcard filter, which may need a branch in each of two tries.
- * - `part`: per additional filter, as when a subscription is split to fit the client's permissions.
+ * - `character`: per character. Each takes up to two bytes, and is stored in the filter and in a map key.
+ * - `wildcard`: per filter with a wildcard, for its nodes in the two tries that match topics to filters.
+ * - `part`: per additional filter. For example, `a/#` becomes two filters if the client may read only `a/b`
+ *   and `a/c`.
  */
 const FILTER_COSTS = Object.freeze({ character: 4, wildcard: 500, part: 150 });
 
 /**
- * Estimates the memory that a subscriber's topic filters use on top of the standard estimate per client. It
- * counts unusually long filters and unusually many wildcards. It also counts the filters added by splitting a
- * subscription to fit the client's permissions.
+ * Estimates the memory that a subscriber's topic filters use beyond what is assumed for a typical client. It
+ * counts unusually long filters and unusually many wildcards. It also counts filters added because of
+ * permissions: `a/#` becomes two filters if the client may read only `a/b` and `a/c`.
  */
 export function extraBytesOf({ asked, filters, key }: Filters): number {
   const wildcards = filters.reduce((sum, { filter }) => sum + Number(/[+#]/.test(filter)), 0);
@@ -227,28 +239,31 @@ export function extraBytesOf({ asked, filters, key }: Filters): number {
 }
 
 /**
- * Estimates the memory of the topic filters that are kept while retained messages are being sent to a new
- * subscriber. They stay in memory until that is done, even if the client has unsubscribed.
+ * Estimates the memory needed to remember a new subscription's topic filters while the matching retained
+ * messages are sent. It is counted separately from the subscription, because the filters are kept until the
+ * sending ends, even if the client unsubscribes.
  */
 export function passBytesOf({ filters, key }: Filters): number {
   return FILTER_COSTS.part * filters.length + FILTER_COSTS.character * key.length;
 }
 
 /**
- * The extra memory that a topic needs while it is active: for measuring its message rate, and for saving its
- * state or expiring its messages. It is reserved for every topic, because all may be active at once.
+ * The extra memory that a topic needs while it is in use, for example to measure its message rate, save it to
+ * disk or expire its messages. This much is reserved for every topic, because all topics may be in use at
+ * once.
  */
 export const ACTIVE_TOPIC_BYTES = 550;
 /**
- * The maximum memory reserved for temporary copies of payloads while the state is saved to disk. Each save
- * copies new payloads three times. The value reflects how much can accumulate while the previous save is
- * running.
+ * The maximum memory reserved for the temporary copies that are made when the replicated state is saved to
+ * disk. A save makes three copies of each payload that was added since the previous save. Only so many
+ * payloads can arrive between two saves, so the reserve need not keep growing with the state.
  */
 const COPIED_BYTES_MAX = 128 * MIB;
 
 /**
  * Returns how many bytes the replicated state counts towards the node's memory limit. That is its current
- * size, plus reserves for active topics and for the copies made while it is saved to disk.
+ * size, plus the memory that it may need temporarily. The latter includes a fixed amount per topic, and the
+ * copies of payloads that are made when the state is saved to disk.
  */
 export function chargedBytesOf(size: StateSize): number {
   const { memoryBytes, topicCount, reservedBytes = 0 } = size;
@@ -266,8 +281,10 @@ function copiedBytesOf({ outsideBytes, reservedBytes = 0 }: StateSize): number {
 
 /**
  * Returns how many bytes one user's data counts towards the node's memory limit. `held` is the size of that
- * user's data, and `all` is the size of the whole replicated state. Unlike `chargedBytesOf`, it adds no
- * reserve per topic, because `held.memoryBytes` already includes that.
+ * user's data, and `all` is the size of the whole replicated state. The result includes the user's share of
+ * the memory reserved for copying payloads when the state is saved.
+ *
+ * `held.memoryBytes` must already include `ACTIVE_TOPIC_BYTES` for each of the user's topics.
  */
 export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSize): number {
   return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / copiedBytesOf(all));
@@ -280,8 +297,9 @@ export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {
 }
 
 /**
- * Returns how much of `bytes` of memory remains after the node's own needs, `baseBytes`. The result is at
- * least an eighth of `bytes`. `baseBytes` assumes full caches, which a node with so little memory never has.
+ * Returns how much of a node's memory, `bytes`, remains after subtracting its fixed overhead, `baseBytes`.
+ * The result is at least an eighth of `bytes`, so that a very small node can still store data. That is safe
+ * because such a node has smaller caches than `baseBytes` assumes.
  */
 function beyond(baseBytes: number, bytes: number): number {
   return Math.max(bytes - baseBytes, bytes / 8);
@@ -308,8 +326,8 @@ const PROGRAM_HEAP_BYTES = 32 * MIB;
 
 /**
  * Returns the heap available for processing one large request, given that the replicated state and the
- * clients occupy `usedBytes`. It is at least an eighth of the heap, so that a node over its memory limit
- * still accepts requests that acknowledge messages.
+ * clients occupy `usedBytes`. It never returns less than an eighth of the heap. Otherwise a node over its
+ * memory limit would reject even the requests with which clients acknowledge messages.
  */
 export function spareHeapBytesOf({ heapBytes }: GivenMemory, usedBytes: number): number {
   return Math.max(heapBytes - PROGRAM_HEAP_BYTES - usedBytes, heapBytes / 8);
@@ -331,15 +349,15 @@ export function bodyHeapBytes({ objects, values, characters }: JsonSize): number
 }
 
 /**
- * The number of JSON values assumed for each user or permission in an uploaded access control document
- * (`PUT /access`). Real entries have four to six.
+ * The number of JSON values allowed per object, on average, when the size of a request body is limited. It is
+ * based on uploads of access rules (`PUT /access`), where each user or permission has four to six values.
  */
 export const VALUES_PER_ENTRY = 6;
 
 /**
  * Returns how many entries, such as users and permissions, one upload of access rules may contain without
- * exhausting the heap. Until the upload is applied, each entry exists in several copies: parsed, validated,
- * as a change, as audit text, in the Raft log and in the state.
+ * exhausting the heap. An entry needs far more memory than its JSON text. Parsing, validation, audit logging,
+ * the Raft log and the state each keep a copy until the upload is applied.
  */
 export function documentEntriesMax({ heapBytes }: GivenMemory, spareHeapBytes = heapBytes): number {
   return Math.floor(Math.min(heapBytes / (2 * KIB), spareHeapBytes / KIB));

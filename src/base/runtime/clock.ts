@@ -48,8 +48,8 @@ export function systemUptimeMs(): number {
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /**
- * Keeps the process alive until cancelled. A process that waits only for timers of `Clock` would exit
- * silently.
+ * Keeps the process alive until the returned function is called. The timers of `Clock` do not do that, so a
+ * process that waits only for such a timer would otherwise exit silently.
  */
 export function keepAlive(): Cancel {
   const timer = setInterval(() => undefined, TIMER_MS_MAX);

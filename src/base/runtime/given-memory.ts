@@ -30,17 +30,18 @@ interface Memory {
 let budget: Memory = { heapBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
 
 /**
- * Sets how much memory a broker node may use when it runs in a thread of another application. `hostFlags` are
- * that application's Node flags. They override the thread's own limits (nodejs/node 43991), so the heap may
- * be smaller than `heapBytes`.
+ * Sets how much memory a broker node may use when it runs in a worker thread of another application.
+ * `hostFlags` are that application's Node flags. Heap size flags among them override the limits that the
+ * thread was created with (nodejs/node issue 43991), so the node may get less heap than `heapBytes`.
  */
 export function limitMemory({ heapBytes, totalBytes }: Memory, hostFlags: string): void {
   const { maxOldGenerationSizeMb: old = 0, maxYoungGenerationSizeMb: young = 0 } = resourceLimits;
   // V8 rounds the semi-space size up to a power of two.
   const semi = 2 ** Math.ceil(Math.log2(young / SEMI_SPACES));
   const limitBytes = getHeapStatistics().heap_size_limit;
-  // Ignore the embedding application's Node flags if the heap limit is exactly what this thread asked for.
-  // They are then not in effect, for example because the application changed NODE_OPTIONS after startup.
+  // The host application's heap size flags normally override this worker thread's limits. If the actual heap
+  // limit is exactly what the thread asked for, no override happened, so ignore the flags. For example, the
+  // application may have added them to NODE_OPTIONS after it started.
   const flags = limitBytes === (old + SEMI_SPACES * semi) * MIB ? "" : hostFlags;
   const oldBytes = oldSpaceBytes(limitBytes, `--max-semi-space-size=${semi} ${flags}`);
   budget = { heapBytes: Math.min(heapBytes, oldBytes), totalBytes };
@@ -70,11 +71,11 @@ export function containerBytes(): number {
 }
 
 /**
- * Returns the process's memory limit according to Node, or `Infinity` if there is none. Unlike reading cgroup
- * files, this also works outside Linux.
+ * Returns the process's memory limit according to Node, or `Infinity` if there is none. It works outside
+ * Linux too, where there are no cgroup files to read.
  *
- * On Linux, Node misses the limits of ancestor cgroups. It may also report a soft reservation as the limit,
- * in which case its value is ignored.
+ * On Linux, Node overlooks the limits of ancestor cgroups. It may also report a cgroup's soft limit, which
+ * the process is allowed to exceed. This function returns `Infinity` in that case.
  */
 function limitKnownToNode(): number {
   // Without a limit, Node returns 0, `undefined` or 2^64, depending on its version.
@@ -83,9 +84,9 @@ function limitKnownToNode(): number {
 }
 
 /**
- * Estimates the capacity of V8's old generation, the part of the heap that holds long-lived data.
- * `heapLimitBytes` also includes the young generation. The difference matters only if the Node `flags` set
- * the size of either generation, so it is ignored otherwise.
+ * Estimates the capacity of V8's old generation, the part of the heap that holds long-lived data. It starts
+ * from `heapLimitBytes`, the limit of the whole heap. If the Node `flags` set the young generation's size,
+ * that is subtracted. If they set the old generation's size, that caps the result.
  */
 export function oldSpaceBytes(heapLimitBytes: number, flags: string): number {
   const bytesOf = (space: string): number => {

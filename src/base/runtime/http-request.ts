@@ -21,8 +21,8 @@ export interface RoundTrip extends RequestOptions {
    */
   readonly send: (request: ClientRequest) => void;
   /**
-   * Returns whether to resend the request after an error on a reused connection. A server may close an idle
-   * connection just as it is reused.
+   * Returns whether to resend the request after it failed on a reused keep-alive connection. Such a failure
+   * may only mean that the server closed the idle connection just as the request was sent.
    */
   readonly retriesStale?: (error: NodeJS.ErrnoException) => boolean;
 }
@@ -121,12 +121,18 @@ export async function sendRequest(url: URL, request: HttpRequest, redirects = 0)
 
 /** Host names that mean this machine, in the normal form that `URL` gives them. */
 const LOOPBACK = /^((.+\.)?localhost\.?|127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|\[::ffff:7f[\da-f]{2}:[\da-f]+\])$/;
-/** The agents that use no proxy, by protocol. */
+/**
+ * The HTTP agents that connect directly instead of through a proxy, keyed by URL scheme (`http:` or
+ * `https:`).
+ */
 const directAgents: Record<string, Agent> = {};
 
 /**
- * Returns Node's global agent, which uses the proxy of NODE_USE_ENV_PROXY, unless the server is on this
- * machine. A proxy would see the credentials, and would reach its own loopback address instead of ours.
+ * Returns the HTTP agent for a request to `url`. That is normally Node's global agent, which uses a proxy if
+ * NODE_USE_ENV_PROXY is set.
+ *
+ * A server on this machine (`isLocal`, or a loopback host) gets an agent without a proxy. A proxy would see
+ * the request's credentials, and would take `localhost` to mean its own machine.
  */
 export async function agentFor(url: URL, isLocal = false): Promise<Agent> {
   // Import node:https lazily, because loading TLS would slow the startup of every CLI command.
@@ -162,8 +168,11 @@ async function headOf(url: URL, request: HttpRequest): Promise<IncomingMessage> 
 }
 
 /**
- * Sends the request only once the connection is established. A connect timeout then proves that nothing was
- * sent, and a failed TLS handshake keeps its own error code, which an earlier write would turn into EPROTO.
+ * Sends the HTTP request only after its socket has emitted the event named by `connected`. Waiting has two
+ * benefits:
+ *
+ * - After a connect timeout, the caller knows that nothing was sent.
+ * - A failed TLS handshake reports its real error code. With a write pending, Node would report EPROTO.
  */
 function endOnceConnected(asked: ClientRequest, connected: string, body: Uint8Array | undefined): void {
   asked.once("socket", (socket) => {

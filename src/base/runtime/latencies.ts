@@ -1,6 +1,6 @@
 /**
- * A lightweight Prometheus histogram of durations in seconds. prom-client's histogram looks up labels for
- * every observation, and each publish makes three observations.
+ * A lightweight Prometheus histogram of durations in seconds. It replaces prom-client's histogram, which
+ * looks up labels for every recorded value. That is too slow here, because each publish records three values.
  */
 
 export const LATENCY_BUCKETS = [

@@ -9,14 +9,15 @@ import type { Cancel, Clock } from "./clock.js";
 
 const MIB = 1024 * 1024;
 /**
- * The safety margin below the memory limit. It covers the program's mapped files and the allocations between
- * two checks.
+ * Garbage collection may be forced once the process is within this many bytes of its memory limit. The margin
+ * covers memory-mapped files, which are not measured, and whatever is allocated before the next measurement.
  */
 const MARGIN_BYTES = 72 * MIB;
 const MARGIN_RATIO_MAX = 0.3;
 /**
- * The fastest rate at which the process is assumed to allocate memory, as it does during a backup. Memory use
- * is checked again before growth at this rate could exhaust the free memory.
+ * The fastest rate at which the process is assumed to allocate memory, reached for example during a backup.
+ * It determines how often memory use is checked: the next check comes before the free memory could run out at
+ * this rate.
  */
 const GROWTH_BYTES_PER_MS = MIB / 4;
 const PERIOD_MS_MIN = 20;

@@ -14,7 +14,10 @@ export interface Count {
   inc(by?: number): void;
 }
 
-/** A counter whose value can be read, so that the `$SYS` topics report the same totals as the metrics. */
+/**
+ * A Prometheus counter whose current value can be read back. The broker publishes such values on its MQTT
+ * `$SYS` topics, which therefore agree with the metrics.
+ */
 export interface Total extends Count {
   readonly total: number;
 }
@@ -73,11 +76,15 @@ export interface Metrics {
   readonly wallClockJumps: Count;
   /** Adds a gauge that is read at each scrape. */
   gauge(name: string, help: string, read: () => number): void;
-  /** Adds a gauge with one label that is read at each scrape. */
+  /**
+   * Registers a Prometheus gauge with one label. At each scrape, `read` returns the gauge's value for each
+   * value of the label.
+   */
   gauges(name: string, help: string, label: string, read: () => Labelled | Promise<Labelled>): void;
   /**
-   * Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as
-   * a reset.
+   * Registers a Prometheus counter with one label. The caller does the counting: at each scrape, `read`
+   * returns the total for each value of the label. If a total decreases, Prometheus treats that as a counter
+   * reset.
    */
   totals(name: string, help: string, label: string, read: () => Labelled): void;
   /** Adds the event loop delay gauges. `take` is called once per scrape. */
@@ -115,8 +122,9 @@ function processMetrics(): Registry {
     // Remove prom-client's event loop delay gauges, whose sampling would wake the process 100 times per
     // second.
     for (const figure of DELAY_STATISTICS) ofProcess.removeSingleMetric(delayName(figure));
-    // Mark these gauges as untyped, so that they can keep their names. Prometheus reserves `_total` for
-    // counters, and its checker would reject them.
+    // prom-client has gauges named `nodejs_active_..._total`, but Prometheus's linter allows the suffix
+    // `_total` only on counters, not on gauges. Declare them as untyped, which passes the linter without
+    // renaming them.
     for (const metric of ofProcess.getMetricsAsArray())
       if (/^nodejs_active_\w+_total$/.test(metric.name)) Object.assign(metric, { type: "untyped" });
     replaceOpenDescriptors(ofProcess);
@@ -277,9 +285,9 @@ class Sum implements Total {
 }
 
 /**
- * Registers a Prometheus counter with one total for MQTT and one for HTTP, each kept as a plain number.
- * prom-client's own counter is too slow here, because it hashes its labels on every increment. Each batch of
- * messages causes two increments per subscriber.
+ * Registers a Prometheus counter with one total for MQTT and one for HTTP, each kept as a plain number. Such
+ * counters are incremented very often: twice per subscriber for each batch of messages. prom-client's own
+ * counter would be too slow, because it hashes its labels on every increment.
  */
 function sumsOf(totals: Metrics["totals"], name: string, help: string): (protocol: ProtocolName) => Total {
   const sums = { mqtt: new Sum(), http: new Sum() };

@@ -14,9 +14,9 @@ const FILES_PER_SEGMENT = 2;
  */
 const SEGMENTS_OPEN_MAX = 64;
 /**
- * The largest expected size of the Raft log, as a multiple of its growth between two snapshots. The log gets
- * this large while a follower is receiving a snapshot. All its files stay open, so this determines how many
- * file descriptors to reserve.
+ * The largest expected size of the Raft log, as a multiple of `snapshotLogBytes`, its normal growth between
+ * two snapshots. The log gets this large when compaction waits for a follower that is receiving a snapshot.
+ * Every log file stays open, so file descriptors are reserved for a log of this size.
  */
 const LOG_SNAPSHOTS_MAX = 8;
 /**
@@ -34,8 +34,8 @@ export interface FileNeeds {
 }
 
 /**
- * Returns the process's open file limit (RLIMIT_NOFILE), or `Infinity` if it cannot be read. Node raises the
- * soft limit to the hard limit.
+ * Returns the process's open file limit (RLIMIT_NOFILE), or `Infinity` if it cannot be read. It reads the
+ * soft limit, which Node has already raised to the hard limit at startup.
  */
 export function openFilesMax(readLimits = () => readFileSync("/proc/self/limits", "utf8")): number {
   try {

@@ -39,8 +39,8 @@ export function oneAtATime(resolve: ResolveHost, clock: Clock): ResolveHost {
 
   function beginNext(): void {
     const names = [...urgent, ...waiting.keys()].filter((it) => waiting.has(it));
-    // Prefer names whose last lookup was fast, so that a hanging DNS server does not delay the others
-    // repeatedly.
+    // Choose the next host name to look up, and prefer one that was not slow last time. Lookups run one at a
+    // time, so a name whose DNS server hangs would otherwise keep delaying all other names.
     const name = names.find((it) => known.get(it)?.wasSlow !== true) ?? names[0];
     isBusy = name !== undefined;
     if (name === undefined) return;

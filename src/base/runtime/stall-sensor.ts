@@ -16,15 +16,16 @@ const STALL_MS_MIN = 100;
  */
 const BUSY_PERIOD_MS = 20;
 /**
- * The sampling interval while the node is idle. It misses short stalls, but a frequent timer would cost an
- * idle node more than all its other work.
+ * The interval of the timer that detects event loop stalls, while the node is idle. At this interval, short
+ * stalls go unnoticed. That is accepted because a faster timer would use more CPU than everything else on an
+ * idle node.
  */
 const IDLE_PERIOD_MS = 1_000;
 const BUSY_RATIO = 0.1;
 /**
- * After an event loop stall longer than this, incoming requests are assumed to have waited in their sockets
- * since the stall began. This is assumed for another `UNREAD_MS` after the stall ends, which is enough time
- * to read all sockets.
+ * The shortest event loop stall that is counted as waiting time for incoming requests. A request read just
+ * after such a stall may have been in its socket since the stall began. "Just after" means within this same
+ * duration, which is long enough to read all sockets.
  */
 const UNREAD_MS = 1_000;
 /**
@@ -77,9 +78,9 @@ export class StallSensor {
   /** The end of the last stall of the event loop. */
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * Set after a long event loop stall, while requests that arrived during it may still be waiting in their
-   * sockets. `sinceMs` is when the stall began. By `untilMs`, all sockets should have been read, and the
-   * field is reset to `null`.
+   * The latest long event loop stall, or `null` if there was none recently. It is used to estimate how long a
+   * request waited in its socket. A request that is read before `untilMs` may have arrived as early as
+   * `sinceMs`, when the stall began.
    */
   #unread: { readonly sinceMs: number; readonly untilMs: number } | null = null;
 
@@ -133,9 +134,9 @@ export class StallSensor {
     const ms = 1_000 * seconds;
     if (ms < STALL_MS_MIN || this.#meter === undefined) return;
     const nowMs = this.#clock.monotonicMs();
-    // A log write also looks slow if the event loop was stalled when it completed, and then the disk is not
-    // to blame. Such a stall may not be recorded yet, so also check whether the timer that detects stalls is
-    // overdue.
+    // Do not blame the disk for a slow log write if an event loop stall delayed the write's callback.
+    // `#stalledUntilMs` covers the stalls that are already recorded. A stall that has only just ended is not
+    // recorded yet, but shows in the stall detection timer being overdue.
     const isLoopLate = nowMs - this.#dueMs > ms / 2;
     if (!isLoopLate && this.#stalledUntilMs < nowMs - ms / 2) this.#report("disk", ms, {});
   }
@@ -223,8 +224,9 @@ export class StallSensor {
   }
 
   /**
-   * Returns the event loop delay statistics and resets them. Delays measured while idle affect only the
-   * maximum, so that a single stall does not become the 99th percentile.
+   * Returns the event loop delay statistics and resets them. Delays measured while the node is idle count
+   * only towards the maximum. An idle node takes so few samples that a single stall would otherwise become
+   * the 99th percentile.
    */
   #takeDelays(): EventLoopDelays {
     const delays = this.#delays;

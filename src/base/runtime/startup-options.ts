@@ -32,26 +32,29 @@ export function tuneStartupOptions(
   const mayTune = !flags.includes("--max-semi-space-size") && nodeMajor <= NEWEST_KNOWN_NODE;
   const wanted = {
     ...(oldSpaceBytes < heapBytes && { "--max-old-space-size": oldSpaceBytes / MIB }),
-    // Limit the semi-space, which by default grows to 64 MiB.
+    // Save memory by limiting V8's space for new objects (the semi-space), which by default grows to 64 MiB.
     "--max-semi-space-size": semiSpaceBytes / MIB,
-    // Let the heap grow by a constant 80% between full garbage collections, each of which delays messages.
-    // With many clients, V8's own choice varies from 10% to fourfold.
+    // Run a full garbage collection only when the heap has grown by 80%, because each collection delays
+    // messages. Left to itself, V8 is erratic with many clients: it collects after anything from 10% growth
+    // to a fourfold increase.
     ...(mayTune && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 80 }),
-    // Disable pretenuring. After one backlog, V8 may decide that messages are long-lived, and allocate all
-    // later ones in the old generation.
+    // Stop V8 from allocating objects directly in the old generation (pretenuring). If messages pile up once,
+    // V8 may conclude that they are all long-lived. Later messages could then be freed only by costly full
+    // collections.
     ...(mayTune && { "--no-allocation-site-pretenuring": null }),
     // Limit V8's helper threads. With Node's default of four on few cores, the main thread waits for a CPU
     // during each garbage collection.
     "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),
   };
   const allocator = {
-    // Use few glibc malloc arenas when memory is scarce, because arenas rarely shrink. Otherwise allow enough
-    // that the main thread need not share one with the thread that compresses messages. A shared arena grows
-    // with each compression run.
+    // Set the number of memory pools (arenas) that glibc's malloc may use. A node with little memory gets
+    // two, because arenas rarely return memory to the system. Other nodes get enough for the main thread and
+    // the message compression thread to have one each. An arena shared by those two grows with every
+    // compression run.
     MALLOC_ARENA_MAX: totalBytes < SMALL_BYTES ? "2" : "16",
-    // glibc allocates buffers above this size with mmap, so their memory returns to the system when they are
-    // freed. Unless memory is scarce, stay above the 64 KiB that each socket read allocates. Using mmap for
-    // those makes a publish a seventh slower.
+    // Set the size from which glibc allocates with mmap, which is slower but returns freed memory to the
+    // system. A node with little memory uses a low threshold. Other nodes keep it above 64 KiB, the size that
+    // each socket read allocates. Using mmap for those reads makes publishing about 14% slower.
     MALLOC_MMAP_THRESHOLD_: String(totalBytes < SMALL_BYTES ? 12 * KIB : 68 * KIB),
     MALLOC_TRIM_THRESHOLD_: String(2 * MIB),
   };

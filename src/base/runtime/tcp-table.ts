@@ -8,8 +8,9 @@ import { type Socket, SocketAddress } from "node:net";
 import { endianness } from "node:os";
 
 /**
- * The number of retransmissions at which a peer counts as unresponsive. They take at least 25 s, because the
- * timeout doubles from 200 ms or more. A full receive window does not count as retransmitting.
+ * The number of TCP retransmissions after which the other end of a connection counts as unresponsive. Seven
+ * take at least 25 s, because TCP's timeout starts at 200 ms or more and doubles each time. A client that
+ * merely stops reading is not affected, because a full receive window does not raise this count.
  */
 const RETRANSMITS_MIN = 7;
 /**

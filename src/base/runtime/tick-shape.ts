@@ -1,7 +1,7 @@
 /**
- * Keeps `process.nextTick` fast by keeping one tick object alive. Otherwise, a full garbage collection with
- * no tick pending discards the hidden class of Node's tick objects, and V8 creates all later ones on its slow
- * path. That slows an HTTP publish by about 15% on Node 20.
+ * Works around a V8 slowdown of `process.nextTick`, which costs an HTTP publish about 15% on Node 20. Node
+ * creates an internal object for each `nextTick` call. If none is alive during a full garbage collection, V8
+ * discards their hidden class, and creates all later ones on a slow path. This array keeps one alive forever.
  */
 import { executionAsyncResource } from "node:async_hooks";
 

@@ -2,8 +2,8 @@ import { firstIndex, firstIndexFrom } from "../../../common/search.js";
 import { stemsOf } from "./topic-name.js";
 
 /**
- * Returns the topics whose names start with the part of `filter` before its first wildcard. `sorted` must be
- * ordered by name.
+ * Returns the topics that could match `filter`, judging only by the text before its first wildcard. For
+ * `a/b/+`, those are the topics whose names start with `a/b/`. `sorted` must be ordered by name.
  */
 export function prefixRange<Topic extends { readonly name: string }>(
   sorted: readonly Topic[],

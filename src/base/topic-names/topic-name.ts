@@ -89,8 +89,8 @@ export function clientTopicOf(clientId: string): string {
 }
 
 /**
- * Returns the topic that stores a user's dashboard pins. Without authentication, all clients share
- * `$pins/@everyone`, which cannot collide because user names never start with `@`.
+ * Returns the topic that stores the items that `user` has pinned on the dashboard. Unauthenticated clients
+ * all share `$pins/@everyone`. No real user can have that topic, because user names never start with `@`.
  */
 export function pinsTopicOf(user: string): string {
   return PINS_PREFIX + levelOf(user || "@everyone");
@@ -114,16 +114,16 @@ function isOwnTopic(name: string, prefix: string): boolean {
 export const REPLY_PREFIX = "$reply/";
 
 /**
- * Returns whether `name` is a `$reply/...` address, to which the reply to a request is published. It is never
- * created as a topic.
+ * Returns whether `name` has the form `$reply/...`. A responder publishes to such a name to answer a
+ * request-reply call. The reply goes to the waiting caller, and no topic is created for it.
  */
 export function isReplyTopic(name: string): boolean {
   return name.charCodeAt(0) === DOLLAR && /^\$reply\/[\w-]{1,64}$/.test(name);
 }
 
 /**
- * Redacts the secret of a `$reply/` topic in text that will be logged. Anyone who reads the log could
- * otherwise reply to the request.
+ * Replaces `$reply/SECRET` with `$reply/...` in text that will be logged. Knowing the full topic name is
+ * enough to answer a pending request-reply call, so a reader of the log could otherwise forge the reply.
  */
 export function withoutReplySecret(text: string): string {
   return text.replace(/((?:\$|%24)reply(?:\/|%2F))[\w-]+/gi, "$1...");
@@ -138,9 +138,9 @@ export const ANY_SUFFIX = "#";
 export const DEAD_PREFIX = "$dead/";
 
 /**
- * Returns whether a topic's messages may be cached, which is true except for dead-letter topics. A dead
- * letter loses its payload when the topic that it came from is deleted. Only a Raft member's message store
- * checks for that, so a cached copy could expose deleted data.
+ * Returns whether a topic's messages may be cached, which is true except for dead-letter topics. Those hold
+ * copies of messages from other topics. Once the original topic is deleted, the message store hides the
+ * copy's payload. A cache would bypass that check and expose deleted data.
  */
 export function isCacheable({ name }: { readonly name: string }): boolean {
   return !name.startsWith(DEAD_PREFIX);
@@ -220,7 +220,8 @@ export function filterMatches(filter: string, name: string): boolean {
  * before its first wildcard: `a/b/+` gives `a/b/`. The filter `a/#` gives `a`, because it also matches the
  * topic `a`.
  *
- * The search is restricted to names that start with `prefix`. The result is sorted and has no overlaps.
+ * The `prefix` argument narrows the search: every returned string starts with it. The result is sorted, and
+ * none of its strings starts with another.
  */
 export function stemsOf(filters: readonly string[], prefix: string): readonly string[] {
   const all = filters
