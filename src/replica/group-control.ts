@@ -1,4 +1,7 @@
-/** Implements `ClusterControl` on this node's Raft member. */
+/**
+ * Performs cluster administration through this node's Raft instance: status queries, read barriers,
+ * membership changes and leadership transfers.
+ */
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
@@ -78,7 +81,10 @@ export class GroupControl implements ClusterControl {
   }
 }
 
-/** Turns a `ClusterError` into a `JangadaError` for the protocol servers. */
+/**
+ * Awaits `work`. If it rejects with an error of the Raft layer (`ClusterError`), throws the equivalent error
+ * that can be reported to clients (`JangadaError`).
+ */
 async function translated<Result>(work: Promise<Result>): Promise<Result> {
   try {
     return await work;

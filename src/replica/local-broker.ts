@@ -1,6 +1,7 @@
 /**
- * A node's implementation of `NodeBroker`. It adds local information to each command, runs admission control,
- * and passes the command to the submitter.
+ * The broker interface (`NodeBroker`) that this node's MQTT and HTTP servers use. It fills in details of
+ * their commands, such as due times, checks that there is capacity for them, and queues them to be proposed
+ * to Raft.
  */
 
 import type { Identity } from "../base/access/model.js";
@@ -149,8 +150,8 @@ export class LocalBroker implements NodeBroker {
   }
 
   /**
-   * Returns the command with the information that only this node has, such as the due times of delayed
-   * messages.
+   * Fills in the fields of `command` that depend on this node's clock or capacity, such as the due time of a
+   * delayed message. Returns the completed command.
    */
   #completed(command: Command): Command {
     if (command.kind !== "open-session")
@@ -160,8 +161,9 @@ export class LocalBroker implements NodeBroker {
   }
 
   /**
-   * Lets a client connect even if there is no capacity for the topic on which the broker announces that
-   * client's connection. In that case, returns the command with `withoutTopic` set.
+   * Checks that there is capacity for a connecting client's status topic, on which the broker announces that
+   * the client is online. If there is none, returns the command with `withoutTopic` set, so that the client
+   * can still connect.
    */
   #withTopicIfCapacity(command: OpenSessionCommand): Command {
     if (!this.state.presences.announcesClients) return command;
@@ -175,9 +177,9 @@ export class LocalBroker implements NodeBroker {
   /**
    * Sets a delayed message's due time so that it is never published early.
    *
-   * This node learns the cluster's replicated clock from commits, so its reading may be one commit behind
-   * another node's. The delay is therefore counted from the wall clock if that is ahead. One extra
-   * millisecond covers the rounding of both clocks.
+   * This node's copy of the cluster's clock may be one commit behind, and counting from it would then shorten
+   * the delay. So the delay starts at the wall-clock time if that is later. One extra millisecond covers the
+   * rounding of both clocks.
    */
   #notEarly(command: DelayCommand): DelayCommand {
     if (command.delayMs === 0) return command;
@@ -199,8 +201,9 @@ export function withActor(machine: Machine, command: Command, identity: Identity
   // Copy the fields explicitly: an object spread that adds a field takes microseconds, as long as the rest of
   // a publish.
   const { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
-  // Omit the identity, whose groups may take kilobytes, if the publisher's session already stores it. Keep it
-  // for anonymous clients, because a user may take over their session.
+  // Leave the publisher's identity out of the command if its session already stores it, since an identity
+  // with many groups takes kilobytes. Always include an anonymous identity: an authenticated user may take
+  // over the session, which then stores that user's identity instead.
   const actor = { revision, identity: publisher !== 0 && identity.user !== "" ? null : identity };
   return { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt, actor };
 }

@@ -24,7 +24,7 @@ export interface MessageReaderOptions {
    * Returns whether the member has paused replication because its disk is full. See `DiskPressure.isPaused`.
    */
   readonly isPaused?: () => boolean;
-  /** Returns the current log time, the cluster-wide time recorded in log entries. */
+  /** Returns the current time on the cluster's replicated clock. */
   readonly nowMs: () => number;
   readonly historyBytesMax: number;
 }
@@ -147,8 +147,9 @@ export class MessageReader {
   }
 
   /**
-   * Returns the position after which a replay of the requested history begins. If `nowMs` is 0, expired
-   * messages count too.
+   * Finds where to start reading for a client that asks for past messages, such as the last 10 that match
+   * `filters`. Returns the position just before those messages. Expired messages are counted only if
+   * `range.nowMs` is 0.
    */
   async startOfHistory(filters: FilterSet, range: HistoryRange): Promise<number> {
     const { store, brokers, nowMs, isPaused } = this.#options;
@@ -184,9 +185,11 @@ export class MessageReader {
   }
 
   /**
-   * Checks whether a subscriber that has read up to position `after` has lost messages to this node's
-   * retention. Returns the position of the newest lost message that matches `filters`, or 0 if none was lost.
-   * See `ReadQuery` for `isBacklog`.
+   * Checks whether retention has removed messages that a subscriber has not read. Returns the position of the
+   * newest removed message that matches `filters`, or 0 if the subscriber missed none.
+   *
+   * `after` is how far the subscriber has read. `isBacklog` means that it is a persistent session that was
+   * offline, so removed QoS 0 messages need not be reported.
    */
   trimmedThrough(filters: FilterSet, after: number, through?: number, isBacklog?: boolean): number {
     const { store, brokers } = this.#options;
@@ -209,15 +212,16 @@ export class MessageReader {
       { ...query, bytesMax: historyBytesMax },
       hasExpired ? () => 0 : nowMs,
     );
-    // Retention may have emptied a topic that was then removed and created again. Report the old topic's
-    // messages as lost too.
+    // Tell the reader about all messages that it missed because of retention. That includes the messages of
+    // an earlier topic with the same name, which was removed after retention had emptied it.
     const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough(filters, query.after));
     return { ...page, trimmedThrough };
   }
 
   /**
-   * Checks for lost messages in matching topics that retention emptied and that were then removed. Returns
-   * the position of the newest such message, or 0 if it is not newer than the reader's position `after`.
+   * Checks whether a reader at position `after` missed messages of topics that no longer exist. Those are the
+   * topics matching `filters` that were removed after retention had emptied them. Returns the position of the
+   * newest missed message, or 0 if there is none.
    */
   #endedThrough(filters: readonly string[], after: number): number {
     const through = this.#options.replica.machine.pastThrough(filters);

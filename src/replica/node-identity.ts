@@ -19,7 +19,10 @@ export interface NodeIdentity {
    */
   readonly tag: string;
   readonly incarnation: number;
-  /** The response to this node's join request. The membership in the Raft log takes precedence over it. */
+  /**
+   * The cluster id and member list that this node received when it joined the cluster, if it did. The list
+   * may be outdated, so the membership in the Raft log takes precedence.
+   */
   readonly ticket: JoinTicket | null;
   /**
    * Whether Raft has run in this directory. The node may then have voted, so it must never start without its
@@ -32,7 +35,8 @@ export interface NodeIdentity {
    */
   readonly place: string;
   /**
-   * Whether the directory was detected as a copy, and `handleCopiedDirectory` has not finished handling that.
+   * Whether the data directory was copied from elsewhere, and so may be out of date. It stays set until
+   * startup has dealt with that in `handleCopiedDirectory`.
    */
   readonly isCopy: boolean;
 }

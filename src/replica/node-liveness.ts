@@ -65,7 +65,9 @@ const REST_MS_MAX = 5_000;
  * within one interval share a tick.
  */
 const TICK_GAP_MS = 10;
-/** The delay before a rejected `node-up` command is retried. */
+/**
+ * How long a node waits before it tries again to announce its startup to the cluster (the `node-up` command).
+ */
 const RETRY_MS = 250;
 
 export class NodeLiveness {
@@ -77,7 +79,10 @@ export class NodeLiveness {
   #isTicking = false;
   /** The monotonic time at which the last `tick` command was submitted. */
   #tickedMs = Number.NEGATIVE_INFINITY;
-  /** A one-off timer for a due time that is too near for the periodic check to hit accurately. */
+  /**
+   * A timer for the next timed action, such as a session expiry. It is set when the action is due so soon
+   * that the regular polling would trigger it late.
+   */
   #wakeUp: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
   #timer: IdleAwareTimer | null = null;
   #isStopped = false;
@@ -87,9 +92,11 @@ export class NodeLiveness {
   }
 
   /**
-   * Announces to the cluster that this process serves clients at `mqtt` ("" if unknown), and retries until
-   * that is applied. On `disk_full`, which may persist, it resolves with that code and keeps retrying in the
-   * background.
+   * Records in the Raft log that this process is running, and retries until that succeeds. `mqtt` is its
+   * address for MQTT clients, or "" if unknown.
+   *
+   * Resolves with `null` on success. A disk may stay full for a long time, so in that case it resolves with
+   * `disk_full` and keeps retrying in the background.
    */
   announce(mqtt: string): Promise<ErrorCode | null> {
     return new Promise((resolve) => {
@@ -144,8 +151,9 @@ export class NodeLiveness {
   }
 
   /**
-   * Returns how long the periodic check for unresponsive nodes and due expiries may sleep. A leader that is
-   * the only running node may sleep until the next timed action is due. Every other node gets 0.
+   * Returns how long this node may suspend its polling for unresponsive nodes and due expiries. A leader that
+   * is the only running node has no peers to watch, so it may sleep until the next timed action. Any other
+   * node gets 0 and keeps polling.
    */
   #restMs(): number {
     const { nodeId, nodesUp, nextDueMs, isLeader, clock } = this.#options;
@@ -168,8 +176,9 @@ export class NodeLiveness {
     const nowMs = clock.monotonicMs();
     const silent = new Map<string, number>();
     for (const { node, incarnation } of nodesUp()) {
-      // Treat the workers of an unavailable member as down. A member paused by a full disk still reports them
-      // as connected, but they cannot record that their clients disconnect.
+      // If a member is unavailable, treat its worker processes as down too, even if they are still running.
+      // For example, when the member's disk is full, its workers can no longer record in the Raft log that
+      // their clients have disconnected.
       const member = nodeOfWorker(node) ?? nodeId;
       const isOrphan = member !== nodeId && !isAlive(member);
       if (node === nodeId || (!isOrphan && isAlive(node))) continue;
@@ -194,8 +203,9 @@ export class NodeLiveness {
   }
 
   /**
-   * Submits a `tick` command if a timed action is due. This runs again after each applied tick, so a backlog
-   * is drained one tick at a time. A rejected tick is retried at the next periodic check.
+   * Submits a `tick` command if a timed action, such as a session expiry, is due. The command makes the state
+   * machine perform due actions. If some remain afterwards, another `tick` follows. A rejected command is
+   * retried at the next periodic check.
    */
   #tickWhenDue(): void {
     const { nextDueMs, isLeader, clock, submit } = this.#options;

@@ -1,7 +1,7 @@
 /**
- * Tracks the deleted data that has not yet been erased from this member's files. It describes files, so it is
- * not part of the replicated state. It is stored with the message store's checkpoint position, and therefore
- * accompanies those files in snapshots and backups.
+ * Tracks the deleted topics whose data has not yet been erased from this member's files. Each member has its
+ * own files, so this information is not replicated through Raft. It is saved with every checkpoint, so
+ * snapshots and backups of those files include it.
  */
 import { limits } from "../base/limits/limits.js";
 import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
@@ -16,7 +16,10 @@ export interface StoredPendingErasure {
   readonly names: readonly (readonly [name: string, position: number])[];
 }
 
-/** The deletions that were pending when an erasure run began. */
+/**
+ * The deleted topics whose data is being erased from disk together: those deleted up to the Raft log index
+ * `index`.
+ */
 export interface ErasureBatch {
   readonly index: number;
   readonly deleted: DeletedNames;
@@ -24,8 +27,9 @@ export interface ErasureBatch {
 
 export class PendingErasure {
   /**
-   * The deleted topics whose payloads may still be on disk as copies in dead letters. Maps each topic name to
-   * the position of the cluster's newest message when the topic was deleted.
+   * The deleted topics whose payloads may still be on disk, because a dead letter holds a copy of the failed
+   * message. The key is the topic name. The value says when it was deleted, as the position of the cluster's
+   * newest message at that moment.
    */
   readonly names: Map<string, number>;
   /** The log index up to which all deleted data has been erased, as far as this process has observed. */
@@ -33,8 +37,9 @@ export class PendingErasure {
   readonly #machine: Machine;
   #sinceMs: number;
   /**
-   * When the first topic was deleted after the latest erasure from disk began, or `Infinity` if none was.
-   * That erasure does not cover it. The time is on the cluster's replicated clock.
+   * Erasing deleted topics from disk takes a while, and topics deleted meanwhile must wait for the next run.
+   * This is the time of the first such deletion, on the cluster's replicated clock, or `Infinity` if there
+   * was none.
    */
   #laterSinceMs = Number.POSITIVE_INFINITY;
   #hasLetters = false;
@@ -51,9 +56,9 @@ export class PendingErasure {
   }
 
   /**
-   * Returns whether the data of deleted topics should be erased from disk now. That is the case if a topic
-   * deleted at or before `timeMs` has not been erased yet. It is also the case if `names` has grown too
-   * large, because every checkpoint writes all of it.
+   * Returns whether the data of deleted topics should be erased from disk now. It should if a topic deleted
+   * at or before `timeMs` is still on disk. It also should if the list of deleted topics (`names`) is too
+   * long, since every checkpoint writes that list and erasing clears it.
    */
   reachesBackTo(timeMs: number): boolean {
     return this.#sinceMs <= timeMs || this.names.size > limits.erasureNamesMax;

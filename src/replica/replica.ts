@@ -36,12 +36,15 @@ export interface ReplicaOptions {
   readonly stateStore: StateStore;
   readonly messageStore: MessageStore & { readonly unwrittenBytes?: number };
   /**
-   * Called for each effect of an applied entry, synchronously and in log order, before that entry's
-   * `onApplied`.
+   * Called for each event that applying a log entry produces, such as a topic being created. The calls are
+   * synchronous and in log order, and come before `onApplied` for the same entry.
    */
   readonly onEffect: (effect: Effect) => void;
   readonly onApplied: (applied: Applied) => void;
-  /** Called just before the entries are applied, so that edges apply them at the same time. */
+  /**
+   * Called just before committed log entries are applied. They can then be forwarded to edge nodes, which
+   * apply them in parallel with this member.
+   */
   readonly onEntries?: (entries: readonly CommittedEntry[]) => void;
   /**
    * Called after a snapshot has been installed. `before` describes the state that it replaced. `onEffect` is
@@ -61,8 +64,8 @@ export interface ReplicaOptions {
    */
   readonly memory?: GivenMemory;
   /**
-   * Returns the free bytes if the disk is almost full, otherwise `null`. On an almost full disk, old
-   * snapshots are replaced sooner.
+   * Returns the free bytes if the disk is almost full, otherwise `null`. On an almost full disk, the Raft
+   * snapshot is replaced sooner, to release the old message files that it holds.
    */
   readonly diskLeftBytes?: () => number | null;
   /** Overrides the default size of the message store's segment files. */
@@ -95,14 +98,15 @@ type StoredMark = StoreMark & {
 const MARK_KEY = "mark";
 const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 /**
- * The fixed cost of replaying one log entry, expressed as the bytes of small messages that take equally long.
+ * The bytes added to each log entry's size when estimating how much work a restart needs to replay the log.
+ * They stand for the fixed overhead of an entry, which takes as long as this many bytes of small messages.
  */
 const ENTRY_BYTES = 256;
 const SLICES_TO_DOUBLE = 32;
 /**
- * Limits how long applying log entries can block the event loop, since a small entry can generate a lot of
- * data. The replica yields once the generated data reaches this fraction of a message segment file. Segments
- * are smaller on a small disk, so the limit scales with the disk.
+ * How much data the replica may generate by applying log entries before it yields to the event loop. Even a
+ * small entry can generate a lot. The value is a fraction of the message store's segment file size, which is
+ * smaller on a small disk.
  */
 const STEP_RATIO = 1 / 16;
 /**
@@ -111,15 +115,15 @@ const STEP_RATIO = 1 / 16;
  */
 const UNWRITTEN_RATIO = 1 / 2;
 /**
- * The limit on the number of messages waiting to be written to disk. Above it, the replica waits for the disk
- * before it applies more log entries. The number matters because each message is a heap object, however small
- * its payload.
+ * How many messages may wait to be written to disk before the replica stops applying log entries. The limit
+ * is `perSegmentByte` times the segment file size, and at least `min`. A byte limit alone would not bound
+ * memory, because even an empty message is a heap object.
  */
 const UNWRITTEN_MESSAGES = { perSegmentByte: 1 / 512, min: 32_768 } as const;
 /**
- * After applying this many bytes without a checkpoint, the replica waits for one before it applies more log
- * entries. Periodic checkpoints (`checkpointAt`) come much sooner. The limit therefore only affects a node
- * that is replaying or catching up and has not started them yet.
+ * The most bytes that the replica applies between two checkpoints. At this limit, it writes a checkpoint
+ * before it continues. This matters only while a node replays its log or catches up at startup. Afterwards,
+ * periodic checkpoints come much sooner.
  */
 const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
 /**
@@ -128,9 +132,9 @@ const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
  */
 const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
 /**
- * How many copies of each state record exist while a checkpoint is being written. It is used to estimate the
- * checkpoint cost of delayed messages. They share their publisher's identity in memory, but each stored
- * record repeats it.
+ * How many copies of a state record exist in memory while a checkpoint writes it. It is used to estimate the
+ * extra memory that checkpointing delayed messages takes, since each of their records repeats the publisher's
+ * identity.
  */
 const CHECKPOINT_COPIES = 3;
 const ENCODER = new TextEncoder();
@@ -165,8 +169,8 @@ export class Replica implements StateMachine {
    */
   #filePerMemory = 1;
   /**
-   * The error from a failed checkpoint or a partially applied entry. No checkpoint may be written afterwards,
-   * because it would lack changes or store a state that is ahead of the messages.
+   * The error from a failed checkpoint or a partially applied log entry, or `null`. Once it is set, no more
+   * checkpoints are written. They could miss state changes, or refer to messages that were never stored.
    */
   #broken: Error | null = null;
   /** The tail of the promise chain that runs checkpoints and snapshot operations one at a time. */
@@ -218,16 +222,16 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * An estimate of the bytes that checkpoints still have to write. Unlike other writes, checkpoints can
-   * neither wait for free space nor use the reserve file.
+   * An estimate of the bytes of state that checkpoints have yet to write. This much disk space must stay
+   * free, because a checkpoint that runs out of space cannot wait or retry.
    */
   get unstoredBytes(): number {
     return Math.min(this.#replayBytes + this.#committingBytes, unsharedBytesOf(this.#machine));
   }
 
   /**
-   * Whether the messages were dropped to free disk space. The state must then not be served or copied until a
-   * peer's snapshot has replaced it.
+   * Whether this member has deleted all its stored messages to free disk space. Its data is then incomplete,
+   * and must not be served or copied until a snapshot from a peer has replaced it.
    */
   get needsSnapshot(): boolean {
     return this.#needsSnapshot;
@@ -246,7 +250,8 @@ export class Replica implements StateMachine {
       this.#needsSnapshot = true;
       this.#dirty = true;
       await this.#checkpoint();
-      // Only mark the messages as dropped here. The next retention run removes the files.
+      // Tell the store that no topic's messages are needed any more. Their files are deleted later, when
+      // retention next runs.
       for (const { id } of machine.topics.all()) messageStore.forget(id);
     }).catch((error: unknown) => onBroken(asError(error)));
   }
@@ -302,8 +307,9 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Writes a checkpoint even if nothing has changed, and calls `work` with the message store's end position.
-   * No `pin` or `restore` runs until `work` has finished.
+   * Writes a checkpoint, even if nothing has changed, and then runs `work`. `mark` says where the message
+   * files end at that checkpoint. No snapshot or backup begins, and no snapshot is installed, until `work`
+   * has finished.
    */
   atCheckpoint<Result>(work: (mark: StoreMark) => Promise<Result>): Promise<Result> {
     return this.#inTurn(async () => {
@@ -336,8 +342,9 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Writes a checkpoint, and keeps its state and message files available for a snapshot or a backup. Only a
-   * snapshot checks for free disk space, because a backup is streamed elsewhere.
+   * Writes a checkpoint, and returns a handle for copying it into a snapshot or a backup. The checkpoint's
+   * state and message files are kept until the handle is released. Free disk space is checked only for a
+   * snapshot, since a backup is not written to this disk.
    */
   pin(purpose: "snapshot" | "backup" = "snapshot"): Promise<PinnedState> {
     return this.#inTurn(async () => {
@@ -370,8 +377,8 @@ export class Replica implements StateMachine {
               if (isDamage(error)) await messageStore.check({ name, path, from: 0, bytes });
               throw error;
             });
-            // Verify the file after the snapshot's checksum was computed, so that the checksum cannot cover
-            // undetected corruption.
+            // Check the message file for corruption only after the snapshot has computed its checksum. In the
+            // opposite order, a file that became corrupt between the two steps would get a valid checksum.
             await messageStore.check({ name, path, from, bytes });
           }
         },
@@ -386,12 +393,13 @@ export class Replica implements StateMachine {
   hasOutgrown({ files }: SnapshotSource): boolean {
     const { messageStore, diskLeftBytes, segmentBytes } = this.#options;
     const sizes = new Map(messageStore.files(this.#mark).map(({ name, bytes }) => [name, bytes]));
-    // Compare sizes as well as names, because a rewritten file keeps its name but is smaller.
+    // Find the snapshot's files that the message store still uses. Compare sizes as well as names, because
+    // compaction replaces a file with a smaller one of the same name.
     const kept = files.filter(({ name, bytes }) => (sizes.get(name) ?? -1) >= bytes).map(({ name }) => name);
     const leftBytes = diskLeftBytes?.() ?? (this.#needsSnapshot ? Number.POSITIVE_INFINITY : null);
-    // On a full disk, estimate the size of the next snapshot's state file from the current state, which may
-    // have shrunk. Otherwise deleting state would free no space when a second file of the old size does not
-    // fit.
+    // On a full disk, the snapshot can be replaced only if a new state file fits. Estimate that file's size
+    // from the current state, not from the old file. The state may have shrunk enough to fit where the old
+    // size would not.
     const stateBytesMax =
       leftBytes === null ? undefined : this.#filePerMemory * (unsharedBytesOf(this.#machine) + 1);
     return isOutgrown(files, new Set(kept), leftBytes, segmentBytes, stateBytesMax);
@@ -485,12 +493,12 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Returns a function that checks the free disk space while a snapshot is being written. It throws
-   * `disk_full` if the finished snapshot would leave too little, since a checkpoint would then fail and stop
-   * the node. A small snapshot may use half of the free space.
+   * Returns a function to call while writing a snapshot. It throws `disk_full` if the finished snapshot would
+   * leave too little disk space for checkpoints, whose failure stops the node. A small snapshot only has to
+   * leave as much space as it takes.
    *
-   * A snapshot that cannot fit fails at the first check. Otherwise each attempt would briefly fill the disk
-   * and cause writes to be rejected.
+   * The check uses the snapshot's final size, so one that cannot fit fails before it fills the disk and
+   * blocks other writes.
    */
   #freeSpaceCheck(view: StateView): (writtenBytes: number) => Promise<void> {
     const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
@@ -506,8 +514,9 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Drops the state before a snapshot is loaded, because both might not fit into memory together. Returns the
-   * small part that is needed to notify clients of changes.
+   * Discards the in-memory state before a snapshot is loaded, because the old and new state might not fit in
+   * memory together. Returns a small extract of the old state, which is later compared with the new one to
+   * tell clients what changed.
    */
   #dropMachine(): PreSnapshotState {
     const remnant = capturePreSnapshotState(this.#machine, this.#options.watched?.());
@@ -568,9 +577,9 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Writes a checkpoint if the state has changed. The last state changes and the message store's end position
-   * are captured synchronously, so both belong to the same log entry. The messages are synced before the
-   * transaction that refers to them.
+   * Saves the state to disk if it has changed, together with the position at which the stored messages end.
+   * Both are captured without yielding, so that they reflect the same log entry. The messages are synced
+   * first, so that the saved state never refers to messages lost in a crash.
    */
   async #checkpoint(): Promise<void> {
     if (this.#broken !== null) throw this.#broken;
@@ -623,12 +632,12 @@ function unsharedBytesOf({ size, delays }: Machine): number {
 }
 
 /**
- * Yields the records of a peer's snapshot, changed so that this node will erase deleted data from its disk
- * after installing it. `timeMs` is the time of the state that the snapshot replaces.
+ * Yields the records of a peer's snapshot, with a note added that makes this node erase deleted topics from
+ * its disk.
  *
- * A snapshot does not show which topics were deleted since then, and their payloads may remain in the local
- * log and the state store's free pages. The peer's list of deleted topics is kept, because the message files
- * come from that peer too.
+ * This node's old state dates from `timeMs`. Topics may have been deleted since then, and their payloads may
+ * remain in its Raft log and state store. The peer's own list of topics to erase is kept, because the message
+ * files come from that peer.
  */
 async function* withPendingErasure(
   timeMs: number,
@@ -653,21 +662,23 @@ export function markIn(records: Iterable<StateRecord>): StoreMark {
 }
 
 /**
- * Yields all changes, and removes each part from `parts` to free its memory. The store makes its own copy,
- * and a checkpoint may contain every record of the state.
+ * Yields the state changes in `parts`, emptying the array as it goes. The state store copies each change, so
+ * a large checkpoint would otherwise hold all of them in memory twice.
  */
 function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
   for (let part = parts.shift(); part !== undefined; part = parts.shift()) yield* part;
 }
 
 /**
- * The fraction of a snapshot's size that replacing it must normally free on disk. Without this minimum,
- * snapshots would be taken too often.
+ * A Raft snapshot keeps old message files on disk until a new snapshot replaces it. It is normally replaced
+ * to free space only if more than this fraction of its bytes would be freed. That keeps snapshots from being
+ * taken too often.
  */
 const FREED_RATIO_MIN = 1 / 4;
 /**
- * A snapshot is cheap to replace if more than this fraction of its size is obsolete. It is then replaced even
- * if that frees only a sixteenth of a message segment file.
+ * If more than this fraction of a snapshot consists of files that are no longer in use, a new snapshot is
+ * small and cheap. It is then taken even for a small gain in disk space: a sixteenth of a message segment
+ * file, instead of a whole one.
  */
 const FREED_RATIO_HIGH = 3 / 4;
 

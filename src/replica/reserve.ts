@@ -138,8 +138,9 @@ export async function spendReserveIfRunOut(root: string): Promise<void> {
 }
 
 /**
- * Frees space for startup if the disk is full even without the reserve file. It deletes the log's spare files
- * and the previous run's secret file. The caller must hold the data directory's lock.
+ * Lets a node start on a disk that has run out of space, by deleting files that it can do without:
+ * preallocated Raft log files, and the previous run's admin.json. The caller must hold the data directory's
+ * lock.
  */
 export async function removeLeftoversIfRunOut(root: string, logDir: string): Promise<void> {
   if (!(await hasRunOut(logDir))) return;

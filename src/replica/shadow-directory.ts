@@ -40,9 +40,9 @@ const COPIED: readonly string[] = [
   STATE_DATA,
 ];
 /**
- * The bytes at the start of the LMDB file that are compared to detect a commit: both meta pages at their
- * largest size. A commit ends by writing a meta page, and until then overwrites no page of the previous
- * commit.
+ * How many bytes at the start of the LMDB file are compared before and after copying it. They contain LMDB's
+ * two meta pages, one of which changes on every commit. If neither changed, the copy is consistent, because
+ * LMDB does not overwrite the pages of its latest commit.
  */
 const STATE_HEAD_BYTES = 128 * 1024;
 const CHUNK_BYTES = 256 * 1024;
@@ -149,8 +149,9 @@ export class ShadowDirectory {
       throw error;
     }
     if (hasChanged()) return false;
-    // Replace the links to log files with copies, because a running node reuses old log files for new
-    // entries. Do this after copying the log's end marker, which must not be ahead of the log.
+    // Replace the symbolic links to Raft log files with real copies, because a running node overwrites old
+    // log files with new entries. Do this last. The file that records where the log ends was copied above,
+    // and so cannot point past the copied entries.
     for (const path of entries.keys())
       if (dirname(path) === LOG_DIR && isLink(join(this.root, path))) this.#ownCopy(join(this.root, path));
     return true;
@@ -205,8 +206,8 @@ export class ShadowDirectory {
     if (stats.isDirectory()) inTemporary(() => fs.mkdirSync(to));
     else if (stats.isFile() && COPIED.includes(path)) this.#copy(from, to);
     else if (stats.isFile() && isLinked(path)) inTemporary(() => fs.symlinkSync(this.#pinned(from), to));
-    // Create an empty placeholder, so that the check fails like a real startup if a file is where a directory
-    // should be.
+    // Represent any other file by an empty one. If a stray file has the name of a directory that startup
+    // needs, `serve --check` then fails just as a real startup would.
     else inTemporary(() => fs.writeFileSync(to, ""));
   }
 
@@ -233,8 +234,9 @@ export class ShadowDirectory {
   }
 
   /**
-   * Copies a file from its end to its beginning. If a log is appended to meanwhile, the copy then never has a
-   * frame without all earlier frames.
+   * Copies a file backwards, from its end to its beginning. A running node may be appending to it. Copying
+   * forwards could pass a region just before it is written and still pick up later records, leaving a hole in
+   * the copy.
    */
   #copy(from: string, to: string): void {
     assertAccess(from, R_OK, this.original);

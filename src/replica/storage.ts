@@ -150,7 +150,8 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
         ? Number.POSITIVE_INFINITY
         : Math.max(disk.bounds.tightLogBytes, bytes);
     },
-    // Count the state twice: it is written as the snapshot's file, and then into the state store.
+    // Estimate the disk space needed to install a snapshot. The state counts twice, because it is first
+    // written as a file of the snapshot and then copied into the state store.
     snapshotBytes: () => store.bytes() + store.unwrittenBytes + 2 * stateBytes(),
     sheddableBytes: () => store.bytes(),
     freeBytes: () => disk.freeBytes,
@@ -167,8 +168,8 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
 }
 
 /**
- * Returns the object through which Raft replication checks this member's free disk space, and deletes its
- * messages to make room for a snapshot.
+ * Returns the disk space callbacks for the Raft layer. Raft uses them to check this member's free space, and
+ * to delete the member's stored messages when a snapshot from the leader would not fit otherwise.
  */
 export function spaceOf(
   { space, store }: Storage,
@@ -205,7 +206,10 @@ export function spaceOf(
   };
 }
 
-/** Sample commands for probing what the disk accepts. `HARMLESS` adds no data, and `GROWING` does. */
+/**
+ * Example commands, used only to ask which kinds of command would be rejected for lack of disk space.
+ * `HARMLESS` stands for those that add no data, and `GROWING` for those that do.
+ */
 const HARMLESS: Command = { kind: "tick" };
 const GROWING: Command = { kind: "create-topic", topic: "", retention: {}, ifMissing: true };
 

@@ -1,11 +1,11 @@
 /**
- * Collects this node's commands into numbered batches, proposes them to Raft, and reports each result once
- * this node has applied the batch. The next batch fills while one is being written to disk (group commit), so
- * batch size grows with the load. If a cluster's commits are slow, several batches are in flight.
+ * Collects this node's commands into numbered batches and proposes them to Raft. Each caller gets its result
+ * when this node has applied the batch. The next batch fills while one is being committed (group commit). If
+ * commits are slow, several batches are in flight.
  *
- * A batch that may have been lost, after a leader change or a timeout, is proposed again until it is applied.
- * This is safe because the state machine applies each sequence number once and in order. A batch that reaches
- * the log after its deadline only uses up its sequence number.
+ * A batch may be lost, so it is proposed again after a leader change or a timeout. Duplicates are harmless,
+ * because the state machine applies each batch number once and in order. If a batch reaches the log after its
+ * deadline, its commands are not executed.
  */
 
 import { ERROR_CODES, type ErrorCode, FatalError } from "../base/errors.js";
@@ -45,7 +45,10 @@ export interface SubmitterOptions {
    * batch in flight would not speed them up.
    */
   readonly isAlone?: () => boolean;
-  /** Returns whether the cluster version supports deadlines on batches. */
+  /**
+   * Returns whether the cluster version allows a batch of commands to carry a deadline. A batch that reaches
+   * the Raft log after its deadline is not executed.
+   */
   readonly hasDeadlines?: () => boolean;
   readonly admission: Pick<AdmissionControl, "reserveInternal">;
   readonly ledger: Ledger;
@@ -77,8 +80,8 @@ interface Batch {
   readonly sequence: number;
   payload: Uint8Array;
   /**
-   * The result callbacks, one per command. The list is emptied when they are given `outcome_unknown`, but the
-   * batch is still proposed.
+   * The result callbacks, one per command. When the callers time out, they get `outcome_unknown` and this
+   * list is emptied. The batch is still proposed, because later batches cannot be applied before it.
    */
   waiting: readonly Done[];
   /** The resources reserved for each command, in the same order as `waiting`. */
@@ -86,9 +89,9 @@ interface Batch {
   readonly bytes: number;
   readonly begunMs: number;
   /**
-   * Whether the previous batch's results were still awaited when this batch was started. If so, and the
-   * previous batch reaches the Raft log too late to be applied, this one fails too. That keeps commands in
-   * order. See `Deadline`.
+   * Whether this batch was started while callers were still waiting for the previous one. If so, it must fail
+   * whenever the previous batch misses its deadline. Otherwise later commands would take effect without the
+   * earlier ones.
    */
   readonly follows: boolean;
   /** When Raft first accepted the batch. */
@@ -100,24 +103,24 @@ type Callers = Pick<Batch, "waiting" | "reservations">;
 /** How long a refused proposal waits before it is tried again. */
 const RETRY_MS = 20;
 /**
- * How long to wait for a proposed batch to be applied before proposing it to Raft again.
+ * The initial time to wait for a proposed batch of commands to be applied before proposing it to Raft again.
  *
- * The wait doubles with each resend. It is also at least twice the last batch's latency, because duplicates
- * only lengthen the queue on a slow link. That latency may include an outage, so `RESEND_MS_MAX` keeps the
- * wait below `submitTimeoutMs`.
+ * The wait doubles with each resend. It is at least twice as long as the last batch took, so that a slow link
+ * is not loaded with duplicates. `RESEND_MS_MAX` caps it, so that a batch is resent before its callers time
+ * out.
  */
 const RESEND_MS = 500;
 const RESEND_MS_MAX = 8_000;
 const RESEND_FACTOR = 2;
 /**
- * The interval at which probes are sent while waiting for a longer resend timeout. A probe is an empty batch
- * whose sequence number is never applied. If it reaches the log before the batches sent ahead of it, those
- * were lost and the connection works again.
+ * How often a follower tests whether its pending batches of commands were lost on the way to the leader. It
+ * does so by proposing an empty batch. If that appears in the Raft log first, the earlier batches were lost,
+ * and are resent without waiting for their timeout.
  */
 const PROBE_MS = 1_000;
 /**
- * Sequence numbers above this are for probes: empty batches that test whether earlier batches were lost on
- * the way to the leader. Real batches never reach it.
+ * The start of the sequence numbers reserved for probes. A probe is an empty batch, proposed to test whether
+ * earlier batches were lost on the way to the leader. The numbers of real batches never get this high.
  */
 const PROBE_SEQUENCE = 2 ** 52;
 /**
@@ -126,15 +129,15 @@ const PROBE_SEQUENCE = 2 ** 52;
  */
 const SPACING_MS_MIN = 1;
 /**
- * How long a batch of commands may take to reach the Raft log and still be applied, as a fraction of
- * `submitTimeoutMs`. It is below 1 so that, when a caller times out, the deadline has passed on every node's
- * clock.
+ * A batch of commands is executed only if it reaches the Raft log within this fraction of its callers'
+ * timeout (`submitTimeoutMs`). The rest is a margin for differences between the nodes' clocks, so that a
+ * batch is not accepted after its callers have timed out.
  */
 const DEADLINE_RATIO = 0.9;
 /**
- * The limit on the extra data that one batch of commands may generate, for example when a small patch copies
- * a large message. It is half of what the state machine lets one batch's patches copy, because the patched
- * messages may grow before the batch is applied.
+ * The most data that applying one batch of commands is expected to generate. For example, a small JSON patch
+ * generates a full copy of the message that it modifies. The state machine allows twice this much, which
+ * leaves a margin in case that message grows before the batch is applied.
  */
 const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
 const { startRatio, queueMs, queueBytesMin } = THRESHOLDS.backpressure;
@@ -163,20 +166,23 @@ export class Submitter {
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
   /**
-   * The minimum time between proposing two batches, or `null` to wait for each batch to be applied before
-   * proposing the next. It is a fraction of the commit latency, so that a new command does not wait for a
-   * whole commit before it is sent.
+   * The minimum time between proposing two batches of commands to Raft. It is shorter than a commit takes, so
+   * that several batches can be in flight. If it is `null`, each batch waits until the previous one has been
+   * applied.
    */
   #spacingMs: number | null = null;
-  /** When a batch in flight was last applied or proposed again. */
+  /**
+   * The monotonic time at which one of this node's batches of commands was last applied or resent. The resend
+   * timeout counts from here.
+   */
   #movedMs = 0;
   #proposedAgainMs = Number.NEGATIVE_INFINITY;
   #probedMs = Number.NEGATIVE_INFINITY;
   #lastProbe = PROBE_SEQUENCE;
   /**
-   * The sequence number of the first probe sent since a batch was last applied or resent. A probe is an empty
-   * batch that reveals a loss by reaching the log before the batches sent ahead of it. Older probes predate
-   * the batches now in flight, so they prove nothing.
+   * The sequence number of the oldest probe that still counts. A probe is an empty batch: if it reaches the
+   * Raft log before the batches sent ahead of it, those were lost. Probes sent before a batch was last
+   * applied or resent say nothing about the batches now in flight, and are ignored.
    */
   #firstProbe = 0;
   /**
@@ -197,9 +203,11 @@ export class Submitter {
   }
 
   /**
-   * Adds a command to the batch that is being filled; see `Broker.submit`. `reserved` is the capacity that
-   * admission control has set aside for it. Internal commands omit that, and go through admission control
-   * here. The command's bytes are copied before this returns.
+   * Adds `command` to the next batch to be proposed to Raft, and calls `done` with its result. The command's
+   * bytes are copied before this returns.
+   *
+   * `reserved` is the capacity that admission control has already set aside for the command. If it is
+   * omitted, as for the node's own commands, capacity is reserved here.
    */
   submit(command: Command, done: Done, reserved?: Reservation): void {
     const { limits, admission, ledger } = this.#options;
@@ -293,9 +301,11 @@ export class Submitter {
   }
 
   /**
-   * Completes the pending batches that a newly installed snapshot already includes. Their results are not
-   * known here, so their callers get `outcome_unknown`. `sequence` is the number of this node's last batch in
-   * the snapshot, and `incarnation` identifies the run of this node that sent it.
+   * Called after a snapshot is installed, which may already include some of this node's pending batches of
+   * commands. A snapshot holds no results, so their callers get `outcome_unknown`.
+   *
+   * `sequence` is the number of this node's last batch in the snapshot. It is ignored if `incarnation` shows
+   * that the batch was sent before this node restarted.
    */
   restored(incarnation: number, sequence: number): void {
     if (incarnation !== this.#incarnation) return;
@@ -309,9 +319,9 @@ export class Submitter {
   }
 
   /**
-   * Called when a batch has reached the Raft log too late to be applied. The batches queued behind it must
-   * fail too, so this removes and returns their result callbacks. Batches started after this call are not
-   * affected.
+   * Called when a batch of commands has missed its deadline and was not executed. To keep commands in order,
+   * the batches already queued behind it must fail too. This removes their result callbacks and returns them
+   * to be failed.
    */
   #takeFollowers(): readonly Callers[] {
     if (this.#waiting.length > 0) this.#close();
@@ -337,8 +347,9 @@ export class Submitter {
   }
 
   /**
-   * Resends the batches in flight after one arrived out of order, which means that an earlier batch was lost.
-   * It is rate-limited, because the following batches arrive out of order too and one resend covers them all.
+   * Resends all batches in flight when one has reached the Raft log out of order, which shows that an earlier
+   * one was lost. Every batch after the lost one triggers this call, so it resends at most once per
+   * `RETRY_MS`.
    */
   #proposeMissing(): void {
     if (this.#options.clock.monotonicMs() - this.#proposedAgainMs > RETRY_MS) this.proposeAgain();
@@ -370,8 +381,9 @@ export class Submitter {
   }
 
   /**
-   * Restarts batch numbering when the cluster admits this edge node anew. Pending commands fail with
-   * `outcome_unknown`: no more of the earlier batches will be applied, but some may already have been.
+   * Starts numbering batches of commands from the beginning, when this edge node has had to register with the
+   * cluster again. Its earlier batches can no longer be applied. Some may have been applied already, so
+   * pending commands fail with `outcome_unknown`.
    */
   restart(): void {
     this.#incarnation = 0;
@@ -503,7 +515,8 @@ export class Submitter {
     this.#cancelWatch = clock.every(RESEND_MS / 2, () => {
       if (this.pendingCommands === 0) this.#stopWatch();
       const nowMs = clock.monotonicMs();
-      // Close the open batch if it is overdue, so that the loop below times out its callers too.
+      // The loop below times out only the callers of finished batches. So finish the batch that is still
+      // collecting commands, if it has waited too long as well.
       if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitTimeoutMs) this.#close();
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitTimeoutMs) this.#respondUnknown(batch);
@@ -528,8 +541,9 @@ export class Submitter {
   }
 
   #respondUnknown(batch: Batch): void {
-    // The callers are about to time out, so mark the batch as expired. Its deadline alone is not enough,
-    // because the cluster's replicated clock may lag after downtime.
+    // Mark the batch as expired, so that a copy resent after its callers have given up is not executed. Its
+    // deadline does not ensure that: deadlines use the cluster's replicated clock, which may run behind after
+    // downtime.
     if (batch.waiting.length > 0) batch.payload = markOverdue(batch.payload);
     this.#respond(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }

@@ -1,7 +1,9 @@
 /**
- * Maintains log time, the cluster-wide time recorded in log entries. Every member polls the voters' clocks to
- * set its own log clock. The leader submits a `tick` when the log has been idle, so that a restarting cluster
- * finds a recent time in it, and submits a correction when the cluster's date differs from those clocks.
+ * Maintains the cluster's replicated clock, whose time is recorded in Raft log entries. Every member polls
+ * the voters' clocks to set its own copy.
+ *
+ * The leader corrects the cluster's date when it differs from the voters' wall clocks. It also appends a
+ * `tick` command to an idle log, so that the log holds a recent time when the cluster restarts.
  */
 
 import type { WallClocks } from "../../cluster/wall-clocks.js";
@@ -35,8 +37,8 @@ const ASK_MS = 10_000;
  */
 const TICK_AFTER_MS = 60_000;
 /**
- * Until a member has confirmed the cluster's time, it keeps polling the voters' clocks. Each delay between
- * polls is this much longer than the previous one.
+ * The step of the linear backoff with which a member polls the voters' clocks until it has learned the
+ * cluster's time.
  */
 const SETTLE_POLL_MS = 20;
 /** The size above which a time correction is logged. Smaller corrections happen at every startup. */
@@ -65,10 +67,10 @@ export class Timekeeper {
 
   /**
    * Starts polling the voters' clocks. Resolves once this node knows the cluster's current time, or once
-   * `isWanted` returns false. A timer started before then would count from the last log entry's timestamp,
-   * and expire early.
+   * `isWanted` returns false. Until then, the node knows only the time of its last log entry, so a deadline
+   * computed from that would be too early.
    *
-   * The caller must have applied the committed entries. It is safe to call this again.
+   * Apply all committed entries first. It is safe to call this more than once.
    */
   async start(isWanted: () => boolean): Promise<void> {
     const { clock } = this.#options;
@@ -91,8 +93,9 @@ export class Timekeeper {
   }
 
   /**
-   * Updates this node's copy of the cluster's clock from the last applied log entry. Reading the clock has
-   * that side effect. Call this after each applied batch or snapshot.
+   * Brings this node's copy of the cluster's clock up to the timestamp of the last applied log entry. Call
+   * this after each applied batch or snapshot. It only needs to read the clock, which updates itself when
+   * read.
    */
   applied(): void {
     this.#options.clock.nowMs();
@@ -124,8 +127,8 @@ export class Timekeeper {
   async #ask(): Promise<void> {
     const { clock, poll, isReadyLeader, logger } = this.#options;
     const agreed = await poll((time) => {
-      // If this node's copy of the cluster's clock was wrong, poll again in a second instead of after
-      // `ASK_MS`. A follower whose monotonic clock drifts from the leader's therefore polls every second.
+      // Schedule the next poll of the cluster's time. If the response shows that this node's copy of the
+      // clock was wrong, the copy may be drifting, so poll again within a second instead of after `ASK_MS`.
       this.#askAtMs = clock.monotonicMs() + (clock.heard(time) ? 0 : ASK_MS);
       this.#wake();
     });
@@ -158,8 +161,8 @@ export class Timekeeper {
       this.#correcting = null;
       this.#askAtMs = Number.NEGATIVE_INFINITY;
       if (kind !== "done") return;
-      // Log entries record how far the cluster's clock lags, and the correction's own entry still has the old
-      // value. Append a `tick` entry to record the new one.
+      // Every log entry records how far the cluster's clock may be behind real time. The clock correction has
+      // just changed that amount, so append another entry (`tick`) to record the new value.
       submit({ kind: "tick" }, () => undefined);
       if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
         logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);
@@ -167,9 +170,12 @@ export class Timekeeper {
   }
 
   /**
-   * Learns the cluster's current time from a leader of an older release, which does not report it. This node
-   * submits two `tick` commands. If the first has an outdated timestamp, the leader appends an entry with its
-   * own time. That entry is applied before the second tick.
+   * Learns the cluster's current time from the Raft log, when the leader runs an older release that cannot be
+   * asked for it.
+   *
+   * This node submits two `tick` commands in a row. If the first has an outdated timestamp, the leader reacts
+   * by appending an entry with the correct time. Waiting for the second ensures that this node has applied
+   * that entry.
    */
   async #learnFromLog(term: number): Promise<void> {
     const { clock, submit } = this.#options;

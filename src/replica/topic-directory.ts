@@ -1,4 +1,7 @@
-/** Adapts the state machine's topics to the `TopicDirectory` interface that topic brokers use. */
+/**
+ * Lets the code that delivers messages to subscribers look up topics in the state machine, through the
+ * `TopicDirectory` interface.
+ */
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicDirectory } from "../topics/topic-selection.js";
@@ -21,9 +24,9 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
 }
 
 /**
- * Returns a lookup of the topics that existed before a snapshot was installed. It omits any topic that may
- * since have been removed automatically for being empty. The subscribers of such a topic keep waiting for it
- * to be created again.
+ * Returns a lookup of the topics that existed before a snapshot was installed, for detecting which were
+ * deleted. It omits topics that may only have been removed automatically for being empty. Their subscribers
+ * should stay subscribed, and wait for the topic to be created again.
  */
 export function topicsBefore(before: PreSnapshotState, now: Machine): Pick<TopicDirectory, "byName"> {
   return {

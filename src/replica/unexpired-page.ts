@@ -6,8 +6,9 @@ import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { MessageStore, ReadPage, ReadQuery } from "../store/message-store.js";
 
 /**
- * The maximum number of store reads for one page. It bounds the work together with `bytesMax`, which expired
- * messages also count against. A page that reaches a bound may be short or empty.
+ * The maximum number of store reads for filling one page of message history. Expired messages are skipped, so
+ * the page may still be short or empty when this limit is reached. The query's `bytesMax` also limits the
+ * work, and includes the skipped messages.
  */
 const READS_MAX = 32;
 const MESSAGES_PER_FURTHER_READ = 1_000;
@@ -24,8 +25,8 @@ export async function unexpiredPage(
     const part = { ...query, after, bytesMax, messagesMax };
     const page = store.readRecent(part) ?? (await store.read(part));
     const now = nowMs();
-    // End the page before a newly found retention gap, because a page can only report a gap that precedes its
-    // messages.
+    // If retention has removed messages after those collected so far, end the page here. A page can only
+    // report messages missing before its first one, so the next page reports these.
     if (messages.length > 0 && page.trimmedThrough > trimmedThrough)
       return { messages, next: after, trimmedThrough };
     trimmedThrough = Math.max(trimmedThrough, page.trimmedThrough);

@@ -1,7 +1,9 @@
 /**
- * Synchronizes the replicated state with this process's connections that hold a presence (a retained message
- * that lasts as long as a connection). Protocol servers report connects and disconnects. Each command is
- * retried until it is committed, so neither event needs a leader to be available.
+ * Tells the cluster which of this process's clients are to be shown as present on a topic. Presence is shown
+ * by a retained message that lasts as long as the client's connection.
+ *
+ * Each connect and disconnect is retried until it is committed, so clients can come and go while the cluster
+ * has no leader.
  */
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
 import type { Identity } from "../base/access/model.js";
@@ -72,9 +74,9 @@ export class PresenceService {
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
   /**
-   * The ids of the presence registrations that never reached Raft, because this node rejected every attempt.
-   * They need no `release-presence` command when their connection closes. Such commands would otherwise pile
-   * up as clients come and go during an outage.
+   * The ids of the requests to show a client as present that this node has never managed to propose to Raft.
+   * The cluster does not know of them, so nothing has to be undone when the client disconnects. That keeps
+   * useless `release-presence` commands from piling up during an outage.
    */
   readonly #unproposed = new Set<number>();
   /**
@@ -115,9 +117,9 @@ export class PresenceService {
   }
 
   /**
-   * Tells the cluster again which of this process's clients are to be shown as present. Called when the
-   * cluster has marked them as gone because it considered the process dead. Also called after installing a
-   * snapshot, in which that may have happened.
+   * Tells the cluster again which of this process's clients are present. The cluster marks them as gone when
+   * it considers the process dead, so call this after that has happened. Also call it after installing a
+   * snapshot, since it may have happened in the skipped log entries.
    */
   holdAgain(): void {
     for (const hold of this.#held.keys()) this.#submit(hold);
@@ -146,8 +148,9 @@ export class PresenceService {
   }
 
   /**
-   * Tells the cluster whether a connection is present (`hold-presence`) or gone (`release-presence`). `hold`
-   * is the id of its registration. A node's commands are applied in order, so the last command wins.
+   * Tells the cluster that a client is present on its topic, or that it is gone if its registration has
+   * ended. `hold` is the id of that registration. Calls may overlap safely, because a node's commands are
+   * applied in the order submitted.
    */
   #submit(hold: number, told: (refusal: ErrorCode | null) => void = () => undefined): void {
     const { broker, autoCreate } = this.#options;

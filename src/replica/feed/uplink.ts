@@ -44,15 +44,18 @@ export interface UplinkOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits: FeedLimits;
-  /** Called with each status of the member, and with `null` when the link is lost. */
+  /**
+   * Called whenever the cluster member that this edge node is connected to reports its status, and with
+   * `null` when that connection is lost.
+   */
   readonly onStatus: (status: MemberStatus | null) => void;
   readonly onProposeAgain: () => void;
   readonly onFailed: (error: Error) => void;
 }
 
 /**
- * The number of heartbeat intervals that an edge waits for its member to find a leader before it tries
- * another member.
+ * How many heartbeat intervals an edge node stays connected to a cluster member that has no leader. After
+ * that, it tries another member.
  */
 const LEADERLESS_BEATS = 4;
 /** The delay between two attempts to connect to a cluster member, as a fraction of the heartbeat interval. */
@@ -73,7 +76,8 @@ export class Uplink {
   #status: MemberStatus | null = null;
   #chunks: Buffer[] = [];
   /**
-   * The number of consecutive heartbeats for which the member has had no leader, or may have been cut off.
+   * For how many heartbeats in a row the connected cluster member has reported that it has no leader, or that
+   * it may have lost contact with the leader.
    */
   #troubledBeats = 0;
   /** The number of connection attempts since a member was last seen to be healthy. */
@@ -129,13 +133,19 @@ export class Uplink {
     return true;
   }
 
-  /** Registers a handler for RPCs that the member sends with `Feeds.ask`. */
+  /**
+   * Registers `answer` as the handler for the RPC `method`, which the connected cluster member can call on
+   * this edge node.
+   */
   handle(method: string, answer: (params: CallParams) => Promise<Partial<LinkResponse>>): void {
     this.#handlers.set(method, answer);
     this.#link?.handle(method, answer);
   }
 
-  /** Sends an RPC to the current member, without retrying. See `Feeds.handle`. */
+  /**
+   * Sends an RPC to the cluster member that this edge node is connected to, without retrying. Rejects with
+   * `not_ready` if there is no connection.
+   */
   async call(method: string, params: CallParams = {}, timeoutMs?: number): Promise<LinkResponse> {
     if (this.#link === null || this.#status === null)
       throw new JangadaError("not_ready", noMember(this.trouble ?? ""));
@@ -143,8 +153,11 @@ export class Uplink {
   }
 
   /**
-   * Sends an RPC, and retries it even across a switch to another member. Resolves once this edge has applied
-   * every entry that the member had applied when it responded. Rejects with `not_ready` after `timeoutMs`.
+   * Sends an RPC to the connected cluster member. A failed call is retried, even if this edge node has
+   * switched to another member. Rejects with `not_ready` after `timeoutMs`.
+   *
+   * The response is returned only when this node has applied the Raft log as far as the responding member
+   * had.
    */
   ask(
     method: string,
@@ -194,8 +207,9 @@ export class Uplink {
   }
 
   /**
-   * Handles a member's rejection of this edge. An edge that already has the state keeps retrying unless the
-   * rejection is permanent, because the members may be getting a new secret or release one at a time.
+   * Handles a cluster member's rejection of this edge node. The node stops if it has never received the
+   * cluster's state, or if the rejection is permanent. Otherwise it keeps trying, because a rejection may be
+   * temporary during a rolling upgrade or a change of the cluster secret.
    */
   #refused(member: string, error: FatalError): void {
     const isFinal =
@@ -207,8 +221,9 @@ export class Uplink {
   }
 
   /**
-   * Logs a failed or lost connection and schedules the next attempt. Each `kind` is rate-limited separately,
-   * so that the line about a lost connection does not hide why reconnecting fails.
+   * Logs that a connection to `member` failed or was lost, and schedules the next attempt. Each `kind` has
+   * its own log rate limit. Otherwise the warning about a lost connection would suppress the next warning,
+   * which says why reconnecting fails.
    */
   #missed(member: string, kind: "unreached" | "refused" | "lost", reason: string): void {
     if (this.#isStopped) return;
@@ -273,7 +288,10 @@ export class Uplink {
     });
   }
 
-  /** Runs `work`, and stops the edge if it throws, because the state may then be partially updated. */
+  /**
+   * Runs `work`, and stops this edge node if `work` throws. The exception may have left the node's copy of
+   * the replicated state half updated.
+   */
   #orFail(work: () => void): void {
     try {
       work();
@@ -305,8 +323,8 @@ export class Uplink {
   }
 
   /**
-   * Applies entries in steps, yielding in between. Clients are then still served and heartbeats still sent
-   * when small entries produce a lot of data.
+   * Applies committed log entries a few at a time, yielding to the event loop in between. Even small entries
+   * can generate a lot of data, so applying all at once could stall clients and heartbeats.
    */
   #apply(entries: readonly CommittedEntry[]): void {
     const { mirror, limits } = this.#options;
@@ -327,9 +345,9 @@ export class Uplink {
     const { isInDoubt = false, cluster } = status;
     this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;
     if (this.#troubledBeats === 0) this.#tries = 0;
-    // If the member reports that it may be cut off from its leader, switch to another member at once. It has
-    // already waited before reporting that. If the other members have been tried and are unhealthy too, stay
-    // connected long enough to read stored messages.
+    // Decide how many heartbeats to wait before leaving an unhealthy cluster member. Leave at once if it
+    // reports lost contact with the leader (`isInDoubt`), since it reports that only after a delay. But if
+    // all other members have been tried too, stay a while, so that stored messages can still be read from it.
     const beatsMax = isInDoubt && this.#tries < members.length - 1 ? 0 : LEADERLESS_BEATS;
     if (status.isPaused) link.close("its disk is full");
     else if (this.#troubledBeats > beatsMax) link.close(cluster.leaderId === "" ? LEADERLESS : BEHIND);

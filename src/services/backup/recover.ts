@@ -30,8 +30,9 @@ import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } fr
 
 const PAGE_BYTES = 8 * 1024 * 1024;
 /**
- * Replica options that tolerate corrupt messages, as a normal startup does. The only surviving member may
- * have some, and reports them once it is running.
+ * Options that let recovery open a store with corrupt message files, as a normal startup does. This member
+ * may hold the only surviving data, so recovery must go ahead. The node reports the corrupt files once it is
+ * running.
  */
 const TOLERATE_DAMAGE = { toleratesDamage: true };
 const NO_BYTES = new Uint8Array(0);
@@ -140,7 +141,8 @@ async function examine(
     for (const entry of page) {
       if (entry.kind === EntryKind.ConfChange) {
         const change = changeOf(entry);
-        // Skip uncommitted removals: a member still counts as a voter until its removal is committed.
+        // Apply each membership change in the log to the member list, except an uncommitted removal. A member
+        // still counts as a voter until its removal is committed.
         if (change !== null && (change.kind !== "remove" || entry.index <= hardState.commit))
           roster = rosterAfter(roster, change);
       } else if (entry.index > machine.appliedIndex && entry.data.length > 0)

@@ -70,8 +70,9 @@ async function extractBackup(
     await replica.restore(snapshot);
     await nodeDisk.removeTree(dir);
     await beginNewCluster(replica, meta.term);
-    // Include the state hash in the marker, because two releases might restore one backup to different
-    // states.
+    // Record the backup's id and a hash of the restored state. The new cluster's id is derived from both. If
+    // two releases restore the same backup to different states, their nodes therefore refuse to form a
+    // cluster.
     await writeMark(join(groupDir, NAMES.restored), `${reader.id}-${replica.machine.stateHash()}`);
     return contentsOf(replica.machine);
   });

@@ -53,7 +53,8 @@ export async function takeBackup(
         write: (name, bytes) => writer.write(name, bytes),
         async link(name, path, bytes) {
           await copy(path, bytes, (chunk) => writer.write(name, chunk));
-          // Report 0 bytes as already verified, so that the store checks the whole file.
+          // The return value is the offset from which the message store checks this file for corruption.
+          // Copying has verified nothing, so have it check from the start.
           return 0;
         },
       })

@@ -26,8 +26,9 @@ export class ConsumerService {
   }
 
   /**
-   * Starts maintenance and push delivery. Call this only after the node has caught up and determined whether
-   * its data directory is a copy, because nothing may be pushed before then.
+   * Starts the consumers' background work, including delivery to webhooks and bridges. Nothing may be
+   * delivered from outdated state. So call this only after the node has caught up with the Raft log, and has
+   * checked whether it was started from a copied data directory.
    */
   start(): void {
     this.#isRunning = true;
@@ -40,7 +41,10 @@ export class ConsumerService {
     this.#sender.close();
   }
 
-  /** Handles an effect from the state machine. Must be called for every effect. */
+  /**
+   * Reacts to an event produced by applying a log entry, if it changes a consumer or assigns messages to a
+   * pull request on this process. Call this for every such `Effect`; the other kinds are ignored.
+   */
   happened(effect: Effect): void {
     if (effect.kind === "leased" && isSameOwner(effect.to, this.#parts.self())) this.pulls.leased(effect);
     if (effect.kind !== "consumer-changed") return;

@@ -19,8 +19,8 @@ export interface JobDelivery {
   /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
   /**
-   * Set if the message is delivered on its own because its previous lease expired, so it may be crashing
-   * workers.
+   * Set if this message is delivered alone instead of in a batch. That happens when its last delivery was not
+   * acknowledged in time, because the message may have crashed the worker that received it.
    */
   readonly isAlone?: true;
 }

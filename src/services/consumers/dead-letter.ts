@@ -20,19 +20,21 @@ export function letterOf(
 ): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;
   const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
-  // A dead letter has extra properties that say where it came from. If the failed message is itself a dead
-  // letter, these may exceed the size limit, and are then stripped. Otherwise two consumers that read each
-  // other's dead letters would grow the properties without bound.
+  // Each time a message becomes a dead letter, properties that describe its origin are appended. Two
+  // consumers that fail on each other's dead letters would repeat that forever. So once the properties exceed
+  // the size limit, remove the previous origin before appending the new one.
   const isTooLong = properties.length > limits.messagePropertiesBytesMax;
   const own = readMessageProperties(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );
   const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
-  // Keep the expiry time only for a request (a message with a Response Topic) or a retried dead letter. The
-  // latter has an expiry only if it is a request or its payload has been erased.
+  // Decide whether the message should still expire if its dead letter is retried. A request (a message with a
+  // Response Topic) keeps its expiry time, and other messages lose it. A message that has been a dead letter
+  // before keeps whatever expiry it still has.
   const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
-  // The expiry is stored as a user property after the publisher's own. If the publisher's last property
-  // happens to have the same name, append ours even without an expiry, so that the two are not confused.
+  // The dead letter stores the expiry time as a user property after the publisher's properties. If the
+  // publisher's last property has the same name, it would be misread as the expiry. In that case, append the
+  // expiry property even for a message that never expires.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
   const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
   const userProperties = [...own.userProperties, ...expiry, ...origin];

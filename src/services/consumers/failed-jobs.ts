@@ -53,8 +53,9 @@ export interface FailedJobPageQuery<Row> {
 
 const LETTERS_AT_ONCE = 1_000;
 /**
- * The maximum number of store reads per page of dead letters. A page may end early, because long runs of
- * stored dead letters may have been discarded and yield no rows.
+ * The maximum number of store reads for listing one page of dead letters. Discarded dead letters stay in the
+ * store and must be skipped, so filling a page could take many reads. At this limit, a shorter page is
+ * returned.
  */
 const READS_MAX = 50;
 
@@ -92,8 +93,8 @@ async function failingJobs(
 }
 
 /**
- * Returns a page of failing jobs, ordered by job number. A job whose message was removed by retention is
- * omitted, and is counted as lost on its next attempt.
+ * Returns a page of the messages that a consumer has failed to process and is still retrying, in the order in
+ * which they were queued. Messages that retention has removed are omitted.
  */
 export async function failingPage<Row>(
   search: FailedJobSearch,
@@ -158,8 +159,9 @@ async function jobAt(search: FailedJobSearch, position: number): Promise<Consume
 }
 
 /**
- * Returns the current status of a dead letter: the letter itself if it is still dead, its job if it was
- * redriven and is leased or failing, and otherwise `null`.
+ * Looks up what has become of a stored dead letter. Returns it as a dead letter if it still is one. If it was
+ * sent back for another try and is being delivered or failing again, the result includes that delivery state.
+ * Otherwise returns `null`.
  */
 async function fateOf(search: FailedJobSearch, letter: StoredMessage): Promise<FailedJob | null> {
   if (search.consumer().isDead(letter.position)) return ofLetter(search, letter);
@@ -186,14 +188,15 @@ function positionOf({ broker }: FailedJobSearch, id: string): number {
 export async function findJob(search: FailedJobSearch, id: string): Promise<FailedJob> {
   const { broker } = search;
   const position = positionOf(search, id);
-  // Check that the id round-trips: after a restore, a lost message's id maps to another message's position.
+  // Check that the message at `position` really has this event id. If the original was lost when a backup was
+  // restored, its id resolves to the position of a different message.
   const isExact = broker.eventId(position) === id;
   const job = isExact ? await jobAt(search, position) : undefined;
   const message = job === undefined ? null : await broker.messages.at(job.topicId, position);
   if (job !== undefined && message !== null) return ofJob(search, job, message);
 
-  // Scan the dead letters from this position onward. A dead letter is always written after its original
-  // message, so the scan finds it by either id.
+  // `id` may identify a dead letter or the original message that failed. A dead letter is always stored after
+  // its original, so in both cases it is enough to scan the dead letters from `position` onward.
   const text = Buffer.from(id);
   const isOfId = (letter: StoredMessage): boolean =>
     Buffer.from(letter.properties).includes(text) &&
@@ -209,9 +212,9 @@ export async function findJob(search: FailedJobSearch, id: string): Promise<Fail
 }
 
 /**
- * Returns the `target` that identifies a job or dead letter in a `SteerJobCommand`. A dead letter's target
- * includes the position of the previous letter, so that the state can store adjacent resolved letters as one
- * range.
+ * Returns the reference to a failed message for the command that retries or discards it (`SteerJobCommand`).
+ * For a dead letter, it includes the position of the preceding dead letter. The state machine needs that to
+ * record consecutive handled dead letters compactly, as one range.
  */
 export async function steerTargetOf(
   { broker }: FailedJobSearch,

@@ -1,6 +1,6 @@
 /**
- * Reads a consumer's next jobs from the leader's message store, and builds the commands that add them to the
- * consumer's job table.
+ * Reads a consumer's next messages from the leader's message store, and builds the Raft commands that add
+ * them to the consumer's delivery queue.
  */
 
 import { limits } from "../../base/limits/limits.js";
@@ -26,8 +26,9 @@ const LANES_MAX = 256;
 const PAGES_MAX = 16;
 
 /**
- * Reads the next page of the consumer's backlog, or of its redriven dead letters if `isRedrive` is set.
- * Returns the command that adds the page's jobs, or `null` if there is nothing to add.
+ * Reads the consumer's next page of stored messages, and returns the command that queues them for delivery,
+ * or `null` if none are needed. With `isRedrive`, it reads the dead letters that were sent back for another
+ * try instead.
  */
 export async function readFill(
   parts: ConsumerParts,
@@ -45,8 +46,8 @@ export async function readFill(
     messagesMax: Math.min(wanted, limits.catchUpPageMessagesMax),
     bytesMax: limits.fillBytesMax,
   });
-  // Do not advance an unauthorized consumer. It would skip every message, but its backlog must be preserved
-  // until it is granted access.
+  // Do not move the read position of a consumer that lacks read permission. All messages just read would be
+  // filtered out and skipped for good, but they must be delivered once permission is granted.
   if (consumer.isUnauthorized) return null;
   return {
     kind: "fill",
@@ -72,9 +73,9 @@ interface LaneRead {
 }
 
 /**
- * Finds the topics that have few messages left in the consumer's delivery queue, and reads their next
- * messages from the store. Returns the command that queues them, or `null` if there is nothing to submit.
- * Topics at nearby positions share a read.
+ * Refills the consumer's delivery queue for the topics that have few messages left in it. Reads their next
+ * messages from the store, several topics at a time. Returns the command that queues those messages, or
+ * `null` if there is nothing to submit.
  */
 export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promise<FillLanesCommand | null> {
   const { number, revision, laneMax, cursor } = consumer;
@@ -113,9 +114,9 @@ export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promi
 }
 
 /**
- * Returns whether retention has removed any of a topic's messages from position `bookmark.position` to
- * `through`. Also returns true if the topic no longer exists, because a topic expires only after retention
- * has removed all its messages.
+ * Returns whether retention has removed any of a topic's messages between the positions `bookmark.position`
+ * and `through`. A topic that no longer exists counts as true: topics are removed automatically only after
+ * retention has emptied them.
  */
 function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: LaneRead): boolean {
   const topic = machine().topics.byId(bookmark.topicId);
@@ -130,8 +131,8 @@ function filtersOf(filters: readonly string[]): FilterSet {
 }
 
 /**
- * Returns the selection `topics` without the topic ids in `excluded`. The store's topic index then lets a
- * read skip a long backlog of the excluded topics.
+ * Returns the selection `topics` without the topic ids in `excluded`. Excluding them before a read is faster
+ * than filtering its result, because the store can skip their messages by using its index.
  */
 function without(topics: TopicSelection, excluded: ReadonlyMap<number, unknown>): TopicSelection {
   if ("ids" in topics) return { ids: topics.ids.filter((id) => !excluded.has(id)) };

@@ -10,8 +10,9 @@ import type { ConsumerParts } from "./parts.js";
 type JobLocation = Pick<Lease, "topicId" | "position" | "isRedriven">;
 
 /**
- * Reads a page of messages from the store. Rejects with `not_ready` unless the store was complete for the
- * whole read, so the caller can be sure that a missing message has been deleted.
+ * Reads a page of messages from the store. Rejects with `not_ready` if this node lacks some of the cluster's
+ * messages, or installs a snapshot during the read. A message that is absent from a returned page has
+ * therefore really been deleted.
  */
 export async function readPage(parts: ConsumerParts, query: ReadQuery): Promise<ReadPage> {
   const { store, hasMessages, machine } = parts;
@@ -44,8 +45,8 @@ export async function readJobs(
     const foundBefore = found.size;
     for (const message of messages) if (wanted.has(message.position)) found.set(message.position, message);
     rest = rest.filter(({ position }) => position > next);
-    // Limit the next read to twice the number of wanted messages that this one found. Messages being retried
-    // may be far apart in the store, and each would otherwise cost a large read.
+    // Adapt the size of the next read: twice as many messages as were useful in this one. If the wanted
+    // messages are far apart in the store, as retries often are, large reads would mostly load unwanted ones.
     messagesMax = Math.max(1, 2 * (found.size - foundBefore));
   }
   return found;
@@ -62,9 +63,13 @@ export function hasExpired({ clock }: ConsumerParts, { expiresAtMs }: StoredMess
 }
 
 /**
- * Decides what to do with a leased job after its message has been read. Returns the message to deliver, an
- * outcome with which the node itself acknowledges the job, or `null` if the lease has ended. The consumer's
- * filters and permissions are checked again, because they may have changed since the job was added.
+ * Checks, just before delivery, whether a consumer should still get a message. Returns the message if so, and
+ * otherwise:
+ *
+ * - "release" if the consumer is paused or has lost its permission.
+ * - "skip" if the message has expired, or the consumer no longer reads its topic.
+ * - "lost" if the message is no longer stored.
+ * - `null` if `lease`, the right to deliver the message, has ended.
  */
 export function evaluateLease(
   parts: ConsumerParts,

@@ -1,6 +1,6 @@
 /**
- * Consumer maintenance that needs the message store and runs on the leader: fills each consumer's job table
- * from its backlog, and writes its dead letters.
+ * The leader's background work for consumers: it refills their delivery queues with stored messages, and
+ * writes their dead letters. Both tasks need to read the message store.
  */
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { JangadaError } from "../../base/errors.js";
@@ -88,9 +88,8 @@ export class ConsumerMaintenance {
   }
 
   /**
-   * Reads a consumer's next messages from the store, and submits commands that queue them for delivery. The
-   * commands are built one after another, because each is valid only for the queue as it was when the
-   * messages were read.
+   * Reads a consumer's next messages from the store, and submits commands that queue them for delivery. Each
+   * command is applied before the next is built, because it changes the queue on which the next one is based.
    */
   async #fill(consumer: Consumer): Promise<void> {
     const parts = this.#parts;
@@ -99,8 +98,8 @@ export class ConsumerMaintenance {
     for (const isRedrive of [true, false]) {
       if (consumer.wanted === 0) return;
       if (!this.#mayGrow(consumer)) {
-        // There is no memory for more of the backlog. Do not throw if some topics got new messages above,
-        // because the retry delay after an error would slow those topics down.
+        // There is no memory to queue more messages. Throwing makes the consumer wait before its next refill,
+        // so do not throw if the refill of individual topics (`lanes`) is still making progress.
         if (lanes !== null) return;
         throw new JangadaError("memory_full", JOBS_MEMORY_FULL);
       }
@@ -110,9 +109,9 @@ export class ConsumerMaintenance {
   }
 
   /**
-   * Returns whether there is memory to queue more messages for delivery to this consumer. Up to the normal
-   * queue size, there always is. Beyond it, the consumer may use half of the memory that all other state
-   * leaves free, so the largest consumer stops growing first.
+   * Returns whether this consumer's delivery queue may grow. Up to its normal size, it always may. Beyond
+   * that, it must use less memory than is still free. When memory runs low, the consumer with the largest
+   * queue therefore stops growing first.
    */
   #mayGrow({ isPastWindow, memoryBytes }: Consumer): boolean {
     return !isPastWindow || memoryBytes < this.#parts.spareBytes();

@@ -1,4 +1,7 @@
-/** The node facilities that consumer pulls, pushes and maintenance depend on. */
+/**
+ * The dependencies of the code that delivers messages to consumers, such as the node's broker, message store
+ * and clock.
+ */
 import type { Identity } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -30,7 +33,10 @@ export interface ConsumerParts {
   readonly hasMessages: () => boolean;
   /** Returns the memory available for replicated state on the member that has the least left. */
   readonly spareBytes: () => number;
-  /** Returns the owner id that identifies this process in the replicated state. */
+  /**
+   * Returns the id under which the replicated state records this process as the owner of sessions and
+   * consumers.
+   */
   readonly self: () => SessionOwner;
   readonly isLeader: () => boolean;
   /**

@@ -23,8 +23,9 @@ const LEADER_WAIT_MS = 2_000;
 interface Running extends PullRequest {
   readonly consumer: number;
   /**
-   * How many messages to lease next for this pull request. It grows whenever all leased messages had to be
-   * skipped, so that a long run of expired messages is cleared in few commits.
+   * How many messages to take from the consumer's queue in the next attempt to serve this pull request. It
+   * grows when none of the previous ones could be delivered, for example because they had expired. Skipping
+   * many expired messages then needs few Raft commits.
    */
   asks: number;
   isCancelled: boolean;
@@ -33,20 +34,23 @@ interface Running extends PullRequest {
    * `askAgain`), instead of timing out.
    */
   isInterrupted: boolean;
-  /** Cancels the pull's current wait for leases. */
+  /** Stops this pull request from waiting for messages. */
   withdraw: Cancel;
 }
 
 export class Pulls implements ConsumerPort {
   readonly #parts: ConsumerParts;
-  /** The callbacks of the pulls that are waiting for leases, keyed by pull number. */
+  /**
+   * The pull requests that are waiting for messages, keyed by request number. Each callback receives the
+   * messages that the state machine assigns to its request.
+   */
   readonly #waiting = new Map<number, (leases: readonly Lease[]) => void>();
   /** The callbacks to run after each change to a consumer, keyed by consumer number. */
   readonly #watchers = new Map<number, Set<() => void>>();
   #lastPull = 0;
   /**
-   * A counter that `askAgain` increments to make all waiting pull requests resubmit themselves to the state
-   * machine.
+   * Incremented when the state machine may have lost track of the pull requests that are waiting for
+   * messages. Each request notices the new value and submits itself again.
    */
   #round = 0;
 
@@ -96,7 +100,10 @@ export class Pulls implements ConsumerPort {
     return result.kind === "acked" ? result.stale.flatMap((at) => ackRequests[at]?.receipt ?? []) : [];
   }
 
-  /** Hands newly leased jobs to the pull waiting on this process, or releases them if that pull has ended. */
+  /**
+   * Called when the state machine has assigned messages to one of this process's pull requests. Passes them
+   * to that request, or returns them to the consumer's queue if the request has already ended.
+   */
   leased({ consumer, pull, leases }: Extract<Effect, { kind: "leased" }>): void {
     const take = this.#waiting.get(pull);
     if (take === undefined) this.#release(consumer, leases);
@@ -112,9 +119,9 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * Resubmits every pull request that is waiting for messages, with its remaining timeout. This is needed
-   * when the requests may have been lost. The state machine skips those of a process that it considers down,
-   * and an installed snapshot does not show which ones were served.
+   * Resubmits every pull request that is waiting for messages, with its remaining timeout. Call this after
+   * the cluster has considered this process down, because the state machine then skips its requests. Also
+   * call it after installing a snapshot, which does not show which requests were served.
    */
   askAgain(): void {
     this.#round += 1;
@@ -122,8 +129,9 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * Converts a worker's acknowledgement to its form in the `ack` command. A receipt from before a restore, or
-   * from a deleted consumer of the same name, maps to job 0, which never exists.
+   * Converts a worker's acknowledgement into an entry of the `ack` command. The receipt may be obsolete,
+   * because a backup was restored or the consumer was recreated since. The entry then gets the unused job
+   * number 0, so that it cannot acknowledge the wrong message.
    */
   #ackOf(consumer: number, { receipt: text, outcome, afterMs, reason = "" }: AckRequest): JobAcknowledgement {
     const { streamTag, consumers } = this.#parts.machine();
@@ -160,7 +168,10 @@ export class Pulls implements ConsumerPort {
     return [];
   }
 
-  /** Returns the pull's consumer. Throws if it was deleted or the worker may no longer pull from it. */
+  /**
+   * Returns the consumer that a pull request reads from. Throws if the consumer has been deleted, or if the
+   * requesting client may no longer pull from it.
+   */
   #present({ consumer: number, identity }: Running): Consumer {
     const { consumers, access } = this.#parts.machine();
     const consumer = consumers.byNumber(number);
@@ -172,8 +183,9 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * Submits one `pull` command and resolves with its leases, which arrive either in the command's result or
-   * as an effect of a later log entry.
+   * Asks the state machine for a consumer's next messages with one `pull` command, and resolves with the
+   * leases that reserve them for this request. If no message is ready, it waits up to `waitMs` for a later
+   * log entry to provide some.
    */
   #ask(
     running: Running,

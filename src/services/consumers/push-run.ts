@@ -1,6 +1,6 @@
 /**
- * Pushes one consumer's messages to its endpoint, one request per message. The state machine decides which
- * jobs are leased and which failures count as attempts.
+ * Delivers one consumer's messages to its webhook endpoint, one request per message. The state machine
+ * decides which messages to send next, and whether a failure uses up one of a message's delivery attempts.
  */
 
 import { limits } from "../../base/limits/limits.js";
@@ -26,9 +26,9 @@ import { Throttle } from "./throttle.js";
 const CONSUMER_RATIO_MAX = 1 / 4;
 
 /**
- * While a webhook endpoint is down, new messages are still tried, because it may accept one that it has not
- * seen yet. The pause between these attempts is 1% of the outage's duration so far, kept within these two
- * bounds.
+ * The bounds of the pause between sending new messages to a webhook endpoint that seems to be down. New
+ * messages are still tried, because the errors may be specific to the earlier ones. Within the bounds, the
+ * pause is 1% of the outage's duration so far.
  */
 const FIRST_TRY_GAP_MS_MIN = 50;
 const FIRST_TRY_GAP_MS_MAX = 1_000;
@@ -39,8 +39,9 @@ const FIRST_TRY_GAP_MS_MAX = 1_000;
 const BURST_MS = 20;
 
 /**
- * The interpreted result of a push. "retry" is a failure that always counts as a delivery attempt. For
- * "failed", the state machine decides whether it counts.
+ * The outcome of sending one message to a webhook endpoint. "retry" and "failed" both mean that the message
+ * was not accepted. "retry" always uses up one of its limited delivery attempts, while "failed" leaves that
+ * decision to the state machine.
  */
 interface Verdict {
   readonly kind: "done" | "retry" | "failed" | "down" | "gone";
@@ -63,7 +64,7 @@ export class Load {
   }
 }
 
-/** The state shared by all `PushRun` instances of a node. */
+/** What all webhook consumers on a node share, such as the sender and the count of requests in flight. */
 export interface Shared {
   readonly parts: ConsumerParts;
   readonly sender: PushSender;
@@ -79,8 +80,9 @@ export class PushRun {
   /** The cancel functions of the jobs being read, sent or acknowledged, keyed by job number. */
   readonly #busy = new Map<number, Cancel>();
   /**
-   * The numbers of the jobs whose push found the endpoint down, oldest first. They are retried after all
-   * other jobs, so that an error specific to one message cannot block the rest.
+   * The job numbers of the messages whose last request ended as if the webhook endpoint were down, oldest
+   * first. The message itself may have caused that error, so these are retried last, where they cannot block
+   * the others.
    */
   readonly #bounced = new Set<number>();
   /**
@@ -96,8 +98,9 @@ export class PushRun {
   /** Cancels the backoff timer before the next attempt, or is `null` when not backing off. */
   #cancelPause: Cancel | null = null;
   /**
-   * A counter incremented on each backoff, so that concurrent pushes that fail together cause only one
-   * backoff.
+   * How many times this consumer has backed off from its endpoint. A request's failure causes no further
+   * backoff if this number changed while it was in flight. Requests that fail together therefore cause only
+   * one.
    */
   #round = 0;
   #isStopped = false;
@@ -308,8 +311,9 @@ export class PushRun {
     if (consumer === undefined || (round !== this.#round && kind !== "gone")) return;
     const hasOtherFailed = this.#lastFailed !== 0 && this.#lastFailed !== number;
     this.#lastFailed = kind === "failed" ? number : 0;
-    // A `Retry-After` header normally delays only the message that failed. If two different messages fail in
-    // a row, it delays all of the consumer's messages.
+    // Decide whether to pause all requests to the endpoint. A `Retry-After` header normally delays only the
+    // message that failed. But two different messages failing in a row suggest a problem with the endpoint,
+    // so the header then delays all messages.
     const isPaused =
       kind === "failed" ? hasOtherFailed && retryAfterMs !== undefined : kind === "down" || kind === "gone";
     if (!isPaused) {
@@ -345,8 +349,9 @@ export class PushRun {
   }
 
   /**
-   * Submits an acknowledgement and retries until it is committed, because the state machine never expires the
-   * lease of a pushed job.
+   * Reports the outcome of a webhook request to the cluster, and retries until that is committed. The state
+   * machine has no timeout for these deliveries, so a lost report would leave the message in progress
+   * forever.
    */
   async #ack(ack: JobAcknowledgement): Promise<void> {
     const { parts } = this.#shared;

@@ -1,7 +1,9 @@
 /**
- * Runs push consumers (webhooks and bridges) while this node is the leader. Each consumer is claimed first,
- * which ends the previous owner's leases and makes the state machine ignore that owner's acknowledgements.
- * The state machine then leases every ready job to this process.
+ * Runs the consumers that push messages to webhooks and MQTT bridges, while this node is the leader.
+ *
+ * The process first records itself in the Raft log as each consumer's owner. From then on, the state machine
+ * assigns the consumer's messages to this process, including those that the previous owner had not finished.
+ * Late acknowledgements from that owner are ignored.
  */
 import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
 import { isSameOwner } from "../../state-machine/effects.js";
@@ -10,8 +12,8 @@ import { Load, PushRun, type Shared } from "./push-run.js";
 import type { PushSender } from "./sender.js";
 
 /**
- * A running push consumer. It runs from when this process claims the consumer until another process takes
- * over or a configuration change stops it.
+ * A webhook consumer or MQTT bridge that is delivering messages from this process. It runs until another
+ * process takes over or a configuration change stops it.
  */
 export interface Running {
   /**
@@ -37,8 +39,9 @@ export class Pusher {
   }
 
   /**
-   * Starts, updates or stops push delivery for a consumer. Called after every change to a consumer, and for
-   * all consumers when the leader changes.
+   * Starts, updates or stops delivery to a consumer's webhook or bridge, to match the replicated state.
+   * `number` is the consumer's id. Called after every change to a consumer, and for all consumers when the
+   * leader changes.
    */
   look(number: number): void {
     const { self } = this.#shared.parts;

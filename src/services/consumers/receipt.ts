@@ -1,7 +1,9 @@
 /**
- * Formats and parses receipts, the tokens that identify a lease to clients:
- * `<stream tag>.<consumer>.<job>.<lease>`. The stream tag invalidates receipts issued before a restore, after
- * which the numbers are reused.
+ * Formats and parses receipts, the tokens with which clients acknowledge pulled messages:
+ * `<stream tag>.<consumer>.<job>.<lease>`.
+ *
+ * The last three parts are numbers, which may be reused after a backup is restored. The stream tag is a
+ * random id that changes on a restore, so an old receipt cannot acknowledge the wrong message.
  */
 import { JangadaError } from "../../base/errors.js";
 import type { Lease } from "../../state-machine/effects.js";

@@ -34,11 +34,12 @@ export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
 export type PushOutcome =
   | { readonly kind: "done" }
   /**
-   * The endpoint did not accept this message. The kind is "refused" if the cause may affect every message: a
-   * closed connection, or a response typical of a proxy or a wrong secret. Otherwise it is "failed".
+   * The endpoint did not accept this message. "refused" means that any message might have failed: the
+   * connection closed, or the response suggests a proxy error or a wrong secret. "failed" covers all other
+   * cases.
    *
-   * The state machine decides whether this uses up a delivery attempt. For a consumer with its own retry
-   * settings, "failed" always does.
+   * "failed" always uses up one of the message's delivery attempts if the consumer has custom retry settings.
+   * In the other cases, the state machine decides whether it does.
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }

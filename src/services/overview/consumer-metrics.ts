@@ -95,8 +95,8 @@ export function registerConsumerMetrics(
     async () => {
       const consumers = named();
       const table = await counted();
-      // `size` is the exact number of messages queued for delivery. The count in `table` may date from an
-      // earlier scrape, so use it only if more messages or retried dead letters are waiting in the store.
+      // If all of a consumer's unfinished messages are in its delivery queue, the queue's `size` is its exact
+      // lag. Use the count in `table`, which may be outdated, only if more messages are waiting in the store.
       return consumers.map(({ name, size, backlog, redrive }) => {
         const more = backlog === null && redrive === null ? 0 : (table.get(name)?.lag ?? 0);
         return [name, Math.max(size, more)] as const;

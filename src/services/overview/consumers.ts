@@ -1,5 +1,6 @@
 /**
- * Pure functions that derive consumer health from the replicated state: states, overview rows and problems.
+ * Pure functions that report the health of consumers for GET /overview. They derive each consumer's status,
+ * table row and warnings from the replicated state.
  */
 
 import { formatCount, formatSpan } from "../../../common/format.js";

@@ -30,7 +30,10 @@ const COUNTERS = {
 };
 const TIMINGS = ["publish", "delivery", "log_append"] as const;
 
-/** Reads this process's counters and gauges. Each histogram bucket becomes a counter, such as `publish 3`. */
+/**
+ * Reads this process's counters and gauges. Each bucket of a latency histogram is returned as a separate
+ * counter. For example, `publish 3` is bucket 3 of the publish latency histogram.
+ */
 async function figuresOf({ metrics, clientCount }: HistorySources): Promise<ProcessStats> {
   const counters: Record<string, number> = {};
   for (const [name, metric] of Object.entries(COUNTERS))

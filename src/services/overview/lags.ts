@@ -63,8 +63,8 @@ interface Reader {
   readonly cursors: Cursors;
   readonly isOffline?: boolean;
   /**
-   * The number of messages that count toward the subscriber's lag in addition to its unread ones, such as
-   * messages that were sent but not acknowledged.
+   * The number of messages to add to the subscriber's unread count to get its lag. For example, messages that
+   * were sent to it but are not acknowledged yet.
    */
   readonly more: number;
   /**
@@ -75,8 +75,8 @@ interface Reader {
 }
 
 /**
- * A consumer's lag is computed by adding and subtracting several message counts, and this describes one of
- * them. It counts the stored messages after the positions in `cursors`. `name` is the consumer's name.
+ * One term of the sum that gives the lag of the consumer `name`. Its value is the number of stored messages
+ * after the read positions in `cursors`. `sign` says whether it is added or subtracted.
  */
 interface Term {
   readonly name: string;
@@ -286,7 +286,10 @@ function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
   return cursors;
 }
 
-/** The maximum number of per-topic backlogs (bookmarks) that are counted in one consumer's lag. */
+/**
+ * A consumer keeps a separate read position (a bookmark) for each topic on which it has fallen behind. At
+ * most this many of those topics are examined when its lag is computed.
+ */
 const BOOKMARKS_MAX = 4_096;
 
 function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer): readonly Term[] {
@@ -302,7 +305,8 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
       settings.user === "" || isUnauthorized ? ALL_PERMISSIONS : permissionsOfUser(access, settings.user);
     const filters = settings.filters.flatMap((filter) => permissions.within(filter) ?? filter);
     add(1, filters, backlog.after);
-    // Subtract the consumer's own dead letters, which it receives only when they are redriven.
+    // If the consumer's filters match its own dead-letter topic, the count above includes those dead letters.
+    // Subtract them, because they are not delivered to it unless someone asks for a retry.
     if (filters.some((filter) => filterMatches(filter, dead))) add(-1, [dead], backlog.after);
   }
   if (consumer.bookmarks.size > 0) {

@@ -71,8 +71,8 @@ export class NodeMetrics {
     const gauges = await read(
       (name, isGauge) => withGauges && isGauge && (SUMMED.test(name) || HIGHEST.test(name)),
     );
-    // Read the counters last: gauges can be slow to read, and a later response must never contain older
-    // totals.
+    // Read the counters after the gauges, which can be slow. Otherwise a slow response could arrive after a
+    // newer one with older counter values, and the counters would seem to decrease.
     const counters = await read(
       (name, isGauge) => !isGauge && !OF_MEMBERS.test(name) && !COUNTED_ALIKE.test(name),
     );

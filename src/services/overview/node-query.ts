@@ -5,8 +5,8 @@
 import { isEdge, nodeOfWorker } from "../../state-machine/effects.js";
 
 /**
- * The transport for queries between the processes that serve clients: members, edges and workers. A process
- * is addressed by the name that it has as a session owner.
+ * Sends queries between the processes that serve clients: cluster members, edge nodes and worker processes.
+ * Each process is addressed by the name under which the replicated state knows it.
  */
 export interface NodeLinks {
   readonly self: () => string;

@@ -1,6 +1,6 @@
 /**
- * Builds the cluster overview from the reports of all members, edges and workers. Between requests, it only
- * takes one sample per interval.
+ * Builds the response of GET /overview by querying every process in the cluster. The work is done on request.
+ * In the background, only message rates and latencies are sampled periodically.
  */
 
 import { systemScheduler } from "../../../common/scheduler.js";
@@ -151,8 +151,8 @@ export class Overview {
   }
 
   /**
-   * Builds this process's part of the overview. `now` and `clientCount` include a member's workers, and the
-   * other fields cover only this process.
+   * Builds this process's contribution to GET /overview. In the result, the current rates (`now`) and
+   * `clientCount` include the node's worker processes. All other fields describe this process alone.
    */
   async nodeReport(): Promise<NodeReport> {
     const { clients, meters, ownProblems } = this.#sources;

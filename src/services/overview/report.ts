@@ -210,5 +210,8 @@ export function clientKey({ id, edge }: Pick<ClientName, "id" | "edge">): string
   return `${id}\n${edge}`;
 }
 
-/** What a service adds to the overview. */
+/**
+ * The warnings, and optionally the retention statistics, that one of a node's services contributes to GET
+ * /overview.
+ */
 export type OverviewSection = Pick<OverviewReport, "problems"> & Partial<Pick<OverviewReport, "retention">>;

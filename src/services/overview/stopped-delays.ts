@@ -1,6 +1,7 @@
 /**
- * Finds the schedules and delayed messages that will be dropped when they are due. Their due times advance
- * normally, so the problem is otherwise invisible.
+ * Finds the scheduled and delayed messages that cannot be published when they are due, because their topic
+ * was deleted or their publisher lost permission. They still show a normal next due time, so an operator
+ * would not notice otherwise.
  */
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { Clock } from "../../base/runtime/clock.js";

@@ -18,8 +18,9 @@ type Reader = { readonly cursors: Cursors };
 const NOTHING: Unread = { messages: 0, isExact: true, inflow: 0 };
 const UNKNOWN: Unread = { messages: 0, isExact: false, inflow: 0 };
 /**
- * The maximum total length of the filters in one query, which keeps it well below the frame size limit. The
- * unread messages of subscribers that do not fit are not counted.
+ * The maximum total length of the topic filters in one request to count unread messages. It keeps the request
+ * well below the size limit for messages between processes. Subscribers whose filters do not fit get no
+ * count.
  */
 const FILTER_LENGTHS_MAX = 2 * 1024 * 1024;
 /** The estimated number of characters that the cursor and JSON punctuation add to each filter in a query. */

@@ -1,9 +1,9 @@
 /**
- * Counts the stored messages after a cursor that match a set of filters.
+ * Counts a subscriber's unread messages: those that match its topic filters and come after its read position.
  *
- * A topic that lies entirely before or after the cursor is counted from memory. For any other topic, one read
- * finds the offset of its first unread message, which stays valid until the cursor moves. Large sets of
- * topics are sampled, and reads stop at a deadline. In both cases the count is marked as an estimate.
+ * A topic that is entirely read or entirely unread is counted from memory. A partly read topic needs one
+ * store read to find its first unread message, and the result is cached. If there are too many topics, or the
+ * reads take too long, the count is estimated and marked as such.
  */
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -68,9 +68,9 @@ const PICKS_PER_COHORT = 65_536;
 const PICKS_MIN = 16;
 const PICKS_MAX = 1_024;
 /**
- * The topics that match a filter are normally looked up by name, which fails if the filter is too broad.
- * After this many failures, the remaining filters are matched in a single scan of all topics, which is
- * cheaper.
+ * How many broad topic filters are tried in the index of topic names before giving up on it. A filter that is
+ * too broad for the index needs a scan of all topics anyway. After this many, it is cheaper to match all
+ * remaining filters in that same scan.
  */
 const WIDE_FILTERS_MAX = 16;
 const READING_MS = 500;
@@ -79,7 +79,10 @@ const OFFSETS_MAX = 250_000;
 
 export class UnreadCounter {
   readonly #sources: UnreadSources;
-  /** Caches the offset of the first unread message, keyed by topic id and cursor. */
+  /**
+   * Caches where a subscriber's unread messages begin in a topic, as an offset within that topic. The key is
+   * the topic id plus the subscriber's read position.
+   */
   readonly #offsets = new Map<string, number>();
 
   constructor(sources: UnreadSources) {

@@ -36,13 +36,14 @@ const numbers = z.record(z.string(), z.number());
 const figures = z.object({ counters: numbers, gauges: numbers });
 
 /**
- * How long to wait for a worker before using its previous statistics. The node may itself be responding to a
- * query, which times out after two seconds.
+ * How long to wait for a worker process's statistics before using its previous ones. This must be well below
+ * two seconds, because another node may be waiting for the totals and gives up after that long.
  */
 const TIMEOUT_MS = 1_000;
 /**
- * The number of recently departed workers whose totals are still tracked by name. A worker that was only
- * frozen returns with its totals, which must not be counted twice.
+ * For how many vanished worker processes the counters are kept separately, before being merged into one
+ * total. A worker that was only frozen may come back and report its counters again. They must then replace
+ * its old ones, or they would be counted twice.
  */
 const ABSENT_MAX = 16;
 

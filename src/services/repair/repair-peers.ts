@@ -18,7 +18,8 @@ export interface RepairPeersOptions {
   readonly nodeId: string;
   readonly raft: RaftNode;
   /**
-   * Returns the message store's repair interface, or `undefined` while this member is missing its messages.
+   * Returns the part of the message store that supplies intact data to peers with corrupt files. Returns
+   * `undefined` while this member's own copy of the messages is missing.
    */
   readonly repairs: () => Repairs | undefined;
   readonly isDamaged: () => boolean;
@@ -36,7 +37,8 @@ export class RepairPeers {
     raft.calls.handle(BLOCKS, async (_from, params) => {
       const before = repairs();
       const page = await before?.blocks(queryOf(params));
-      // Fail instead of returning an empty page, which would mean that retention has removed the messages.
+      // Fail if this member's messages are missing or were replaced during the read. The requesting peer
+      // would take an empty response to mean that retention has removed them.
       if (page === undefined || repairs() !== before)
         throw new ClusterError("call_failed", "this member is replacing its messages");
       return { params: { next: page.next, isDamaged: page.isDamaged }, bytes: page.bytes };
@@ -98,8 +100,9 @@ export class RepairPeers {
     if (!this.#isAlive(voter) || (diskPressure.diskOf(voter)?.state ?? "ok") !== "ok") return false;
     return calls.call(voter, IS_DAMAGED, {}, { timeoutMs: IS_DAMAGED_TIMEOUT_MS }).then(
       ({ params }) => params["isDamaged"] === false,
-      // Accept a member on an older release that does not support this call. It never transfers leadership
-      // back.
+      // A voter on an older release cannot say whether its files are corrupt. Accept it as the new leader
+      // anyway. Such a release never gives up leadership because of corruption, so leadership cannot bounce
+      // back and forth.
       (error: unknown) => systemCode(error) === "call_failed",
     );
   }

@@ -47,7 +47,10 @@ export class Scrubber {
   #completed = 0;
   #isStopped = true;
   #pendingDelayMs = 0;
-  /** Cancels the pause between scrub passes, or ends a rate-limiting sleep within a pass. */
+  /**
+   * Interrupts the current wait of the background check for corrupt files. That is either the long pause
+   * between two checks, or a short sleep that limits the read rate during one.
+   */
   #interrupt: Cancel = () => undefined;
 
   constructor(options: ScrubberOptions) {

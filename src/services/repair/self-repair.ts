@@ -247,8 +247,8 @@ export class SelfRepair implements DamageControl, MemberService {
   async #scrub(pace: Pace, followsStart: boolean): Promise<void> {
     await this.#repairs?.scrub(pace);
     await this.#turn;
-    // Skip the snapshot while message files are corrupt. It shares those files, so they would be reported
-    // twice.
+    // Check the snapshot for corruption only if the message files are intact. The snapshot hard-links those
+    // files, so the same corruption would be reported twice.
     if (this.hasIntactMessages) await this.#scrubSnapshot(pace);
     if (!followsStart) {
       await this.#options.storage.log.repairs?.scrub(pace);
@@ -325,8 +325,9 @@ export class SelfRepair implements DamageControl, MemberService {
     await this.#repairs?.examine();
     this.#logChanges();
     if (this.damagedFiles > 0) void this.#peers.handOver();
-    // Abandon messages that retention has already removed on all other members. The cluster no longer has
-    // them, so no confirmation from the operator is needed.
+    // Let the repair drop corrupt messages that retention has already removed on all other members. Dropping
+    // messages normally needs an operator's confirmation, but the rest of the cluster has discarded these
+    // anyway.
     const givesUp: Shortfall[] = replica.machine.clusterVersion < HOLES_SINCE ? [] : ["removed"];
     for (const { name } of this.#repairs?.damaged ?? []) {
       if (this.#isRunning) await this.#attempt(name, givesUp).catch((error: unknown) => this.#failed(error));

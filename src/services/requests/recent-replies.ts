@@ -1,6 +1,9 @@
 /**
- * Caches the first reply to each recent request that had an idempotency key. A process cannot distinguish a
- * real reply from a publish to a made-up reply topic, so eviction starts with the user who has sent the most.
+ * Caches the first reply to each recent request that had an idempotency key, so that a retry gets the same
+ * reply.
+ *
+ * A client could flood the cache by publishing to made-up reply topics. When the cache is full, the user with
+ * the most cached bytes therefore loses replies first.
  */
 import { fromLatin1, toLatin1 } from "../../base/codec/owned-copy.js";
 import { limits } from "../../base/limits/limits.js";
@@ -10,8 +13,9 @@ import { bodyBytes, type Reply } from "../../state-machine/effects.js";
 /** The estimated memory overhead of a cache entry and its topic, excluding the reply itself. */
 const ENTRY_BYTES = 256;
 /**
- * When the reply cache is full, the users with the most cached bytes lose replies first. Their totals are
- * rounded down to a multiple of this size, so that small users tie and the oldest of their replies go first.
+ * The granularity with which users' shares of the reply cache are compared. When the cache is full, the user
+ * with the largest share loses replies first. Among users whose shares round to the same multiple of this
+ * size, the oldest replies go first.
  */
 const STEP_BYTES = 4_096;
 /**

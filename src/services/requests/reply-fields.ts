@@ -7,7 +7,10 @@ import type { FieldPath } from "../../base/fields/syntax.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 
-/** The canonical values of a message's payload fields, keyed by `fieldNameOf`. */
+/**
+ * The fields extracted from a message's JSON payload. Each key is a field's path (see `fieldNameOf`), and
+ * each value is normalized so that equal JSON values are equal strings.
+ */
 type Values = ReadonlyMap<string, string>;
 type Reader = (payload: Uint8Array) => Values;
 
@@ -16,15 +19,15 @@ interface FilterFields {
   readonly filter: string;
   readonly byName: Map<string, { readonly path: FieldPath; requests: number }>;
   /**
-   * Increases whenever a request adds a payload field to `byName`. A message that was parsed at a lower
-   * version must be parsed again to extract the new field.
+   * The version of the set of payload fields in `byName`, which increases whenever a field is added. A
+   * message that was parsed at a lower version must be parsed again to extract the new field.
    */
   version: number;
 }
 
 /**
- * The maximum number of cached functions that extract fields from reply payloads. It is small because each
- * may hold its own copy of all the field paths registered for a broad topic filter.
+ * The maximum number of cached parsers that extract fields from reply payloads. It is small because a parser
+ * can be large: it holds the field paths of all pending requests that could be answered on a topic.
  */
 const READERS_MAX = 8;
 
@@ -36,8 +39,9 @@ export class ReplyFields {
   readonly #byFilter = new Map<string, FilterFields>();
   readonly #trie = new TopicTrie<FilterFields>();
   /**
-   * The cached functions that extract fields from reply payloads. There is one for each combination of
-   * filters that match a topic, keyed by those filters' version numbers.
+   * The cached parsers that extract fields from reply payloads. Which fields are needed depends on which
+   * requests' topic filters match the reply's topic. So there is one parser for each combination of matching
+   * filters.
    */
   readonly #readers = new Map<string, Reader>();
   #scanned = new WeakMap<StoredMessage, { readonly version: number; readonly values: Values }>();
@@ -74,7 +78,10 @@ export class ReplyFields {
     return this.#byFilter.get(filter)?.version ?? 0;
   }
 
-  /** Yields the name and value of each field registered for `filter` that is present in the message. */
+  /**
+   * Yields the name and value of each payload field in `message` that could link it to a request. Only the
+   * fields used by requests that await a reply on the topic filter `filter` are included.
+   */
   *valuesOf(filter: string, message: StoredMessage): Iterable<readonly [string, string]> {
     const fields = this.#byFilter.get(filter);
     if (fields === undefined) return;
@@ -98,8 +105,8 @@ export class ReplyFields {
 
   #readerOf(topic: string): Reader {
     const matching = [...this.#trie.match(topic)];
-    // Build the cache key from the version numbers of the topic filters that match. No two filters have the
-    // same number, so the key identifies them.
+    // The cache key must identify the matching topic filters and their current payload fields. Their version
+    // numbers do both, because all filters draw them from one counter.
     const key = matching.map(({ version }) => version).join();
     let reader = this.#readers.get(key);
     if (reader === undefined) {

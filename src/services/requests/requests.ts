@@ -44,9 +44,9 @@ interface Waiting {
   /** The expiry time of the stored request message, which the state machine may have extended. */
   expiresAtMs: number;
   /**
-   * Whether the request message might still be delivered after `expiresAtMs`. That is possible if its actual
-   * expiry has not been read from the store yet, or if an earlier attempt with the same idempotency key may
-   * have been stored instead.
+   * Whether the request message might still be delivered after `expiresAtMs`. The stored message may expire
+   * later than requested, for example if it comes from an earlier attempt with the same idempotency key. The
+   * flag is cleared once the real expiry time has been read from the store.
    */
   mayBeOutlived: boolean;
   isCommitted: boolean;
@@ -156,8 +156,9 @@ export class Requests {
       waiting.expiresAtMs = stored?.expiresAtMs ?? waiting.expiresAtMs;
       waiting.mayBeOutlived = false;
       if (!replayed) return;
-      // This is a retry, so listen on the first attempt's Response Topic, which is the only one the responder
-      // knows.
+      // This request repeats an earlier one with the same idempotency key, and was not published again. The
+      // responder saw only the earlier request (`stored`), so wait for the reply on that one's Response
+      // Topic.
       if (stored === null) this.#end(waiting, LOST);
       else this.#listen(waiting, stored.properties, firstPosition);
     });

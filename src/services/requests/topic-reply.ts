@@ -61,8 +61,9 @@ const NO_FIELD = "";
 
 interface IndexedBatch {
   /**
-   * Identifies which payload fields were extracted when these messages were indexed. The index is outdated if
-   * a request has added a field since then (see `ReplyFields.versionOf`).
+   * The version of the set of payload fields by which these messages were indexed (see
+   * `ReplyFields.versionOf`). If a new request matches its reply on another field, the version increases and
+   * the index must be rebuilt.
    */
   readonly version: number;
   /**
@@ -106,9 +107,11 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
   }
 
   /**
-   * Returns the reply to a request from `batch`, if there is one. A message with different Correlation Data
-   * belongs to another request. A message that identifies no request is accepted only until this request
-   * expires, because a device that reconnects later reports its state without having received the request.
+   * Returns the message in `batch` that replies to a request, if there is one. A reply is recognized by its
+   * Correlation Data or by the payload field `fieldName`.
+   *
+   * A message with neither counts only if it was published before the request expired. A later one may be a
+   * routine status message from a device that never received the request.
    */
   find(
     batch: DeliveryBatch,
@@ -157,8 +160,9 @@ export class TopicReplies {
           if (reply !== undefined) found(reply);
           return batch.through;
         },
-        // A gap means that messages were deleted before they were read, and the reply may be among them. Give
-        // up unless a payload field identifies the reply, because the next message could be mistaken for it.
+        // `gap` is called when messages were deleted before they could be read, possibly including the reply.
+        // If the reply is recognized by a payload field, it is safe to keep waiting. Otherwise give up,
+        // because the next unrelated message could be mistaken for the reply.
         gap: field === null ? lost : () => undefined,
         topicDeleted: lost,
         failed: lost,

@@ -1,17 +1,20 @@
 /**
- * Decides which unread messages to drop when subscribers' backlogs take too much disk space, so that the
- * largest backlog is trimmed first. A subscriber is a session, a shared subscription or a consumer.
+ * Decides which unread messages to drop when subscribers' backlogs take too much disk space. A subscriber is
+ * a session, a shared subscription or a consumer.
  *
- * Each user's messages are ordered by priority. Within one backlog, newer messages come first. Among a user's
- * backlogs, smaller ones come first. A message's rank is the total size of that user's messages up to and
- * including it.
+ * The user with the most unread data loses messages first, starting with the oldest messages of that user's
+ * largest backlog.
  *
- * The highest ranks are dropped first, which trims the largest users to the same size. A message needed by
- * several users gets the lowest of their ranks.
+ * To achieve that, each message gets a rank: the bytes that its user would still hold when the message is
+ * next to be dropped. The highest ranks are dropped first. A message needed by several users gets the lowest
+ * of their ranks.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 
-/** A subscriber's unread messages for one topic filter. `row` identifies the filter in `BacklogRanks`. */
+/**
+ * Describes which messages a subscriber has yet to read for one topic filter. `row` is the filter's index in
+ * the tables of `BacklogRanks`.
+ */
 export interface Need {
   readonly row: number;
   /** The subscriber has yet to receive the messages after this position. */
@@ -26,18 +29,20 @@ const UNNEEDED = Number.POSITIVE_INFINITY;
 const CLASSES_PER_DOUBLING = 64;
 
 /**
- * Ranks the messages that are kept only because subscribers have not read them. The highest ranks are evicted
- * first. Messages are ranked in groups: each array is a matrix with one row per topic filter and one column
- * per range of message positions. See `HeldTable`.
+ * Computes the order in which subscribers' unread messages are dropped when they take too much disk space.
+ * The highest rank is dropped first.
+ *
+ * Messages are ranked in groups. Each array is a matrix of groups, with one row per topic filter and one
+ * column per range of message positions.
  */
 export class BacklogRanks {
   readonly #ends: readonly number[];
   readonly #bytes: Float64Array;
   readonly #ranks: Float64Array;
   /**
-   * For each group of messages, how far back it lies in a subscriber's backlog, in bytes from the newest
-   * message. It covers only the user being ranked, and holds the minimum over that user's subscribers.
-   * `#needed` lists the indexes that have a value.
+   * Working data for ranking one user's unread messages. For each group of messages, it holds the size in
+   * bytes of a subscriber's backlog from that group to the newest message. If several of the user's
+   * subscribers need the group, the smallest size is kept. `#needed` lists the indexes in use.
    */
   readonly #depths: Float64Array;
   #needed: number[] = [];
@@ -102,9 +107,11 @@ export class BacklogRanks {
   }
 
   /**
-   * Merges the eviction ranks of a filter into those of a topic that it matches. `row` identifies the filter,
-   * and `spans` has the topic's rank for each range of positions. The lower rank wins, which keeps the
-   * messages longer.
+   * Updates a topic's eviction ranks for one topic filter that matches it. Messages with a lower rank are
+   * kept longer.
+   *
+   * `spans` holds the topic's rank for each range of message positions, and `row` is the filter's index. Each
+   * value in `spans` is replaced by the filter's rank if that is lower.
    */
   lowerTo(row: number, spans: Float64Array): void {
     spans.forEach((rank, span) => {

@@ -11,13 +11,13 @@ export interface TopicRetention {
   /** The limit on total payload bytes that is set on the topic itself, if any. */
   readonly bytes: number | undefined;
   /**
-   * The number of most recent messages to keep, from the matching rule. Unset if the topic has its own
-   * retention.
+   * How many of the topic's newest messages to keep, according to the retention rule that matches the topic.
+   * It is `undefined` if the topic has its own retention settings, which override the rule.
    */
   readonly last: number | undefined;
   /**
-   * The most specific matching rule. If it has a byte budget, the topic counts against that instead of
-   * `nodeBytes`.
+   * The most specific retention rule that matches the topic. If the rule has a size limit, the topic's
+   * messages count against that instead of the node-wide limit `nodeBytes`.
    */
   readonly rule: RetentionRule | undefined;
   /**
@@ -34,12 +34,12 @@ export interface TopicRetention {
 export interface RuleView {
   readonly rule: RetentionRule;
   readonly state: (typeof RULE_STATES)[number];
-  /** The number of topics under the rule that have messages. */
+  /** The number of non-empty topics that this retention rule applies to. */
   readonly topics: number;
   readonly messages: number;
-  /** The disk space used by the rule's messages. */
+  /** The disk space used by the messages that this retention rule applies to. */
   readonly usedBytes: number;
-  /** The age of the rule's oldest message, or `null` if it has no messages. */
+  /** The age of the oldest stored message that this retention rule applies to, or `null` if there is none. */
   readonly reachMs: number | null;
   /**
    * An estimate of how old the oldest message will be when the retention rule's size limit is reached, at the
@@ -52,7 +52,10 @@ export interface RuleView {
 export interface RetentionPreview {
   /** The existing retention rule that the previewed change would replace or remove, if any. */
   readonly previous: RetentionRule | undefined;
-  /** The number of existing topics that the rule will apply to or, for a removal, applied to. */
+  /**
+   * The number of existing topics that the new retention rule would apply to. If a rule is being removed, it
+   * is the number that the rule applies to now.
+   */
   readonly topics: number;
   /** The number of messages currently stored in the affected topics. */
   readonly messages: number;

@@ -180,8 +180,9 @@ export class Eraser {
       const isRenewed = newest !== null && newest !== stale && newest.meta.index <= replica.durableIndex;
       if ((await dropLog?.()) !== false && isRenewed)
         return (await storage.snapshots.hasOthers?.()) ? "busy" : null;
-      // Append an entry to the Raft log. An old log file may contain entries that were never committed, and
-      // it cannot be deleted until the log has grown past their indexes.
+      // Append a no-op entry to advance the Raft log. An old log file can be deleted only when the log has
+      // passed the highest index in it. If the file holds entries that were never committed, an idle log
+      // might not get there.
       tick();
       raft.cutLog();
       return "log";

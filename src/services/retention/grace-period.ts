@@ -23,19 +23,21 @@ const GRACE_PERIOD_MS = 24 * HOUR_MS;
  */
 const ORDINARY_DOWNTIME_MS = 96 * HOUR_MS;
 /**
- * Each startup uses up this much of the 24 hours for which a large removal of messages is postponed.
- * Otherwise the wait would never end on a node that keeps crashing before retention runs a second time.
+ * How much each startup deducts from the 24-hour grace period before a large removal of messages. Elapsed
+ * time is otherwise counted only between two runs of retention. Without this deduction, the period would
+ * never end on a node that keeps crashing soon after it starts.
  */
 const START_MS = 1_000;
 /**
- * Lowered retention settings or a clock jump take effect only after 24 hours if they would remove at least
- * this fraction of the affected topics' messages. The same applies if the retention age was cut by more than
- * this fraction.
+ * The threshold for postponing a removal of messages by 24 hours, in case it results from wrong retention
+ * settings or a wrong clock. A removal is postponed if it would take at least this fraction of the affected
+ * topics' messages, or if `--retention-age` was lowered by more than this fraction.
  */
 const SIGNIFICANT_RATIO = 1 / 10;
 /**
- * How far stored data may exceed the retention limits without suggesting that it was written under higher
- * limits. Messages may be up to `ms` too old, and files may take up to `bytes` times the size limit.
+ * Tolerances for guessing whether the retention limits have been lowered, when the previous settings are
+ * unknown. Stored data normally exceeds the limits a little. It is no sign of a change if messages are up to
+ * `ms` too old, or take up to `bytes` times the size limit.
  */
 const OVERDUE = { ms: 60_000, bytes: 1.25 };
 
@@ -57,24 +59,26 @@ const noteShape = z.object({
    */
   earlier: settings,
   /**
-   * If the previous retention settings (`earlier`) had to be guessed, the time at which the data was last
-   * written. Otherwise `null`. A guess is needed for data from an older release or a backup, which has no
-   * saved settings.
+   * Set if the previous retention settings (`earlier`) are only a guess, because the data comes from a backup
+   * or an older release that did not save them. The value is the time at which that data was last written.
+   * Otherwise `null`.
    */
   guessedAtMs: z.number().nullable(),
   /**
-   * Whether the data was restored from a backup. The time since the backup then does not count as normal
-   * downtime, because the operator restored it to get its messages back.
+   * Whether the data was restored from a backup. Its messages may have passed their retention age since the
+   * backup was taken. The operator wants them back, so their removal is postponed even after a gap that would
+   * otherwise count as normal downtime.
    */
   isRestored: z.boolean(),
   /**
-   * The last large forward jump of the cluster's replicated clock, or `null`. It is kept after the clock is
-   * corrected, in case the clock jumps again.
+   * The last large forward jump of the cluster's replicated clock, or `null`. Such a jump makes messages look
+   * older than they are. The record is kept after the clock is corrected, in case the clock goes wrong again.
    */
   leap: z.object({ fromMs: z.number(), toMs: z.number() }).nullable(),
   /**
-   * The lowest retention settings seen during the current 24-hour grace period. Lowering them further
-   * restarts it. `messages` is how many messages were saved from removal when it began.
+   * `granted` holds the lowered retention settings for which the current 24-hour grace period was started.
+   * Lowering the settings further restarts the period. `messages` is how many messages were due for removal
+   * when the period began.
    */
   granted: settings,
   messages: z.number(),
@@ -95,8 +99,8 @@ export interface NodeRetentionLimits extends Settings {
 }
 
 /**
- * How many more messages and bytes would be removed under stricter retention limits than under lenient ones.
- * For comparison, `ofMessages` is how many messages the affected topics keep under the lenient limits.
+ * The messages that stricter retention limits would remove but more lenient limits would keep. They are
+ * `messages` out of the `ofMessages` that the affected topics would keep under the lenient limits.
  */
 export interface Excess {
   readonly messages: number;
@@ -119,9 +123,9 @@ export interface GracePeriodOptions {
    */
   readonly machine: () => Pick<Machine, "timeMs" | "calendar">;
   /**
-   * Returns when this member was last known to be up to date, on the cluster's replicated clock. Message age
-   * is measured against this time. Otherwise a partitioned member would keep removing messages that a newer
-   * retention rule preserves.
+   * Returns the last time, on the cluster's replicated clock, at which this member was known to be up to
+   * date. Retention uses it as the current time, so messages stop ageing while the member is partitioned.
+   * That matters because the cluster may meanwhile have changed a rule to keep them longer.
    */
   readonly currentAtMs: () => number;
   readonly storedBytes: () => number;
@@ -275,9 +279,11 @@ export class GracePeriod {
   }
 
   /**
-   * Data without saved retention settings is at first assumed to have been written under higher limits. This
-   * checks that assumption. It holds if the current settings would already have removed many of the messages
-   * when the data was last written. Otherwise the current settings apply at once.
+   * Checks the guess that the retention limits have been lowered, which is made when the previous settings
+   * are unknown.
+   *
+   * If many messages already exceeded the current limits when the data was last written, the limits must have
+   * been higher then. Otherwise the guess is dropped, and the current limits apply without a grace period.
    */
   async #checkGuess(compare: Compare): Promise<void> {
     const note = this.#note;
@@ -314,9 +320,9 @@ export class GracePeriod {
   }
 
   /**
-   * Returns whether retention would remove so many messages that it should wait 24 hours first. Once the wait
-   * has begun, the count is also compared with its initial value, so that newly published messages cannot
-   * make it look small.
+   * Returns whether removing `messages` out of `ofMessages` stored messages is a large enough loss to
+   * postpone it by 24 hours. During that wait, the total is capped at the number originally due for removal.
+   * Otherwise new publishes would shrink the fraction and end the wait early.
    */
   #isSignificant({ messages, ofMessages }: Excess): boolean {
     const { earlier, guessedAtMs, messages: saved } = this.#note;
@@ -352,8 +358,8 @@ export class GracePeriod {
   }
 
   /**
-   * Returns the recorded forward jump of the cluster's replicated clock. Returns `null` if there is none, or
-   * if a later correction of the date shows that so much time did not really pass.
+   * Returns the last large forward jump of the cluster's replicated clock, if it still makes messages look
+   * older. Returns `null` if there was no jump, or if the cluster's date has since been corrected back.
    */
   #leap(): Note["leap"] {
     const { leap } = this.#note;

@@ -45,8 +45,8 @@ export interface ReplicaMaintenanceOptions {
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
   /**
-   * The thresholds that trigger a checkpoint while there is traffic. Reaching any one is enough. See
-   * `limits`.
+   * When a busy node writes a checkpoint: after applying `logBytes` of the Raft log, after changing `records`
+   * state records, or `ageMs` after the last checkpoint, whichever comes first.
    */
   readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
@@ -57,7 +57,7 @@ export interface ReplicaMaintenanceOptions {
   readonly gracePeriod: Pick<GracePeriod, "review" | "wantsRound" | "notice">;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
-  /** Called when a rewrite finds a corrupt file. See `RewritePolicy.onDamaged`. */
+  /** Called when a message file cannot be compacted because it is corrupt. Each file is reported once. */
   readonly onDamaged?: (error: Error) => void;
   /**
    * Returns how much disk space periodic retention may use for rewriting message files. Unlimited by default.
@@ -86,9 +86,9 @@ export interface ReplicaMaintenanceOptions {
  */
 const IDLE_PERIODS = 4;
 /**
- * The maximum pause between two runs of retention. The pause is proportional to how long the last run took,
- * which on a busy node is mostly time spent yielding. Without this cap, the disk could fill, and topics at a
- * retention rule's size limit could reject publishes for minutes.
+ * The maximum pause between two runs of retention. The pause is a multiple of the last run's duration, so on
+ * a busy node it could otherwise last minutes. No space is freed during it, so the disk could fill up, and
+ * topics at their size limit would keep rejecting publishes.
  */
 const REST_MS_MAX = 30_000;
 
@@ -163,8 +163,9 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * Returns how many messages retention would remove if the node started now, without removing them. Messages
-   * that startup would keep for a grace period are not counted. Call this instead of `start`.
+   * Performs a dry run of startup's retention, and returns how many messages it would remove at once.
+   * Messages whose removal would be postponed for 24 hours are not counted. Use this only on an instance that
+   * has not been started.
    */
   async preview(): Promise<RetentionPreview["removes"] | null> {
     await this.#review();
@@ -199,8 +200,9 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * Returns whether to write a checkpoint now. The log already makes all data durable, so a checkpoint only
-   * speeds up a restart, and it is cheapest once traffic has stopped.
+   * Returns whether to write a checkpoint now: when the node is idle or low on disk space, or when a
+   * threshold in `checkpointAt` is reached. Waiting is safe, because the Raft log already makes all data
+   * durable. A checkpoint only speeds up a restart.
    */
   #isCheckpointDue(): boolean {
     const { replica, clock, checkpointAt, isTight } = this.#options;

@@ -35,8 +35,8 @@ class SessionCursors {
   /** The read position of the session that is furthest behind. Messages after it must be kept. */
   above: number;
   /**
-   * The index of this topic or filter in the table that ranks unread messages for eviction (`BacklogRanks`).
-   * It is -1 if no messages are being kept for it.
+   * The row of this topic or filter in `BacklogRanks`, the table that decides which unread messages to drop
+   * first. It is -1 if none of its messages are being kept past their retention.
    */
   row = -1;
   readonly #first: number;
@@ -222,7 +222,8 @@ export class NeededMessages {
       else readers.push(reader);
     };
     await this.#eachSession((session) => session.isPersistent && add(session.identity.user, session));
-    // Group the cursors by reader, relying on each reader's cursors being consecutive.
+    // Collect the read positions of each shared subscription or consumer into one list. This relies on
+    // `#otherCursors` yielding all positions of one subscriber in a row.
     let cursors: BacklogCursor[] = [];
     for (const [cursor, index] of this.#otherCursors()) {
       if (cursors[0]?.reader === cursor.reader) cursors.push(cursor);

@@ -36,8 +36,9 @@ export function ruleRows(views: readonly RuleView[]): RuleRow[] {
 }
 
 /**
- * Returns a warning for each retention rule whose size limit is full or filling up. Rules without a size
- * limit fall under `--retention-bytes`, which has its own warning.
+ * Returns a warning for each retention rule whose messages have reached its size limit or are approaching it.
+ * Rules without a size limit are skipped. Their messages count against the node-wide `--retention-bytes`,
+ * which is reported elsewhere.
  */
 export function ruleProblems(
   views: readonly RuleView[],

@@ -8,16 +8,21 @@ import type { RetentionRuleStats } from "../../store/message-store.js";
 import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
 
 /**
- * The fraction of a retention rule's size limit that must be in use before the node predicts that it will
- * fill up. With less data, the newest messages skew the prediction because they are not compressed yet.
+ * The fraction of a retention rule's size limit that must be in use before the node warns that the limit will
+ * be reached. An earlier forecast would overestimate growth, because much of the data would be recent and not
+ * yet compressed.
  */
 const FORECAST_FROM = 0.5;
 /**
- * A retention rule without an age limit is reported as filling up once this fraction of its size limit is in
- * use. The threshold is high because such a rule always fills up eventually.
+ * The fraction of its size limit at which a retention rule without an age limit is reported as filling up.
+ * Messages under such a rule never age out, so steady growth is expected and an earlier warning would not be
+ * useful.
  */
 const NEARLY_FULL = 0.8;
-/** The minimum time that a rule's messages must span for their rate to be meaningful. */
+/**
+ * How old the oldest message under a retention rule must be before the publish rate is estimated from the
+ * stored messages. A shorter sample would be unreliable.
+ */
 const RATE_SPAN_MS_MIN = 60_000;
 
 export interface RuleFacts {
@@ -27,7 +32,10 @@ export interface RuleFacts {
   readonly isCutShort: boolean;
 }
 
-/** A member whose disk is too small for all retention budgets plus `--retention-bytes`. */
+/**
+ * A member whose disk is smaller than what retention allows it to store: the size limits of all retention
+ * rules, plus `--retention-bytes`.
+ */
 export interface Overbooked {
   readonly node: string;
   readonly neededBytes: number;
@@ -56,8 +64,9 @@ export interface Matched {
 }
 
 /**
- * Returns whether a retention rule promises more than a size limit: an age, a message count, or to reject
- * publishes when full. If it does not, dropping old messages at the size limit is what the rule asks for.
+ * Returns whether a retention rule sets anything besides a size limit: an age, a message count, or rejecting
+ * publishes when full. A rule with only a size limit is meant to fill up and drop old messages, so that needs
+ * no warning.
  */
 export function asksForMore({ ageMs, last, whenFull }: RetentionRule): boolean {
   return ageMs !== undefined || last !== undefined || whenFull === "refuse";

@@ -88,9 +88,9 @@ export const NAMED_MAX = 10;
 const CUT_SHORT_MS = 3_600_000;
 const TOPICS_SORTED_PER_TURN = 5_000;
 /**
- * A preview of a retention rule change may examine only the affected topics, if they are at most this
- * fraction of all topics. Above it, examining all topics is cheaper, because a partial run copies its topics
- * and caches nothing.
+ * When a retention rule change affects at most this fraction of all topics, its preview examines only those
+ * topics. For a larger share, examining all topics is faster, because a subset must be copied first and its
+ * results are not cached.
  */
 const PARTIAL_RATIO_MAX = 1 / 4;
 const UNCOUNTED =
@@ -123,9 +123,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Whether retention should run soon. That is the case after a retention rule has changed. It is also the
-   * case when a rule rejects publishes as full based on an estimate, since measuring may show that there is
-   * room.
+   * Whether retention should run soon. It should after a retention rule has changed. It also should when a
+   * rule's estimated disk usage has reached its size limit, so that publishes are rejected. The run measures
+   * the real usage, which may be lower.
    */
   get wantsRound(): boolean {
     const { retention } = this.#options.machine();
@@ -138,9 +138,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Returns the limits and callbacks for a run of retention that starts now. The run at startup (`isStart`)
-   * does not enforce the retention rules' size limits, because that requires examining every file. The next
-   * run does.
+   * Returns the limits and callbacks for a run of retention that starts now. `isStart` marks the run at node
+   * startup. To keep startup fast, that run skips the size limits of retention rules, which require examining
+   * every file.
    */
   beginRound(isStart: boolean): RetentionPolicy {
     const { machine } = this.#options;
@@ -236,8 +236,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Returns the members whose disks are too small for all budgets. Assumes that all members store as much as
-   * this one.
+   * Returns the members whose disks cannot hold the size limits of all retention `rules` plus
+   * `--retention-bytes`. A member's capacity is estimated as its free space plus the size of the messages
+   * stored on this node.
    */
   overbooked(rules: RuleSet = this.#options.machine().retention.current): Overbooked[] {
     const { disks, store } = this.#options;
@@ -347,10 +348,10 @@ export class RuleKeeper implements RetentionControl {
 
   /**
    * Counts the topics affected by setting or removing the retention rule for `filter`. `before` and `after`
-   * give a topic's rule before and after the change.
+   * return a topic's rule before and after the change.
    *
-   * Also returns the topics' ids if a preview can ignore all other topics. It cannot if they share a rule's
-   * size limit, or a node limit that has been reached, with other topics.
+   * `topicIds` lists those topics, so that a preview can examine only them. It is `undefined` if they compete
+   * with other topics for space under a size limit, since the change may then affect those too.
    */
   async #matched(
     filter: string,
@@ -408,9 +409,11 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Computes a topic's effective retention limits from its own settings, its matching rule and the node's
-   * defaults. A topic with its own settings still counts against its rule's size limit. Otherwise raising its
-   * age could put it under a smaller size limit.
+   * Computes a topic's effective retention limits from its own settings, its matching retention rule and the
+   * node's defaults.
+   *
+   * The rule's size limit applies even if the topic has its own settings. Otherwise, giving a topic a longer
+   * retention age would move it to the node's size limit, which may be smaller.
    */
   #limitsOf(
     own: Retention,
@@ -446,8 +449,9 @@ function isOwn({ ageMs, bytes }: Retention): boolean {
 }
 
 /**
- * Compares two dry runs of retention, and returns how much more `changed` removes than `unchanged`. Calls
- * `onTopic` for each topic that loses more, with the number of messages that it loses in `unchanged`.
+ * Returns how much extra data a change to retention would remove. `changed` and `unchanged` are dry runs with
+ * and without the change. `onTopic` is called for each topic that loses extra messages, and `due` is how many
+ * that topic would lose anyway.
  */
 function removedBeyond(
   changed?: RetentionSurvey,

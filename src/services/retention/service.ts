@@ -126,7 +126,8 @@ function createGracePeriod({
         ? clock.nowMs()
         : Math.max(replica.machine.timeMs, contact.currentAtMs),
     storedBytes: () => store.bytes(),
-    // End the grace period shortly before low disk space would cause publishes to be rejected.
+    // Stop postponing the removal of old messages when the disk is nearly so full that publishes would be
+    // rejected.
     needsFreeSpace: () => space.bytesAbove("resume") < 0,
     clock,
     logger,
@@ -181,11 +182,12 @@ function createMaintenance(
     retentionPeriodMs: limits.retentionPeriodMs,
     rules,
     gracePeriod,
-    // Let rewritten message files use at most half of the free disk space. The rest is for the Raft log and
-    // for a new snapshot, since the old snapshot keeps the replaced files on disk.
+    // Let the compaction of message files use at most half of the free disk space. The rest is needed for the
+    // Raft log and for a new snapshot. The current snapshot hard-links the old files, so their space is freed
+    // only when a new one replaces it.
     freeSpaceBytes: () => space.freeBytes() / 2,
-    // Reclaim even small amounts of space if any member's disk is full. A member that has paused replication
-    // for that reason resumes only when this node's messages fit on its disk.
+    // Reclaim even small amounts of space here if any member's disk is full. That member may need a snapshot
+    // of this node's messages to catch up, so they must shrink enough to fit on its disk.
     isEager: () => [...raft.diskPressure.disks().values()].some(({ state }) => state !== "ok"),
     isTight: () => space.leftBytes() !== null,
     onSessionLoss: (loss) => {

@@ -18,9 +18,9 @@ export interface SnapshotSourceOptions {
 }
 
 /**
- * The minimum time between two attempts to hand leadership to a voter with longer retention, so that it sends
- * a snapshot instead of this node. If that voter cannot lead, for example because its disk is full, this node
- * sends the snapshot after all. The cluster needs the lagging follower back to tolerate another failure.
+ * Before sending a snapshot, a leader tries to hand leadership to a voter that retains more messages. This is
+ * the minimum time between two such attempts. If the transfer fails, the leader sends its own snapshot in the
+ * meantime, because the cluster tolerates fewer failures until the follower has caught up.
  */
 const TRANSFER_INTERVAL_MS = 60_000;
 

@@ -1,6 +1,7 @@
 /**
- * Computes the occurrences of cron expressions for the leader. If the leader does not know a time zone, it
- * asks its peers, because a node with newer time zone data may have accepted the schedule.
+ * Computes when cron schedules fire, for the leader. A schedule may have been created through a node with
+ * newer time zone data, and use a zone that the leader does not know. The leader then asks its peers to
+ * compute the times.
  */
 import type { CallResponse, Calls } from "../../../cluster/calls.js";
 import { isCount } from "../../../cluster/log/snapshot-meta.js";
@@ -11,7 +12,10 @@ import type { CronRule } from "../../state-machine/delays/commands.js";
 import { lastOccurrence } from "./cron.js";
 
 export interface CronTimesOptions {
-  /** Computes a rule's next occurrence with this node's own time zone data, like `nextOccurrence`. */
+  /**
+   * Returns the first time after `afterMs` at which the cron expression in `rule` fires, using this node's
+   * own time zone data.
+   */
   readonly own: (rule: CronRule, afterMs: number) => number;
   readonly calls: Pick<Calls, "call" | "handle">;
   readonly peers: () => readonly string[];
@@ -66,9 +70,9 @@ export class CronTimes {
   }
 
   /**
-   * Returns when a cron schedule was last due and when it is due next, as of `nowMs`. `dueMs` is its oldest
-   * unpublished due time. Returns `null` if this node does not know the time zone and must ask its peers
-   * first.
+   * Returns the last time up to `nowMs` at which a cron schedule was due, and the next time. The search
+   * starts at `dueMs`, the earliest due time for which no message has been published yet. Returns `null` if
+   * this node does not know the time zone and must ask its peers first.
    */
   around(rule: CronRule, dueMs: number, nowMs: number): AdjacentOccurrences | null {
     const key = `${rule.zone}\n${rule.cron}`;

@@ -59,9 +59,12 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
 }
 
 /**
- * Returns a warning if the expression's numeric weekdays may be off by one. A `?` in the day field suggests
- * Quartz or AWS, where Sunday is 1. Spring also uses `?` but numbers weekdays like cron, so the expression is
- * not reinterpreted. The text is worded to follow the option's name.
+ * Returns a warning if a cron expression's numeric weekdays may be off by one. The caller puts the option's
+ * name before the text.
+ *
+ * A `?` in the day field suggests that the expression was written for Quartz or AWS, where 1 is Sunday
+ * instead of Monday. It cannot be corrected automatically, because Spring also uses `?` and counts Monday as
+ * 1.
  */
 export function warningOfCron(cron: string): string | undefined {
   const [day, , weekday = ""] = cron.split(" ").slice(-3);
@@ -102,8 +105,9 @@ function search(cron: string, timezone: string, afterMs: number): number {
 }
 
 /**
- * Returns whether the expression matches any date. Searches only the 28 years from 2001, which include every
- * possible calendar layout. The library would search 400 years, which takes 80 ms.
+ * Returns whether a cron expression ever fires, which one for February 30 does not. Searching 2001 to 2028 is
+ * enough, because those years contain every combination of date and weekday. By default, the cron library
+ * would search 400 years, which takes 80 ms.
  */
 function everOccurs(cron: string): boolean {
   if (cron.startsWith("@") || cron.endsWith(" * *")) return true;
@@ -115,9 +119,10 @@ function everOccurs(cron: string): boolean {
 }
 
 /**
- * Works around a daylight saving bug in the cron library. It moves a fixed time that the clocks skip to the
- * end of the gap, but drops it if the gap ends on the next day, as in Greenland. Returns that midnight if the
- * next occurrence is affected, otherwise `null`.
+ * Works around a daylight saving bug in the cron library. When the clocks skip a scheduled time, the schedule
+ * should fire right after the jump. The library misses it if the jump ends at midnight, as in Greenland.
+ *
+ * Returns that midnight if this affects the first scheduled time after `afterMs`, otherwise `null`.
  */
 function skippedBeforeMidnight(cron: string, zone: Zone, afterMs: number): number | null {
   if (zone.name === "UTC" || !FIXED_TIME.test(cron)) return null;

@@ -1,9 +1,9 @@
 /**
- * Runs on the leader and publishes recurring scheduled messages when they are due.
+ * Runs on the leader and publishes recurring scheduled messages when they are due. Users take turns, and each
+ * user's schedules are published in order of their latest due time.
  *
- * The state machine publishes one-time delayed messages by itself. Schedules are handled here because they
- * write indefinitely, so a full disk or a user's rate limit must be able to hold them back. Users are served
- * round robin, and each user's schedules in the order in which they were last due.
+ * The state machine publishes one-time delayed messages by itself. A schedule, however, produces messages
+ * forever, so the leader first checks the disk space and the user's rate limit.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -43,15 +43,16 @@ export interface ScheduleKeeperOptions {
  */
 const STEP = { messages: 1_024, bytes: 1024 * 1024, ms: 5 } as const;
 /**
- * The maximum number of due schedules moved into the per-user queues at a time. It is more than one command
- * can publish, so that a backlog builds up in those queues, where it does not delay other users.
+ * The maximum number of due schedules moved at a time from the shared list into the per-user queues.
+ * Schedules are moved faster than they can be published. Otherwise one user's many schedules would clog the
+ * shared list and delay other users.
  */
 const QUEUED_PER_STEP = 8 * STEP.messages;
 /**
  * The minimum interval between two commands that publish scheduled messages, since each causes a disk write.
  */
 const GAP_MS = 10;
-/** The delay before retrying an occurrence that could not be published. */
+/** The delay before retrying a scheduled message that was due but could not be published. */
 const RETRY_MS = 1_000;
 /**
  * The maximum sleep between checks for due schedules. A limit is needed because the cluster's replicated
@@ -59,8 +60,9 @@ const RETRY_MS = 1_000;
  */
 const REST_MS_MAX = 1_000;
 /**
- * For this long after an outage, publishing overdue scheduled messages in order takes priority over fairness
- * between users. After that, one user's backlog no longer delays other users.
+ * For this long after an outage, overdue scheduled messages are held back until they can be published in the
+ * order in which they were due. The time is limited because one user with many overdue schedules delays all
+ * other users meanwhile.
  */
 const CATCH_UP_MS = 5_000;
 
@@ -86,20 +88,20 @@ export class ScheduleKeeper {
    */
   #retries = new Set<number>();
   /**
-   * The ids of the schedules that are ready for another attempt to publish, but have not been moved back into
-   * their users' queues yet.
+   * The ids of the schedules that failed to publish and whose retry delay is over. They wait here to be moved
+   * back into the per-user queues of due schedules.
    */
   #returning = new Set<number>();
   /**
-   * The topics with a schedule that is blocked by a full budget or quota. Other schedules on them must wait
-   * too.
+   * The topics on which a scheduled message is blocked by a retention rule's size limit or a user's disk
+   * quota. Other schedules on these topics wait too, so that they do not overtake it.
    */
   readonly #fullTopics = new Set<string>();
   #retryMs = Number.POSITIVE_INFINITY;
   #batch = emptyBatch();
   /**
-   * When this leader last finished processing due schedules. `#resumedMs` is when it last resumed that work
-   * after a long gap.
+   * When this node last processed due schedules. A long time since then indicates an interruption, such as an
+   * outage. `#resumedMs` is when processing last resumed after one.
    */
   #workedMs = 0;
   #resumedMs = 0;
@@ -146,8 +148,9 @@ export class ScheduleKeeper {
       if (isLeader()) this.#step();
       this.wake();
     });
-    // If the timer already has the shortest possible delay, record it as due at time 0 so that later calls do
-    // not restart it. A steady stream of commands could otherwise postpone it forever.
+    // This method restarts the timer whenever work is due before the recorded `dueMs`. If the timer already
+    // has the shortest delay, record 0 to prevent that. Otherwise frequent calls could keep restarting it,
+    // and it would never fire.
     this.#alarm = { dueMs: waitMs === GAP_MS ? 0 : nowMs + waitMs, cancel };
   }
 
@@ -168,8 +171,8 @@ export class ScheduleKeeper {
     }
     const catchesUp = nowMs < this.#catchesUpUntilMs;
     this.#enqueueDue(nowMs);
-    // After an outage, publish nothing until all overdue schedules have been queued, because only then is
-    // their order known.
+    // After an outage, overdue scheduled messages should be published oldest first. So publish nothing until
+    // all of them have been added to the queues that sort them.
     const isReady = !(catchesUp && isBehind()) && (this.#choose(nowMs) || !catchesUp);
     this.#workedMs = clock.nowMs();
     if (isReady) this.#propose(catchesUp && this.#queues.size > 0 ? 0 : nowMs);
@@ -185,8 +188,8 @@ export class ScheduleKeeper {
     submit({ kind: "recur", occurrences, ...(isOrdered && { delaysThroughMs }) }, ({ kind }) => {
       this.#isProposing = false;
       this.#workedMs = clock.nowMs();
-      // If the command failed, for example on a full disk, pause all schedules. Otherwise a schedule that
-      // becomes due just after space is freed would overtake those already waiting.
+      // If publishing failed, for example on a full disk, pause all schedules and not just the failed ones.
+      // Otherwise a newly due schedule could be published while earlier ones still wait for their retry.
       if (kind !== "done") this.#pausedUntilMs = this.#workedMs + RETRY_MS;
       for (const { number, dueMs } of occurrences) {
         const left = machine().schedules.byNumber(number);
@@ -245,8 +248,8 @@ export class ScheduleKeeper {
   }
 
   /**
-   * Takes a user's next due schedule, and either adds it to the next command or postpones it. Returns false
-   * if the user is over its rate limit.
+   * Takes the next due schedule from one user's `queue`, and adds its message to the batch to be published.
+   * If it cannot be published yet, it is postponed. Returns false if the user is over its publish rate limit.
    */
   #takeTurn(queue: ScheduleQueue, nowMs: number): boolean {
     const { machine, freeQuotaOf } = this.#options;
@@ -254,8 +257,8 @@ export class ScheduleKeeper {
     const entry = queue.take();
     const due = entry && schedules.byNumber(entry.number);
     if (entry === undefined || due === undefined) return true;
-    // Put the schedule back if it is not due after all: a node's time can move backwards between its terms as
-    // leader.
+    // Put the schedule back if it is not due after all. This node may have queued it in an earlier term as
+    // leader, and its clock may have been set back since.
     if (due.dueMs > nowMs) {
       schedules.putBack(due);
       return true;
@@ -270,8 +273,9 @@ export class ScheduleKeeper {
     if (!fitsQuota || schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
     const times = this.#fullTopics.has(topic) ? null : this.#timesOf(due, nowMs);
     if (times === null) this.#retryLater(number, nowMs);
-    // The schedule became due again while it waited, so move it back in the queue to its latest due time. Do
-    // that only once, or a schedule that fires faster than its user's rate limit would never be published.
+    // The queue is sorted by each schedule's latest due time. This schedule became due again while it waited,
+    // so requeue it under the new time. Do that only once, or a schedule that fires faster than the queue
+    // drains would be requeued forever.
     else if (times.lastMs > entry.dueMs && entry.foundMs < this.#resumedMs)
       queue.add({ number, dueMs: times.lastMs, foundMs: nowMs });
     else {

@@ -7,8 +7,9 @@ import { DueTimes } from "../../state-machine/due-times.js";
 export interface QueuedSchedule {
   readonly number: number;
   /**
-   * When the schedule was last due, as computed at `foundMs`. It is the queue's sort key. The true value can
-   * only have increased, so it is recomputed only when the entry reaches the front.
+   * When the schedule was last due, which is the queue's sort key. It becomes outdated if the schedule is due
+   * again while it waits. An update can only move the entry further back, so it is enough to update it when
+   * it reaches the front.
    */
   readonly dueMs: number;
   /**

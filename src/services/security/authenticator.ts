@@ -127,9 +127,9 @@ class NodeAuthenticator implements OwnAuthenticator {
       );
     const latestMs = this.#clock.nowMs() + authenticationLimits.cookieMs;
     const expiresAtMs = Math.min(identity.expiresAtMs || latestMs, latestMs);
-    // Stamp the cookie with the current revision of the access rules, provided the identity is still valid.
-    // An identity cached by a connection has an older revision, with which the new cookie could count as
-    // already logged out.
+    // A cookie records the revision of the access rules at which it was issued, and later logouts can
+    // invalidate it. Use the current revision if the identity is still valid. The identity's own revision may
+    // be old, which could make the new cookie count as logged out from the start.
     const revision = rules.admits(identity) ? rules.revision : identity.revision;
     const value = writeCookie({ ...identity, revision, expiresAtMs }, key);
     if (value.length <= authenticationLimits.cookieBytesMax) return { value, expiresAtMs };
@@ -171,8 +171,9 @@ class NodeAuthenticator implements OwnAuthenticator {
   }
 
   /**
-   * Authenticates through the login service, or returns `null` if the service is not consulted. Local secrets
-   * and tickets are never sent to it, even if they are outdated.
+   * Authenticates a client through the external login service. Returns `null` if there is no such service, or
+   * if the credentials must not be sent to it. That applies to secrets that the broker issued itself (admin
+   * secrets and tickets), even expired ones.
    */
   #byService(
     credentials: Parameters<typeof loginRequestOf>[0],

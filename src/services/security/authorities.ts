@@ -36,9 +36,11 @@ export function clientAuthorities(listed: readonly X509Certificate[]): X509Certi
 }
 
 /**
- * Returns the root CAs in `listed` that may admit more clients than the operator intends. A root is normally
- * not trusted if one of its intermediates is listed too. If an intermediate's direct issuer is missing from
- * the list, its root cannot be identified, and stays trusted.
+ * Returns the root CAs in `listed` that may admit more clients than the operator intends.
+ *
+ * Listing a root with one of its intermediates normally means that only the intermediate is trusted. But if a
+ * certificate between the two is missing, they cannot be recognized as related. The root then stays trusted,
+ * and with it all its other intermediates.
  */
 export function rootsInDoubt(listed: readonly X509Certificate[]): X509Certificate[] {
   const hasGap = intermediatesOf(listed).some((one) => !listed.some((above) => hasIssued(above, one)));

@@ -29,8 +29,8 @@ export interface CertificatePair {
   readonly names: readonly string[];
   readonly validFromMs: number;
   /**
-   * When the certificate or its direct issuer expires, whichever is earlier. Certificates higher in the chain
-   * are ignored, because clients may substitute their own.
+   * When the certificate or its direct issuer expires, whichever is earlier. An expired certificate higher in
+   * the chain is ignored, because clients may have a valid replacement in their own trust store.
    */
   readonly expiresAtMs: number;
 }

@@ -15,8 +15,8 @@ const EXPIRED = "or its issuer has expired; issue a new one";
 const CAUSES: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: EXPIRED,
   CERT_NOT_YET_VALID: "is not valid yet; check the clocks of the node and of the authority",
-  // This error means that the chain reached a configured intermediate CA that `trustedPems` did not mark as
-  // trusted.
+  // Despite its name, this OpenSSL error means here that the issuing intermediate CA is configured but
+  // unusable. `trustedPems` does not trust an intermediate with invalid dates or the wrong purpose.
   UNABLE_TO_GET_ISSUER_CERT:
     "has an issuer in --tls-client-ca that has expired, is not valid yet or is not meant for clients; renew that issuer",
   INVALID_PURPOSE: "is not meant for clients; issue one with the extended key usage clientAuth",

@@ -21,7 +21,10 @@ export interface GateOptions {
   readonly startsOpen: boolean;
 }
 
-/** The maximum interval between checks of an identity's expiry, which uses the wall clock and so may jump. */
+/**
+ * The maximum interval between checks of whether a client's credentials have expired. A single long timer is
+ * not enough, because expiry follows the wall clock, which may jump.
+ */
 const EXPIRY_LOOK_MS = 60_000;
 
 export class Gate {

@@ -22,7 +22,10 @@ export interface IssuerSettings {
   readonly userClaim?: string;
   /** The token claim that lists the user's groups. If unset, tokens confer no groups. */
   readonly groupsClaim?: string;
-  /** A prefix added to this issuer's user names, so that they cannot collide with those of other issuers. */
+  /**
+   * A prefix added to the user names in this JWT issuer's tokens, so that they cannot collide with user names
+   * from other issuers.
+   */
   readonly userPrefix?: string;
   /**
    * The name of the administrators' group, including its `@`. A token that lists it in `groupsClaim` is an

@@ -1,7 +1,7 @@
 /**
- * Lets a joining node prove that it knows the cluster secret without sending it. The proof covers the whole
- * request, so a replay can only add the same member again, which has no effect because node ids are never
- * reused.
+ * Lets a joining node prove that it knows the cluster secret without sending it. The proof is an HMAC of the
+ * whole join request. An eavesdropper can therefore only replay the identical request, which is harmless
+ * because a node id cannot join twice.
  */
 import { createHmac } from "node:crypto";
 import { isSameSecret } from "../../base/runtime/same-secret.js";

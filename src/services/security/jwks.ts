@@ -21,7 +21,10 @@ export interface JwksOptions {
   /** Returns false once the issuer has been removed or its settings have changed. */
   isInUse(): boolean;
   onFailure(reason: string): void;
-  /** Called when the issuer may have removed signing keys, so callers should check `hasWithdrawn` again. */
+  /**
+   * Called when the JWT issuer may have removed signing keys from its JWKS. The listener should use
+   * `hasWithdrawn` to find the clients that were authenticated with a removed key.
+   */
   onWithdrawal(): void;
 }
 
@@ -161,8 +164,9 @@ export class Jwks {
     const before = this.#keys;
     const known = new Map(before?.map((key) => [JSON.stringify(key.jwk), key]));
     this.#keys = keys.map((key) => known.get(JSON.stringify(key.jwk)) ?? key);
-    // Also notify after the first fetch: until then, cookies from other nodes were accepted without checking
-    // their key.
+    // Have clients rechecked if the issuer has removed a signing key. Do so after the first JWKS fetch too.
+    // Before it, this node could not tell whether a login cookie issued by another node was based on a
+    // removed key.
     if (before?.some(({ id }) => this.hasWithdrawn(id)) ?? true) this.#options.onWithdrawal();
   }
 }

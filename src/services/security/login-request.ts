@@ -7,9 +7,11 @@ import type { LoginQuestion } from "./login-question.js";
 const QUOTE_LENGTH = 4;
 
 /**
- * Builds the login service request for a client's credentials. A user name without a password is passed as a
- * token, since that is how devices with an access key and `curl -u KEY:` send one. The service therefore
- * never sees a name with an empty password, which LDAP would accept as an anonymous bind.
+ * Builds the request that asks the external login service to check a client's credentials.
+ *
+ * A user name without a password is passed as a token, because that is how some devices and `curl -u KEY:`
+ * send an access key. This also protects a service backed by LDAP, which would accept any name with an empty
+ * password as an anonymous bind.
  */
 export function loginRequestOf(
   credentials: Extract<Credentials, { kind: "password" | "bearer" }>,

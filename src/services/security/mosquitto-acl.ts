@@ -79,8 +79,9 @@ function levelsOf(filter: string): string[] {
 const widest = (filter: string): string => (filter.includes("%") ? levelsOf(filter).join("/") : filter);
 
 /**
- * Turns an ACL pattern into the topic filter of an arbitrary user, by replacing `%u` with a name that appears
- * in no real filter. A filter that overlaps the result therefore overlaps the pattern for every user.
+ * Replaces `%u` in an ACL pattern with a dummy user name that no real filter contains. This tests all users
+ * at once: a filter that overlaps the result cannot depend on a particular name, so it overlaps the pattern
+ * for every user.
  */
 function ofAnyUser(filter: string): string {
   return widest(filter.replace(PLACEHOLDER, (found) => (found === "%u" ? "\0" : found)));
@@ -208,8 +209,9 @@ export class AclTranslation {
   }
 
   /**
-   * Emits the grants for an ACL rule. Among `$` topics, clients can only read `$SYS` and write a bridge's
-   * connection state. Rules for `$share` need no grant.
+   * Grants the permissions of a mosquitto ACL rule to the user or group `to`. For topics that start with `$`,
+   * only two permissions are imported: reading `$SYS`, and writing a bridge's connection state topic. Rules
+   * for `$share` are skipped, because shared subscriptions need no permission of their own.
    */
   #grant(to: string, { line, rights: permissions, filter }: AclRule): void {
     const isReserved = filter.startsWith("$");
@@ -224,8 +226,9 @@ export class AclTranslation {
 
   #pattern(rule: AclRule): void {
     const patternDenies = this.#limiting(rule, this.#patternDenies);
-    // Check users with a / in their name individually: the name adds levels to a deny pattern, which may then
-    // overlap other patterns.
+    // Collect the users for whom this pattern must be checked individually: those with their own deny lines,
+    // and those with a / in their name. Substituting a name such as `a/b` for `%u` adds a topic level, which
+    // changes what a deny pattern overlaps.
     const special = new Set([...this.#topicDenies.keys(), ...this.#withSlash]);
     this.#spend(special.size + this.#withWildcard.length);
     const limited = [...special].filter((subject) => {
@@ -244,15 +247,16 @@ export class AclTranslation {
   }
 
   /**
-   * Handles a mosquitto `pattern` line that overlaps a deny line for every user, and so cannot be imported.
-   * The omission is reported once instead of once per user.
+   * Handles a mosquitto `pattern` line that a deny line restricts for every user. Grants cannot express such
+   * an exception, so the pattern is not imported. That is reported once instead of once per user.
    */
   #patternLimitedForAll(rule: AclRule, patternDenies: readonly AclRule[], users: readonly string[]): void {
     const ofUsers = users.flatMap((subject) => this.#limiting(rule, this.#deniesOf(subject)));
     if (!patternDenies.some(({ filter }) => covers(filter, rule.filter)))
       this.#leaveOut(USERS, rule, [...patternDenies, ...ofUsers]);
-    // A deny pattern may not apply to anonymous clients or to user names that contain a slash, so translate
-    // the ACL rule for each of them separately.
+    // The deny pattern may not restrict this rule for everyone. Anonymous clients have no name to substitute
+    // for `%u`, and a name with a slash shifts the topic levels. Translate the rule separately for those
+    // clients.
     for (const subject of [ANONYMOUS, ...this.#withSlash])
       if (this.#subjects.has(subject)) this.#patternFor(subject, rule);
   }

@@ -23,8 +23,9 @@ export interface MosquittoFiles {
 /** Describes the cluster into which the mosquitto files are imported. */
 export interface ImportTarget {
   /**
-   * Whether the cluster already has grants. If so, a password file without an ACL file grants nothing,
-   * because importing new passwords must not override the existing access rules.
+   * Whether the cluster already has permissions configured. Importing a password file without an ACL file
+   * normally grants full access, as in mosquitto. If this is true, it grants nothing, so that the existing
+   * restrictions stay in force.
    */
   readonly hasGrants: boolean;
   readonly users: Iterable<string>;

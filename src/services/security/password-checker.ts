@@ -136,8 +136,9 @@ export class PasswordChecker {
   }
 
   /**
-   * Shares one pending result among identical password attempts. After a timeout, those attempts are rejected
-   * immediately until the hash has been computed.
+   * Registers a running password check (`verdict`), so that logins with the same credentials (`fingerprint`)
+   * share it instead of hashing again. The returned promise rejects if the check takes too long. Further
+   * identical logins then get that same rejection until the check has finished.
    */
   #sharePending(fingerprint: string, verdict: Promise<boolean>): Promise<boolean> {
     const result = new Promise<boolean>((resolve, reject) => {
@@ -164,9 +165,11 @@ export function isGeneratedPassword(hash: string, password: Uint8Array): boolean
 }
 
 /**
- * Truncates the password at its first NUL if `hash` came from mosquitto, which does the same. Some firmware
- * sends a trailing NUL. PBKDF2 ignores trailing NULs, so without truncation two passwords would match and the
- * cached one would lock out the other.
+ * Truncates the password at its first NUL byte if `hash` was imported from mosquitto, which truncates
+ * passwords the same way.
+ *
+ * Some firmware appends a NUL, and PBKDF2 accepts the password with or without it. The password cache assumes
+ * that only one password matches a hash, so without truncation it would accept one form and reject the other.
  */
 function hashedPart(hash: string, password: Uint8Array): Uint8Array {
   const end = hash.startsWith("$6$") || hash.startsWith("$7$") ? password.indexOf(0) : -1;

@@ -43,8 +43,9 @@ export class AckBatcher {
   }
 
   /**
-   * Submits the pending acknowledgements until all are committed. A failed command must be retried, because
-   * the state machine never expires a bridge's job leases.
+   * Tells the cluster which messages the bridge has finished with, and retries until all these
+   * acknowledgements are committed. None may be lost: a message assigned to a bridge has no timeout, and
+   * would stay in progress forever.
    */
   async #commit(): Promise<void> {
     const parts = this.#parts;

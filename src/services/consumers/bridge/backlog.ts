@@ -1,7 +1,9 @@
 /**
- * Distinguishes messages that were queued at the remote broker (the backlog) from live messages. Only a live
- * message can be the reply to a request sent on this connection. MQTT does not mark the end of a backlog, so
- * a ping is used: its response arrives after everything that the broker has sent so far.
+ * Tells whether a message that a bridge receives is new, or was queued at the remote broker while the bridge
+ * was offline. A queued message must not be mistaken for the reply to a request that was sent later.
+ *
+ * MQTT does not mark the end of the queue. So the bridge sends a ping, whose response arrives after
+ * everything that the broker has sent so far.
  */
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { BridgeLink } from "./link.js";
@@ -33,9 +35,9 @@ export class BacklogDetector {
   }
 
   /**
-   * Returns whether the message just received counts as queued at the remote broker while the bridge was
-   * disconnected. `wasQueued` is true if it arrived before the SUBACK. Must be called for every incoming
-   * message.
+   * Returns whether the message just received may be an old one, which the remote broker queued while the
+   * bridge was offline. Call this for every incoming message. `wasQueued` means that it certainly is, because
+   * it arrived before the SUBACK.
    */
   includes(wasQueued: boolean): boolean {
     if (this.#endsMs === 0) return false;
@@ -54,9 +56,9 @@ export class BacklogDetector {
   }
 
   /**
-   * Pings the remote broker, and takes its response to mean that all its queued messages have arrived. If
-   * many messages were in flight, pings again instead, because a broker withholds the rest of a long queue
-   * while its in-flight window is full.
+   * Pings the remote broker to find the end of the messages that it queued while the bridge was offline. The
+   * response normally arrives after the last of them. But if many messages were unacknowledged, the broker
+   * may be waiting for PUBACKs before it sends the rest, so the ping is repeated.
    */
   #ping(): void {
     this.#sincePing = this.#unacknowledged();

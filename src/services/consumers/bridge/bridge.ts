@@ -59,9 +59,9 @@ interface Connection {
   /** A description of any problem with the connection's subscriptions, or "" if there is none. */
   problem: string;
   /**
-   * Whether this connection has been recorded in the Raft log. That proves that no other process had taken
-   * over the bridge when it connected. No message is forwarded until then. Otherwise a deposed leader could
-   * take over the MQTT session and send old values after its successor's newer ones.
+   * Whether this connection has been recorded in the Raft log, which confirms that this process still runs
+   * the bridge. No message is forwarded until then. Otherwise a deposed leader could reconnect to the remote
+   * broker, and send old messages after the new leader has sent newer ones.
    */
   isAnnounced: boolean;
 }
@@ -82,7 +82,10 @@ class Bridge implements Running {
    * and when that estimate expires. A rate of 0 means no estimate.
    */
   #rateEstimate = { rate: 0, untilMs: 0 };
-  /** Whether an earlier connection has subscribed with the current client id. */
+  /**
+   * Whether the bridge has subscribed at the remote broker before, with its current client id. It is used to
+   * detect that the broker has lost the bridge's session.
+   */
   #hadSession = false;
   /**
    * The number of connections that have tried to resend the retained messages, or `null` if no resend is
@@ -104,8 +107,8 @@ class Bridge implements Running {
   #failures = 0;
   #cancelPause: Cancel | null = null;
   /**
-   * Whether the settings changed since the bridge last subscribed. A new filter may deliver retained
-   * messages.
+   * Whether the bridge's settings have changed since it last subscribed at the remote broker. If so, it may
+   * have a new topic filter, and must expect that broker to send retained messages for it.
    */
   #hasNewFilters = false;
   #isAnnouncing = false;
@@ -163,11 +166,13 @@ class Bridge implements Running {
 
   #use(connection: Connection, consumer: Consumer): void {
     const { outbound, isAnnounced } = connection;
-    // Wait for pending acknowledgements before using a new connection. Jobs that were released when the
-    // bridge was paused must be sent before later jobs.
+    // Do not use a new connection until the bridge's earlier acknowledgements are committed. Some may return
+    // unsent messages to the delivery queue, as happens on a pause, and those messages must go out before
+    // later ones.
     if (outbound === undefined || (!isAnnounced && !this.#acks.isEmpty)) return;
-    // Give back all leased messages if sending them would break their order. That can happen when later
-    // messages were leased while earlier ones were being given back.
+    // Return all messages assigned to the bridge to the delivery queue if an earlier message is still waiting
+    // there, since sending them would break the order. That happens if they were assigned just as the earlier
+    // one was being returned.
     if (!isAnnounced && consumer.hasJobOutOfTurn()) this.#giveBack(consumer);
     else if (!isAnnounced || consumer.link === null) void this.#announce(connection);
     if (isAnnounced) outbound.look();
@@ -310,7 +315,8 @@ class Bridge implements Running {
     const { delivered = 0, peak = 0 } = outbound?.inFlight ?? {};
     const { mayBeRefusal, wasTooFast = false } = end;
     const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(peak) : "");
-    // Discard the rate estimate: the failure was caused by a single unacknowledged message, not by the rate.
+    // The connection failed on its very first message, so sending too fast was not the cause. Lift any
+    // slowdown that earlier failures imposed on the bridge.
     if (mayBeRefusal && alone !== undefined && delivered === 0) this.#rateEstimate = { rate: 0, untilMs: 0 };
     const hasHope =
       mayBeRefusal &&
@@ -333,8 +339,9 @@ class Bridge implements Running {
   }
 
   /**
-   * Records that the connection closed while a single message was in flight. Returns whether the next
-   * connection may succeed, because the message has been given up on or still has attempts left.
+   * Records that the remote broker disconnected while only one message was in flight, so that message may be
+   * the cause. Returns true if reconnecting soon is worthwhile: either the message is now out of the way, or
+   * it has delivery attempts left.
    */
   #blame(consumer: Consumer, hangUp: HangUp): boolean {
     const ack = this.#suspects.endedOn(consumer, hangUp);

@@ -10,8 +10,9 @@ interface InFlightParts<Item> {
   readonly link: BridgeLink;
   readonly fail: (end: LinkEnd) => void;
   /**
-   * Called with the result of each message, in send order, because if a message must be resent, so must all
-   * later ones. `refusal` is "" on success.
+   * Called with the remote broker's response to each message. `refusal` is the reason for a rejection, or ""
+   * on success. Calls are made in send order, so that a message is not treated as delivered while an earlier
+   * one may still need resending.
    */
   readonly onResult: (item: Item, refusal: string, isCertain: boolean) => void;
   readonly sendMore: () => void;
@@ -32,7 +33,10 @@ interface Sent<Item> {
  * unacknowledged counts as discarded. The waits are longer on a slow connection.
  */
 const DISCARD_MS = 1_000;
-/** The peak rate, in messages per second, below which a missing PUBACK is not attributed to rate limiting. */
+/**
+ * Some remote brokers silently discard messages above a rate limit. The bridge checks for that only after a
+ * connection has reached this many messages per second.
+ */
 const PEAK_MIN = 5;
 
 export class InFlight<Item> {

@@ -27,8 +27,8 @@ export interface InboundParts {
 interface Waiting {
   readonly acknowledge: () => void;
   /**
-   * The message's topic if it has QoS 0 and so will not be redelivered by the remote broker, otherwise
-   * `null`.
+   * The topic of an incoming QoS 0 message, or `null` for a higher QoS. The remote broker never resends a QoS
+   * 0 message, so the topic is kept to report the loss if the message cannot be stored.
    */
   readonly onceTo: string | null;
   isDone: boolean;

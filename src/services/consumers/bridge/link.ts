@@ -78,8 +78,8 @@ export interface LinkListener {
 export interface BridgeLink {
   /**
    * Publishes a message to the remote broker. `done` receives "" on success, or the reason for a rejection.
-   * `isCertain` is true if an outage cannot have caused the rejection. `done` is not called after the
-   * connection has closed.
+   * `isCertain` means that the message itself is at fault, for example because it is too large, so a retry
+   * cannot help. `done` is not called after the connection has closed.
    */
   send(message: LinkMessage, done: (refusal: string, isCertain?: boolean) => void): void;
   /** Sends a ping, and calls back once the remote broker has read everything sent before it. */
@@ -93,8 +93,10 @@ export interface BridgeLink {
 
 export interface Dialer {
   /**
-   * Connects to `url`, one of the bridge's addresses. Never throws. Callers must pass the same `settings`
-   * object for as long as the settings are unchanged.
+   * Connects a bridge to the remote broker at `url`. Never throws.
+   *
+   * Pass the same `settings` object on each reconnect, unless the settings have changed. It is the key under
+   * which sent messages are remembered, to recognize those that the remote broker sends back.
    */
   open(settings: BridgeSettings, url: string, listener: LinkListener): BridgeLink;
 }

@@ -32,9 +32,9 @@ export class Notifier {
   tell(settings: BridgeSettings, isUp: boolean): void {
     const topic = notificationTopicOf(settings);
     if (settings.notifications === "off" || (this.#last?.topic === topic && this.#last.isUp === isUp)) return;
-    // Publish nothing for a bridge that was created paused and has never run. It has no connection state to
-    // report. A notification would also raise its message counters, and importing bridges relies on them
-    // being zero to recognize such a bridge.
+    // Do not publish "disconnected" for a bridge that was created paused and has never run. The notification
+    // would count as a message received by the bridge. That count must stay 0, because the bridge import uses
+    // it to tell that a bridge has never run.
     const consumer = this.#parts.machine().consumers.byNumber(this.#consumer);
     if (!isUp && this.#last === null && consumer?.isPaused && consumer.counts.received === 0) return;
     const isCommitting = this.#pending.size > 0;
@@ -44,9 +44,9 @@ export class Notifier {
   }
 
   /**
-   * Stops publishing the bridge's connection state. If the bridge was deleted, publishes a final 0
-   * (disconnected) as an ordinary message, because a deleted bridge cannot be a publisher. Otherwise the next
-   * process to run the bridge publishes its state.
+   * Stops publishing the bridge's connection state. Normally the next process to run the bridge takes over. A
+   * deleted bridge has no successor, so a final "0" (disconnected) is published here. It is sent as an
+   * ordinary publish, because the cluster accepts nothing from a deleted bridge.
    */
   stop(isDeleted: boolean): void {
     this.#isStopped = true;
@@ -59,9 +59,9 @@ export class Notifier {
   }
 
   /**
-   * Commits the pending notifications, retrying on failure. They are submitted as incoming bridge messages,
-   * so they are accepted only from the process that runs the bridge and are not forwarded to the remote
-   * broker.
+   * Publishes the pending changes of the bridge's connection state, retrying on failure. They are submitted
+   * as if the bridge had received them from the remote broker. The cluster accepts such messages only from
+   * the process that runs the bridge, and never forwards them back to that broker.
    */
   async #commit(): Promise<void> {
     const parts = this.#parts;

@@ -1,5 +1,6 @@
 /**
- * Sends a bridge's leased jobs to the remote broker over one connection, in order and with many in flight.
+ * Sends a bridge's outgoing messages to the remote broker over one connection. They are sent in order, and
+ * many may be awaiting a PUBACK at once.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -49,8 +50,9 @@ interface ActiveJob {
 }
 
 /**
- * A job that the remote broker rejected. Its failure is reported only once no other job of the same topic is
- * in progress.
+ * A message that the remote broker rejected. The bridge reports the failure to the cluster only when it has
+ * the results of the same topic's other messages in progress. Those show whether the broker rejects just this
+ * message.
  */
 interface Refused {
   readonly taken: ActiveJob;
@@ -88,20 +90,23 @@ export class Outbound {
    */
   #queue: ActiveJob[] = [];
   /**
-   * The maximum number of messages in flight. It starts at 1 and grows with each PUBACK, so a message that
-   * makes the remote broker disconnect is soon sent alone and can be identified.
+   * How many messages may be awaiting a PUBACK. It starts at 1 on each connection and grows with each PUBACK.
+   * If a message makes the remote broker disconnect, a later connection therefore sends it alone, which
+   * identifies it as the cause.
    */
   #window = 1;
   /**
-   * A job sent out of order to test whether the remote broker accepts any message, or "wanted" if it has yet
-   * to be chosen. The job is not completed by the test, and is sent again in its normal order.
+   * A message sent out of order, to test whether a remote broker that keeps disconnecting accepts anything at
+   * all. It is sent again later in its normal order. The value is "wanted" until a message has been chosen,
+   * and `null` if no test is needed.
    */
   #probe: ActiveJob | "wanted" | null;
   readonly #throttle: Throttle;
   readonly #refusals: Refusals;
   /**
-   * The messages that the remote broker rejected, keyed by topic id. Each failure is reported only when no
-   * other message of its topic is waiting to be sent or acknowledged.
+   * The messages that the remote broker rejected and whose failure has not been reported to the cluster yet,
+   * keyed by topic id. Each waits for the results of its topic's other messages in progress, which show
+   * whether the broker rejects just this one.
    */
   readonly #refused = new Map<number, Refused>();
   #resend: Resend | null = null;
@@ -169,19 +174,19 @@ export class Outbound {
   }
 
   /**
-   * Returns the leased jobs that may be sent now, oldest first. Jobs that the remote broker has already
-   * accepted are acknowledged instead.
+   * Returns the messages assigned to the bridge that it may send now, oldest first. A message that the remote
+   * broker has already accepted out of order is not returned, but is marked as delivered.
    */
   #idle({ open }: Consumer): readonly ConsumerJob[] {
     const { acks } = this.#parts;
     const stopped = new Set(this.#refused.keys());
     const idle: ConsumerJob[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
-    // Drop the jobs that are already being sent before sorting. There may be thousands on every call, and
-    // this costs only one lookup for each.
+    // Filter out the messages that are already being sent. There may be thousands, and sorting them below on
+    // every call would be slow.
     const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
-    // Sort by job number: a job that was leased again comes after later jobs in `open`, but must still block
-    // them.
+    // Restore the original message order. A message that is being retried is listed in `open` after newer
+    // ones, but must be examined first because they may have to wait for it.
     for (const job of jobs.sort((one, other) => one.number - other.number)) {
       const { number, lane } = job;
       if (stopped.size > 0 && stopped.has(lane)) continue;
@@ -198,8 +203,9 @@ export class Outbound {
   }
 
   /**
-   * Chooses a job to send as a test ahead of the job suspected of causing disconnects. A job of another topic
-   * is preferred, because overtaking a job of the same topic would break that topic's order.
+   * When the oldest message (`first`) is suspected of making the remote broker disconnect, chooses one of the
+   * `later` messages to send before it as a test. It prefers a different topic, so that each topic's messages
+   * stay in order.
    */
   #probeAmong([first, ...later]: readonly ConsumerJob[]): ConsumerJob | undefined {
     const { suspect } = this.#parts;
@@ -270,7 +276,10 @@ export class Outbound {
     return true;
   }
 
-  /** Returns the message to send for a job. If it must not be sent, finishes the job and returns `null`. */
+  /**
+   * Returns the message of `taken` if it should still be forwarded to the remote broker. If not, for example
+   * because it has expired, ends its delivery and returns `null`.
+   */
   #toSend(consumer: Consumer, taken: ActiveJob): StoredMessage | null {
     const { lease } = taken;
     const verdict = evaluateLease(this.#parts.parts, consumer, lease, taken.message);
@@ -335,9 +344,9 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    // Stop sending the later messages of the rejected message's topic. The exception is a rejected retry when
-    // the remote broker has accepted nothing in the meantime. Sending them then shows whether this message is
-    // bad or the broker rejects everything.
+    // Hold back the topic's later messages, so that they do not overtake the rejected one. Make an exception
+    // if it was rejected before and the remote broker has accepted nothing since. The later messages then
+    // serve as a test of whether the broker rejects everything or only this message.
     const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
     const others = [...this.inFlight.sent.map((it) => it.item), ...this.#unsent()];
@@ -358,8 +367,8 @@ export class Outbound {
   }
 
   /**
-   * Drops a topic's unsent jobs from the queue after one of its messages was rejected. They are read again
-   * later.
+   * Removes a topic's unsent messages from the send queue, so that they do not overtake one that the remote
+   * broker rejected. They are read from the store again later. `lane` is the topic id.
    */
   #putBack(lane: number): void {
     for (const taken of this.#unsent()) if (taken.lane === lane) this.#finish(taken, null);

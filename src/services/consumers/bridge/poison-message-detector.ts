@@ -2,9 +2,11 @@
  * Identifies messages that make the remote broker disconnect.
  *
  * An MQTT 3.1.1 broker rejects a message by closing the connection, so one bad message could block the bridge
- * forever. However, a broker with a full disk disconnects on every message. A message therefore becomes a
- * dead letter only if the last connection that it failed on delivered another message. Otherwise its job is
- * deferred, and the state machine decides whether the failure counts as an attempt.
+ * forever. But a broker with a full disk disconnects on every message, good or bad.
+ *
+ * So a failing message is made a dead letter here only if the broker accepted another message on the same
+ * connection. Otherwise it is retried later, and the state machine decides whether it has used up a delivery
+ * attempt.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -14,15 +16,19 @@ import type { Lease } from "../../../state-machine/effects.js";
 import { ackOf } from "../parts.js";
 
 /**
- * A request to send another job as a test (probe) ahead of `job`, which is suspected of causing disconnects.
- * `probes` is the number of earlier probes for that job.
+ * Tells a new bridge connection to test the remote broker by first sending a message other than the one
+ * suspected of causing disconnects. `job` is the number of the suspected message, and `probes` counts the
+ * earlier tests.
  */
 export interface Probing {
   readonly job: number;
   readonly probes: number;
 }
 
-/** Describes a connection that closed while exactly one job was awaiting a PUBACK. */
+/**
+ * Describes a bridge connection that closed while exactly one message was awaiting a PUBACK, so that message
+ * may be the cause.
+ */
 export interface HangUp {
   readonly lease: Lease;
   readonly lane: number;
@@ -42,19 +48,22 @@ function attemptsOf({ settings }: Consumer): number {
 
 export class PoisonMessageDetector {
   /**
-   * Tracks the message (`job`) that is suspected of making the remote broker disconnect. `ends` counts the
-   * connections that closed while it was in flight. After `untilProbe` more, another message is sent ahead of
-   * it to test whether the broker accepts anything.
+   * The message that is suspected of making the remote broker disconnect. `job` is its number, and `ends`
+   * counts the disconnects while it was in flight. `untilProbe` counts down the disconnects until the bridge
+   * sends a different message first, to test whether the broker accepts anything.
    */
   #suspect = { job: 0, ends: 0, probes: 0, untilProbe: 0, wasProbed: false };
   /**
-   * The ids of the topics in which a message became a dead letter for making the remote broker disconnect.
-   * The broker may reject the whole topic, so the bridge postpones its other messages after fewer
-   * disconnects.
+   * The ids of the topics with a message that became a dead letter because it made the remote broker
+   * disconnect. That broker may reject everything on these topics. So when another of their messages causes
+   * disconnects, the bridge postpones it sooner than usual.
    */
   readonly #topics = new Set<number>();
 
-  /** Returns whether the job suspected of causing disconnects has delivery attempts left. */
+  /**
+   * Returns whether the message suspected of making the remote broker disconnect has delivery attempts left.
+   * Each disconnect uses up one.
+   */
   hasAttempts(consumer: Consumer): boolean {
     return this.#suspect.ends < attemptsOf(consumer);
   }
@@ -92,9 +101,9 @@ export class PoisonMessageDetector {
   }
 
   /**
-   * Decides whether a new connection should first test the remote broker with a message other than the one
-   * suspected of causing disconnects. Returns `null` if not. After a failed test, the next connection tries
-   * the suspected message itself, in case the outage is over.
+   * Called for each new bridge connection. If one message keeps making the remote broker disconnect, returns
+   * an instruction to send a different message first, as a test. Otherwise returns `null`. Two connections in
+   * a row never both test, so the suspected message is still retried in case the broker has recovered.
    */
   toProbe(): Probing | null {
     const { job, probes, untilProbe, wasProbed } = this.#suspect;

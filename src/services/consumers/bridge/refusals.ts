@@ -1,9 +1,9 @@
 /**
  * Tracks, for one bridge connection, the topics whose messages the remote broker rejects in a PUBACK.
  *
- * The state machine postpones a rejected message and the rest of its topic. It also decides whether the
- * rejection uses up one of the message's delivery attempts. This file adds two facts to that decision:
- * whether a later message of the same topic was accepted, and whether the whole topic is being rejected.
+ * A rejected message is retried later, and the rest of its topic waits. The rejection should use up a
+ * delivery attempt only if the message is at fault, and not during an outage. This file collects the
+ * evidence: whether the broker accepts other messages, and whether it rejects the whole topic.
  */
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { ConsumerJob } from "../../../state-machine/consumers/consumer-view.js";
@@ -19,7 +19,8 @@ interface Refusal {
   acceptedBefore: number;
   isBlamed: boolean;
   /**
-   * How many messages of this topic in a row became dead letters before the one that is now being rejected.
+   * How many consecutive messages of this topic the remote broker has rejected until they became dead
+   * letters. The message that is currently being retried is not counted.
    */
   deaths: number;
   /**
@@ -29,7 +30,10 @@ interface Refusal {
   readonly arrived: Set<number>;
 }
 
-/** How long an accepted message counts as evidence that the remote broker is working. */
+/**
+ * For this long after the remote broker has accepted a message, it is assumed to be healthy. A rejection
+ * during that time is blamed on the rejected message instead of on an outage.
+ */
 const PROOF_MS = 60_000;
 /**
  * The number of consecutive dead letters after which the whole topic is considered rejected. Its messages are
@@ -37,14 +41,18 @@ const PROOF_MS = 60_000;
  */
 const CONSECUTIVE_DEAD_LETTERS_MAX = 3;
 /**
- * The maximum number of topics whose rejections are tracked. The oldest are evicted, and the state machine
- * alone then decides whether their failures count as attempts.
+ * The maximum number of topics for which a bridge connection remembers the remote broker's rejections. The
+ * oldest entries are evicted. For those topics, the state machine decides without this history whether a
+ * rejection uses up a delivery attempt.
  */
 const TOPICS_MAX = 10_000;
 
 export class Refusals {
   readonly #clock: Clock;
-  /** The rejection state of each topic, keyed by lane (topic id), least recently rejected first. */
+  /**
+   * The topics on which the remote broker has rejected messages, keyed by topic id. The topic with the most
+   * recent rejection comes last.
+   */
   readonly #topics = new Map<number, Refusal>();
   #accepted = 0;
   #acceptedAtMs = 0;
@@ -58,8 +66,8 @@ export class Refusals {
   }
 
   /**
-   * Records that the remote broker accepted a message. If the message was next in its topic's order, pass the
-   * topic id as `lane`, so that the topic's earlier rejections are forgotten.
+   * Records that the remote broker accepted a message. Passing its topic id as `lane` also clears the
+   * rejections recorded for that topic. Do so only if no earlier message of the topic is still undelivered.
    */
   accepted(lane?: number): void {
     this.#accepted += 1;
@@ -86,8 +94,9 @@ export class Refusals {
   }
 
   /**
-   * Returns whether the remote broker has already accepted this job, which must be the oldest unfinished job
-   * of its topic. The call removes the record, so it returns true only once per job.
+   * Returns whether a message need not be sent again, because the remote broker accepted it while rejecting
+   * an earlier one. Call this only for the oldest unfinished message of a topic. It returns true at most once
+   * per message.
    */
   hasArrived({ number, lane }: JobRef): boolean {
     const arrived = this.#topics.get(lane)?.arrived;
@@ -118,8 +127,9 @@ export class Refusals {
   }
 
   /**
-   * Returns whether the topic's latest rejection counts as a delivery attempt, regardless of what the state
-   * machine has seen. It counts if other messages have been accepted since, which rules out an outage.
+   * Returns whether the remote broker's latest rejection on a topic was the message's own fault, and so uses
+   * up a delivery attempt. That is assumed if the broker has accepted other messages since, which rules out
+   * an outage. `lane` is the topic id.
    */
   isToBlame(lane: number): boolean {
     const refusal = this.#topics.get(lane);
@@ -128,8 +138,8 @@ export class Refusals {
   }
 
   /**
-   * Returns whether the remote broker's latest rejection on a topic uses up one of the message's delivery
-   * attempts (see `isToBlame`), and records it if so. `lane` is the topic id.
+   * Marks the message that the remote broker last rejected on a topic as being at fault, provided that the
+   * broker has accepted other messages since. Returns whether it was marked. `lane` is the topic id.
    */
   blame(lane: number): boolean {
     const refusal = this.isToBlame(lane) && this.#topics.get(lane);

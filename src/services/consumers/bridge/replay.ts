@@ -14,9 +14,9 @@ import type { LinkMessage, LinkTerms } from "./link.js";
 const GAP_MS = 2_000;
 const REPLAY_MS_MAX = 60_000;
 /**
- * When a bridge reconnects, the remote broker is assumed to send at least this many of its queued messages
- * before the SUBACK. If fewer arrive, its queue is empty. Otherwise more may follow, mixed with the retained
- * messages that subscribing triggers.
+ * A threshold for telling whether the remote broker has sent all messages that it queued while the bridge was
+ * offline. If fewer than this arrive before the SUBACK, the queue is assumed to be empty. Otherwise more may
+ * follow, mixed with the retained messages sent for the subscription.
  */
 export const QUEUED_AT_ONCE = 10;
 const QUEUED_CACHED_MAX = 1_024;
@@ -31,7 +31,10 @@ export class Replay {
    * the remote broker has not lost its retained messages.
    */
   hasKnownCopy = false;
-  /** Whether the message last passed to `judge` may be a resent copy of a retained message. */
+  /**
+   * Whether the latest incoming message may be an old retained message, which the remote broker sent only
+   * because the bridge subscribed. Set by `judge`.
+   */
   wasPerhapsCopy = false;
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
@@ -46,9 +49,9 @@ export class Replay {
   /** The local topics for which a retained message has already arrived on this connection. */
   readonly #seen = new Set<string>();
   /**
-   * Maps each topic to the last retained payload that the remote broker delivered from its offline queue.
-   * Subscribing makes the broker send the same message again, perhaps before the first copy is committed
-   * here. This map lets the duplicate be recognized anyway.
+   * For each topic, the payload of the last retained message that the remote broker queued while the bridge
+   * was offline. Such a message arrives twice: from the queue, and again when the bridge subscribes. The
+   * first copy may not be stored yet by then, so the second is recognized through this map.
    */
   readonly #queued = new Map<string, Uint8Array>();
   #queuedCount = 0;
@@ -96,10 +99,12 @@ export class Replay {
     const local = machine().topics.byName(topic);
     const position = ours?.position ?? local?.newestPosition ?? 0;
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
-    // This topic was published to locally after the bridge connected. The incoming message may be a reply to
-    // that, so store it as new.
+    // Do not treat the incoming message as an old retained copy if this topic got a local publish after the
+    // bridge connected. It may be a remote client's reaction to that publish, so store it as a new retained
+    // message.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
-    // An empty payload is never a resent copy, because brokers do not retain empty messages (MQTT-3.3.1-7).
+    // Decide whether this may be an old retained message that the remote broker sent because the bridge
+    // subscribed. An empty message cannot be one, because brokers do not retain those (MQTT-3.3.1-7).
     const mayBeKnown = mayBeCopy && payload.length > 0 && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
     if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) {
       this.hasKnownCopy = true;

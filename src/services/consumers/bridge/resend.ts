@@ -20,11 +20,12 @@ export class Resend {
   #places: RetainedRef[];
 
   /**
-   * Collects the retained messages to resend to the remote broker. `head` is the position of the newest local
-   * message when the bridge connected.
+   * Collects the retained messages to resend to the remote broker. Those still waiting to be forwarded
+   * normally are left out.
    *
-   * Messages that the bridge has yet to forward anyway are left out. A message that came from the remote
-   * broker is left out if it is newer than `head`, or if it would go back to a different remote topic.
+   * A message that originally came from the remote broker is included only if it maps back to the same remote
+   * topic and predates this connection. `head` is the position of the newest local message when the bridge
+   * connected.
    */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);
@@ -45,8 +46,9 @@ export class Resend {
   }
 
   /**
-   * Excludes the messages that came from the remote broker. If that broker still has its data, it can only be
-   * missing them because they were deleted there.
+   * Removes the retained messages that originally came from the remote broker from the list to resend. Call
+   * this if that broker has not lost its data. Resending them could then only bring back messages that were
+   * deliberately deleted there.
    */
   leaveOutIncoming(): void {
     this.#places = this.#places.filter(({ isIncoming }) => !isIncoming);

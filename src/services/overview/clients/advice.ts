@@ -180,8 +180,8 @@ export function mostRelevantEvent<Event extends RecordedClientEvent>(
   // Prefer the authentication failure: repeated wrong passwords are rate limited, but that is only a symptom.
   if (last?.kind === "connect_refused" && last.code === "rate_limited")
     return latest.find(({ code }) => code === "login_failed") ?? last;
-  // Prefer a rejection to a clean disconnect: a script that publishes and exits never learns that its message
-  // was rejected.
+  // If the client disconnected normally after a publish or subscription was rejected, show the rejection. A
+  // script that publishes and exits at once never sees that error itself.
   return last?.code === "disconnected" && refusal?.kind !== "connect_refused" ? (refusal ?? last) : last;
 }
 

@@ -21,8 +21,9 @@ export interface ClientHistory extends Pick<ClientName, "id" | "edge"> {
 interface StoredHistory extends ClientHistory {
   events: RecordedClientEvent[];
   /**
-   * A key that groups clients for cache eviction. It combines the client's host with its user name, or with
-   * the reason why it was rejected. The groups that use the most memory are evicted first.
+   * The group that this client belongs to when the event cache is full. The groups that use the most memory
+   * lose their entries first. Accepted clients are grouped by host and user name, and rejected clients by
+   * host and reason for rejection.
    */
   source: string;
   bytes: number;
@@ -47,9 +48,9 @@ const EVENT_BYTES = 200;
  */
 const EVICTION_RATIO = 1 / 32;
 /**
- * When the cache of client events is full, the groups of clients (see `source`) that use the most memory are
- * evicted first. For that comparison, their sizes are rounded down to a multiple of this fraction of the
- * cache.
+ * The granularity, as a fraction of the client event cache, with which eviction compares the memory used by
+ * groups of clients. The largest groups lose entries first. Among groups of about the same size, the oldest
+ * entries go first.
  */
 const SOURCE_STEP_RATIO = 1 / 64;
 const UNAUTHENTICATED_RATIO = 1 / 4;
@@ -145,7 +146,8 @@ export class ClientEvents {
 
   /** Records an event for a client with a known id. `client.address` must include the port. */
   note(client: ClientName, happening: ClientEventInput): void {
-    // Sanitize the client id only for rejected connections, since an accepted id is always printable.
+    // A rejected client may have sent any id, so truncate it and replace its control characters. The id of an
+    // accepted client has already been validated.
     const id =
       happening.kind === "connect_refused" ? shortened(client.id.replace(/\p{Cc}/gu, "\ufffd")) : client.id;
     this.#add(id, true, client, withoutPort(client.address), happening);
@@ -179,9 +181,9 @@ export class ClientEvents {
     const history = admitted ??
       this.#unauthenticated.take(key) ?? { id, edge, named, events: [], source: "", bytes: 0 };
     const isAdmitted = named && happening.kind !== "connect_refused";
-    // `source` groups clients for cache eviction. A rejected connection must not change it for a client that
-    // has connected before. Otherwise anyone using that client's id could get its history evicted along with
-    // their own entries.
+    // Assign the client to a group (`source`). When the cache is full, the largest groups lose entries first.
+    // A rejected connection must not regroup a client that has connected before. Otherwise an attacker could
+    // use that client's id to move its history into a large group and have it evicted.
     if (isAdmitted) history.source = `${edge} ${host} ${user}`;
     else if (admitted === undefined) history.source = `${host} ${happening.cause ?? happening.code}`;
     history.events = withEvent(history.events, this.#eventOf(client, happening), host);
@@ -198,8 +200,8 @@ export class ClientEvents {
       code,
       cause,
       detail: shortened(detail),
-      // Omit a long topic instead of truncating it: a viewer may have permission to read the truncated filter
-      // but not the full one.
+      // Omit a long topic instead of truncating it. Permission to see it is checked against the stored text,
+      // so a truncated topic could be shown to someone who may not read the real one.
       topic: topic.length > TEXT_LENGTH_MAX ? "" : topic,
       user,
       address,

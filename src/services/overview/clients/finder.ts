@@ -126,8 +126,8 @@ export class ClientFinder {
     const counted = stored?.owner === null ? (await lags.ofSessions([stored])).get(name.id) : connection;
     const { lag, lagExact, lagTrend } = counted ?? NO_LAG;
     const owner = stored?.owner?.node ?? null;
-    // Trust the owning node if it reports no connection: it sees a disconnect before the replicated session
-    // does.
+    // The replicated session may still say that the client is connected to the node `owner`. If that node
+    // reports no such connection, believe the node: the disconnect has just not been committed yet.
     const isGone = connection === null && owner !== null && responses.has(owner);
     const session =
       stored === undefined || (isGone && !stored.isPersistent)
@@ -194,7 +194,10 @@ function nodesOf(processes: readonly string[]): string[] {
   return [...new Set(processes.map(nodeOfProcess))];
 }
 
-/** Returns a key that is equal for events that a single process would merge as repeats. */
+/**
+ * Returns a key for recognizing repeats of a client event. Events are repeats if they have the same kind,
+ * cause, topic, user and client host.
+ */
 function repeatKey({ kind, cause, topic, user, address }: RecordedClientEvent): string {
   return JSON.stringify([kind, cause, topic, user, withoutPort(address) || address]);
 }
@@ -242,8 +245,9 @@ function rowsByNode(responses: ReadonlyMap<string, readonly NodeRow[]>): Iterabl
 }
 
 /**
- * Returns whether `row` supersedes `known`. A live connection ranks above a row with an event, which ranks
- * above a row with only a session. On a tie, the more recent row wins.
+ * Given two search results for the same client, returns whether `row` is more current than `known`. A result
+ * from a live connection wins, then one from a recorded event such as a disconnect, then one from a stored
+ * session alone. On a tie, the more recent one wins.
  */
 function isLater(row: NodeRow, known: NodeRow): boolean {
   const weight = ({ state, event }: NodeRow): number => (state === "connected" ? 2 : event === null ? 0 : 1);

@@ -56,8 +56,8 @@ type Columns = z.infer<typeof columns>;
 type Connection = z.infer<typeof connection>;
 
 /**
- * Returns the prefix of a process's SSE stream ids. An edge or worker adds the suffix of its name to keep its
- * ids unique.
+ * Returns the prefix of the ids that `process` gives its SSE streams. For an edge node or worker process, it
+ * includes the last part of the process name, so that the ids do not collide with those of other processes.
  */
 export function streamPrefixOf(process: string): string {
   return isEdge(process) ? `sse-${process.slice(process.lastIndexOf("-") + 1)}-` : "sse-";
@@ -99,7 +99,10 @@ export class NodeClients {
     return [...new Set((await responsesOf(this.#keys, asked, processes)).flat())].sort();
   }
 
-  /** Calls `visit` for every client with a value by which it can be sorted on the requested statistic. */
+  /**
+   * Collects the statistic `asked`, such as a message rate, for every client connected to `processes`. Calls
+   * `visit` with each client's key and value, so that the caller can sort the clients.
+   */
   async measure(
     asked: Figure,
     visit: (key: string, value: number) => void,
@@ -122,8 +125,9 @@ export class NodeClients {
     const rows = (await responsesOf(this.#rows, [...asked], processes)).flat();
     for (const row of rows.sort((one, other) => one.connectedAt - other.connectedAt)) {
       const older = found.get(clientKey(row));
-      // Merge duplicates: sum the rates of an HTTP publisher that reaches several workers, and keep the
-      // newest connection of an MQTT client that is briefly on two.
+      // The same client may be reported by several worker processes. An HTTP publisher's requests are spread
+      // over them, so add up its rates. An MQTT client appears twice only while it reconnects, so keep its
+      // newest connection.
       const isSame = older !== undefined && row.edge === "http";
       found.set(clientKey(row), isSame ? { ...older, rates: addedRates(older.rates, row.rates) } : row);
     }

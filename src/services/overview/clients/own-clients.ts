@@ -59,8 +59,9 @@ export function isInState({ state }: ClientSearch, row: Ranked): boolean {
 }
 
 /**
- * Returns the comparator for a search's sort order. Ties are ordered as follows: recently rejected clients,
- * connected clients and offline sessions, each by id, and then all others, newest first.
+ * Returns the comparator that sorts clients by the field `sort`. Among clients with equal values, those
+ * rejected since `recentSince` come first, then connected clients, then offline sessions. Each of these
+ * groups is sorted by id. All remaining clients come last, newest first.
  */
 export function orderOf({ sort, recentSince }: ClientSearch): (one: Ranked, other: Ranked) => number {
   const byId = (one: Ranked, other: Ranked): number => Number(one.id > other.id) - Number(one.id < other.id);
@@ -97,8 +98,9 @@ export class OwnClients {
       const history = events.of(client);
       connected.add(history);
       if (!hasText(text, id) && !isInHistory(text, history) && !isInView(text, client)) return;
-      // Build full rows lazily, only for the selected clients, because each requires sorting the client's
-      // subscriptions.
+      // Compute only the fields needed to filter and sort this client. Its full search result (`row`) is
+      // expensive, because it sorts the client's subscriptions, so it is built only if the client is
+      // selected.
       const event = history?.events.some(isRefusalEvent)
         ? mostRelevantEvent(history.events, client.view().connectedAtMs)
         : null;
@@ -115,8 +117,8 @@ export class OwnClients {
       const { id, state, since, rates, lag, event } = row;
       top.offer({ id, state, since, rates, lag, event, row: () => row });
     };
-    // Read both lists before yielding. Otherwise a client that connects in between would be shown as
-    // disconnected.
+    // List the connected clients and the event histories at the same moment. A client that connected between
+    // the two reads would have a history but no connection, and be shown as disconnected.
     const clients = this.#connected();
     const histories = events.all();
     await systemScheduler.each(clients, offerClient);

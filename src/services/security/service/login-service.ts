@@ -75,8 +75,8 @@ export class LoginService implements Verdicts {
   readonly #pending = new Map<string, Promise<ServiceIdentity | null>>();
   readonly #pepper = randomBytes(32);
   /**
-   * Whether each secret was accepted when it was last checked. A device that repeats an outdated secret is
-   * not counted as guessing.
+   * Whether the login service accepted each password or token when it was last checked. Repeating an already
+   * rejected one does not count against the limit on failed logins, since it is not a new guess.
    */
   readonly #wasAccepted = createAuthCache<boolean>();
   readonly #passwords: GuessLimiter;
@@ -151,16 +151,18 @@ export class LoginService implements Verdicts {
   }
 
   #guessesOf(user: string, password: string, token: string): GuessLimiter | null {
-    // Exclude padding from the secret's length: databases ignore trailing spaces, and some hashes stop at a
-    // NUL.
+    // Long secrets get a more lenient rate limit, so measure the length without padding. The login service
+    // may ignore trailing spaces or anything after a NUL, which would let an attacker make a short guess look
+    // long.
     const [counted = ""] = (password || token).split("\0", 1);
     if (counted.trim().length < authenticationLimits.unguessableLength)
       return token === "" ? this.#passwords : this.#tokens;
-    // A secret this long cannot be guessed. Do not rate limit it if there is no user name, or one attacker
-    // could use up the login attempts of all clients behind the same proxy.
+    // Do not rate limit a token that is too long to guess and comes without a user name. Failures are counted
+    // per address and user name, so all such clients behind one proxy would share a limit, which one attacker
+    // could use up.
     if (user === "") return null;
-    // Rate limit a long password as a token. A fleet of devices may share one user name and send tokens as
-    // passwords, and a few expired tokens must not lock out the rest.
+    // A password this long is probably a token, so use the more lenient limit on failed tokens. Many devices
+    // may share one user name, and a few with expired tokens must not lock out the rest.
     return this.#tokens;
   }
 
@@ -169,8 +171,9 @@ export class LoginService implements Verdicts {
   }
 
   /**
-   * Throws `rate_limited` if the client has no attempts left. A previously accepted token is exempt, because
-   * many clients share the limit for tokens and their failures must not lock it out.
+   * Throws `rate_limited` if there have been too many failed logins for this address and user name. A token
+   * that was accepted before is exempt, so that its owner is not locked out by other clients that share the
+   * same limit.
    */
   #throttle({ secret, guesser, guesses }: Attempt): void {
     if (guesses === this.#tokens && this.#wasAccepted.get(secret) === true) return;
@@ -220,7 +223,8 @@ export class LoginService implements Verdicts {
 
   async #ask(question: LoginQuestion, attempt: Attempt): Promise<ServiceIdentity | null> {
     const { key, secret, guesser, guesses } = attempt;
-    // Check the rate limit again after queuing, so that concurrent guesses cannot bypass it.
+    // Check the limit on failed logins again, since other attempts may have failed while this one was queued.
+    // Otherwise an attacker could bypass the limit by sending many guesses at once.
     this.#throttle(attempt);
     const verdict = await this.#client.ask(question);
     if (verdict === null && this.#wasAccepted.get(secret) !== false) guesses?.add(guesser, 1);

@@ -91,8 +91,9 @@ export class LoginUrl {
   }
 
   #parseResponse(status: number, body: Buffer | null): unknown {
-    // Treat 401 as a rejection of the node's own secret. Otherwise a misconfigured secret would be reported
-    // to every client as a wrong password.
+    // If this node authenticates itself to the login service with `--login-secret-file`, a 401 means that the
+    // service rejected the node, not the client. Report a service failure, instead of telling every client
+    // that its password is wrong.
     if (status === 401 && this.#secret !== null)
       throw new NoResponse(
         "it refuses the secret of --login-secret-file (status 401); a client is refused with 403",

@@ -1,7 +1,9 @@
 /**
- * Lets a worker delegate password checks to its node's main process. Failed attempts on all workers then
- * share one rate limit, and each slow hash is computed once, on one thread. Workers cache no results, because
- * a cache hit would tell a throttled client that its guess was correct.
+ * Lets a worker process delegate password checks to its node's main process. All workers then share one limit
+ * on failed attempts, and each slow hash is computed only once.
+ *
+ * Workers do not cache results. A cached password would be accepted without consulting that limit, so a
+ * blocked attacker could keep guessing.
  */
 import { isGeneratedPassword, type Passwords } from "../password-checker.js";
 import { type AuthenticationResponse, NodeRequests, toAuthenticationResponse } from "./node-requests.js";

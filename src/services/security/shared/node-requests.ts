@@ -11,8 +11,9 @@ export type AuthenticationResponse<Verdict> =
   | { readonly code: ErrorCode; readonly detail: string; readonly retryAfterSeconds: number | undefined };
 
 /**
- * The maximum number of concurrent requests of one kind (password or login service) from a worker. Its
- * connection to the main process allows 10,000 open calls, and the remainder is left for store reads.
+ * How many password checks a worker process may have pending at the main process. The same limit applies
+ * separately to login service requests. Together they stay below the connection's limit of 10,000 pending
+ * calls, which leaves room for reading messages.
  */
 const REQUESTS_MAX = 4_096;
 

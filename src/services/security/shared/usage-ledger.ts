@@ -30,12 +30,13 @@ export interface UsageResponse {
   /** The connections and subscriptions that the user holds or has reserved on the node's other processes. */
   readonly elsewhere: Counts;
   /**
-   * How far the user's publishes on all of the node's processes are ahead of its rate limit. It is the time
-   * without publishes after which the user has its full allowance again.
+   * How much of its publish rate limit the user has used up across all of the node's processes. It is
+   * expressed as the time that the user would have to stop publishing for the allowance to refill completely.
    */
   readonly debtMs: number;
   /**
-   * The number of processes on which the user has published since it last had its full rate limit allowance.
+   * The number of this node's processes that currently share the user's publish rate limit. A process counts
+   * if the user has published through it since the allowance was last full.
    */
   readonly spenders: number;
 }
@@ -72,9 +73,12 @@ export class UsageLedger {
   }
 
   /**
-   * Records a user's connections, subscriptions and publishes on one process, and returns its usage on the
-   * others. Slots for waiting clients stay reserved until the process reports again, so two processes cannot
-   * both take the last one.
+   * Records a user's connections, subscriptions and publishes on `process`, and returns that user's usage on
+   * the node's other processes.
+   *
+   * It also reserves the connections and subscriptions in `report.wanted`, as far as the user's limits allow,
+   * until `process` reports again. Two processes therefore cannot both admit a client when there is room for
+   * only one.
    */
   take(process: string, report: UsageReport): UsageResponse {
     const entry = this.#entryOf(report);
@@ -113,11 +117,11 @@ export class UsageLedger {
   }
 
   /**
-   * Counts a process's publishes against the user's rate limit. Returns how far the user is now ahead of that
-   * limit, in milliseconds.
+   * Counts the publishes that `process` reports against the user's rate limit. Returns the milliseconds until
+   * the user's allowance has refilled completely.
    *
-   * As in `UserAccount`, changing the limit resets that to 0. Processes learn of a new limit at different
-   * times, so reports based on an outdated one are ignored.
+   * A change of the limit refills the allowance at once. Processes learn of a change at different times, so a
+   * report that is still based on the old limit is ignored.
    */
   #charge(entry: Entry, process: string, { limits, revision, spentMs }: UsageReport): number {
     if (!hasSameRates(limits, entry.limits)) {
