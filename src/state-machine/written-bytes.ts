@@ -1,15 +1,20 @@
 /**
  * Tracks how many message bytes each user has recently stored, for the per-user disk quotas.
  *
- * Each process counts only from when it loaded the state. The totals therefore decide only whose requests a
- * node rejects first, and never affect the result of applying a command.
+ * The counts start at zero when a node loads its state, so they differ between nodes. A node may use them to
+ * choose whose requests to reject first. They must never affect how a committed command is applied, or
+ * replicas would diverge.
  */
 
-/** The total at which all users' byte counts are halved, so that old writes count less as new ones arrive. */
+/**
+ * When all users together have written this many bytes, each user's count of written bytes is halved. Recent
+ * writes thus weigh more than old ones.
+ */
 const TOTAL_BYTES_MAX = 8 * 1024 ** 3;
 /**
- * The number of tracked users above which those with less than twice the mean are dropped. A limit is needed
- * because tokens can introduce any number of users.
+ * The maximum number of users whose written bytes are counted. Beyond it, the users who wrote less than twice
+ * the average are forgotten. This bounds the memory, because clients that authenticate with tokens can bring
+ * any number of user names.
  */
 const USERS_MAX = 4_096;
 

@@ -8,18 +8,19 @@ import { buildMessageProperties, readMessageProperties } from "../state-machine/
 const ERASED = "its topic was deleted, so its payload is erased";
 
 /**
- * Maps the name of each deleted topic to the newest stream position at its deletion, so that a later topic
- * with the same name keeps its dead letters. A name that ends in `ANY_SUFFIX` stands for all topics with that
- * prefix.
+ * The deleted topics whose messages must also be erased from dead letters. Maps each topic name to the newest
+ * stream position at the time of deletion. Later messages belong to a new topic with the same name, and are
+ * not erased. A name that ends in `ANY_SUFFIX` stands for all topics with that prefix.
  */
 export type DeletedNames = ReadonlyMap<string, number>;
 
 /**
- * Returns a dead letter without its content if the content came from a deleted topic, directly or through
- * other dead letters. Any other message is returned unchanged.
+ * Erases the content of a dead letter, the copy of a message that a consumer failed to process, if the
+ * original message's topic was deleted. This includes a dead letter of such a dead letter. Any other message
+ * is returned unchanged.
  *
- * The original message is marked as expired, so that a redrive skips it. The failure reason is replaced too,
- * because a worker may have quoted the payload in it.
+ * The result marks the original as expired, so that it is skipped when dead letters are retried. The failure
+ * reason is replaced too, because it may quote the payload.
  */
 export function eraseDeadLetterIfDeleted(letter: StoredMessage, deleted: DeletedNames): StoredMessage {
   if (!letter.topic.name.startsWith(DEAD_PREFIX)) return letter;

@@ -39,8 +39,9 @@ export type MaintenanceReport =
  */
 const STEP_BYTES = 512 * 1024;
 /**
- * The increase of the thread's nice value. On a saturated core, maintenance still gets a quarter of the CPU,
- * which it needs because retention waits for it.
+ * How much the maintenance thread's Linux nice value is raised, to lower its priority. With 5, it still gets
+ * a quarter of a fully loaded core. It must not starve, because old messages are not deleted until its work
+ * is done.
  */
 const NICENESS = 5;
 

@@ -127,7 +127,7 @@ export interface HeldTable {
   readonly ends: readonly number[];
   /** The byte counts in row-major order, with one row per topic and one column per span of positions. */
   readonly bytes: Float64Array;
-  /** The ids of the topics in which all messages kept beyond retention are known to have QoS 0. */
+  /** The ids of the topics whose messages counted in this table are all known to have QoS 0. */
   readonly qos0Topics?: ReadonlySet<number>;
 }
 
@@ -164,8 +164,8 @@ export interface RetentionRuleStats {
   diskBytes: number;
   oldestMs: number;
   /**
-   * Whether this retention run removes messages under the retention rule early, because the rule's disk
-   * budget or the node's byte limit is exceeded.
+   * Whether topics under this retention rule are losing messages for lack of disk space, before their normal
+   * retention ends. Either the rule's own disk limit or the node's is exceeded.
    */
   isCut: boolean;
 }
@@ -191,8 +191,9 @@ export interface RetentionLimits {
   /** Returns the retention limits of a topic, or `null` if the topic no longer exists. */
   readonly topic: (topicId: number) => TopicLimits | null;
   /**
-   * Restricts a retention dry run (`MessageStore.survey`) to these topics, so that it may ignore all other
-   * topics and `bytesMax`. If the dry run compares several sets of limits, set this in the first.
+   * The only topics of interest in a preview of what retention would remove (`MessageStore.survey`). The
+   * preview may then ignore all other topics and the node's disk limit. `survey` takes an array of
+   * `RetentionLimits`, and reads this field only from the first element.
    */
   readonly topicIds?: readonly number[] | undefined;
   /**
@@ -201,17 +202,17 @@ export interface RetentionLimits {
    */
   readonly heldBytesMax?: number;
   /**
-   * Whether segments may be compressed, as in `RewritePolicy`. Only a rewrite that compresses can remove QoS
-   * 0 messages from among the messages that sessions still need.
+   * Whether the store may compress its segment files. Compression re-encodes each message, so it is also the
+   * only way to drop QoS 0 messages that lie between messages which offline sessions still need.
    */
   readonly mayCompress?: boolean;
   /**
-   * Chooses which messages to drop first when the backlogs of sessions and consumers exceed their byte limit.
-   * Called after `holds`.
+   * Chooses which unread messages to drop first when sessions and consumers have more of them than their disk
+   * limit allows. By default the oldest go first. Called after `RetentionPolicy.holds`.
    *
-   * `table` has a row for each topic and a column for each range of positions. The result is an integer rank
-   * for each cell, and ranks must not increase along a row. The highest rank is dropped first, and the oldest
-   * cell among equal ranks. By default all ranks are equal.
+   * `table` has those messages' sizes, with a row per topic and a column per range of stream positions.
+   * Return an integer rank for each cell. The highest rank is dropped first, and the oldest cell on a tie.
+   * Within a topic, a newer cell must not rank higher than an older one.
    */
   readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
@@ -219,9 +220,9 @@ export interface RetentionLimits {
 /** The limits and callbacks for one round of retention. */
 export interface RetentionPolicy extends RetentionLimits {
   /**
-   * Whether all members can read the file formats of cluster version 5, so that the store may write them
-   * until retention next runs. Those formats list deleted segments as ranges, and allow very large gaps
-   * between the positions of stored messages.
+   * Whether the store may write the file formats added in cluster version 5, because all members can read
+   * them. Those formats list deleted segments as ranges, and allow very large gaps between message positions.
+   * The store remembers this value until retention next runs.
    */
   readonly isSparseKnown?: boolean;
   /**
@@ -235,8 +236,8 @@ export interface RetentionPolicy extends RetentionLimits {
    */
   readonly ruleNow?: (topicId: number) => RetentionRule | undefined;
   /**
-   * Receives the statistics of each retention rule at the end of a round. Not called if `isByTopicOnly` is
-   * set.
+   * Called after old messages were removed, with the number of topics, messages and disk bytes that each
+   * retention rule still keeps. Not called if `isByTopicOnly` is set.
    */
   readonly onMeasured?: (rules: RetentionSurvey["rules"]) => void;
   /**
@@ -269,8 +270,9 @@ export interface RetentionOutcome {
 /** The limits and callbacks for one round of rewriting segments, which compacts and compresses them. */
 export interface RewritePolicy {
   /**
-   * The free disk space available for rewriting segments. It approximately limits the total bytes written,
-   * because replaced files free no space while a snapshot has hard links to them.
+   * The free disk space for compacting and compressing segment files. All new files together must roughly fit
+   * into it. The space of the files that they replace cannot be relied on, because a snapshot's hard links
+   * may keep those on disk.
    */
   readonly freeSpaceBytes: number;
   /**
@@ -279,9 +281,9 @@ export interface RewritePolicy {
    */
   readonly bytesMax: number;
   /**
-   * Syncs the message store and checkpoints the state machine, then runs `work`. `mark` is the end of the
-   * messages that the checkpoint covers. `MessageStore.hold` and `MessageStore.open` must not be called
-   * during `work`.
+   * Saves the messages and the state machine durably (a checkpoint), then runs `work`. Its argument `mark` is
+   * the segment and byte offset at which the saved messages end. Nothing may call `MessageStore.hold` or
+   * `MessageStore.open` until `work` has finished.
    */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
   /**
@@ -328,8 +330,8 @@ export interface HeldBytes {
   /** The bytes kept by the node's default retention. */
   readonly retention: number;
   /**
-   * The bytes kept by protected topics, which have their own retention settings or a rule without a disk
-   * budget.
+   * The disk bytes of the topics whose retention is configured explicitly: on the topic itself, or by a
+   * retention rule that has no disk limit of its own.
    */
   readonly topic: number;
   /** The bytes kept within the disk budgets of retention rules. */
@@ -434,8 +436,8 @@ export interface MessageStore {
   readonly repairs?: Repairs | undefined;
 
   /**
-   * Runs one retention round: hides the messages beyond the limits, and deletes the segments that contain
-   * nothing else.
+   * Removes the messages that exceed the retention limits in `policy`, so that reads no longer return them. A
+   * segment file is deleted once all of its messages are removed.
    */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
 
@@ -463,14 +465,16 @@ export interface MessageStore {
   erase?(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep>;
 
   /**
-   * Makes reads return the dead letters from these deleted topics without their content, until the next call.
-   * The caller may keep modifying the map.
+   * Hides deleted topics' messages that survive as copies in dead letters. Reads return such a dead letter
+   * without its content if the original topic is in `deleted`. The store uses that map until the next call,
+   * and sees later changes to it.
    */
   hideLetters(deleted: DeletedNames): void;
 
   /**
-   * Whether the next retention round should run early: a topic deletion or an unfinished rewrite left disk
-   * space to free, and no snapshot or backup is using the files.
+   * Whether the periodic cleanup of the message files should run ahead of schedule. It is true if a topic
+   * deletion or an unfinished compaction has left disk space to free, unless a snapshot or backup is using
+   * the files.
    */
   readonly wantsRound: boolean;
 
@@ -490,8 +494,9 @@ export interface MessageStore {
   readonly figures?: MessageStoreStats;
 
   /**
-   * Lists the files that a snapshot needs for all messages up to `mark`. The files are append-only, and
-   * `bytes` is the length of the part that belongs to the snapshot.
+   * Lists the message files to include in a snapshot. `mark` is the point at which the snapshot's messages
+   * end, as returned by `sync`. A file may have grown since then, so only its first `bytes` bytes belong to
+   * the snapshot.
    */
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];
 

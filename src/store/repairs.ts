@@ -63,14 +63,18 @@ export type Shortfall = "unanswered" | "damaged" | "removed";
 
 export interface RepairPolicy {
   /**
-   * Whether a repair may rebuild a lost segment in compressed form, which all members must be able to read.
-   * This field and the next two work as in `RewritePolicy`.
+   * Whether a repair may rebuild a lost segment in compressed form. Set it only if all members can read that
+   * format, because a snapshot may send them the file.
    */
   readonly mayCompress?: boolean;
   readonly freeSpaceBytes: number;
   readonly atCheckpoint: <T>(work: (mark: { readonly segment: number }) => Promise<T>) => Promise<T>;
   readonly sources: readonly BlockSource[];
-  /** The failure reasons for which the repair discards unrecoverable messages instead of waiting. */
+  /**
+   * The cases in which a repair accepts that messages are lost, and completes without them. For example,
+   * "removed" means that no peer stores them any more. In all other cases the file stays damaged until a
+   * later attempt.
+   */
   readonly givesUp: readonly Shortfall[];
 }
 

@@ -1,11 +1,11 @@
 /**
- * The message store on disk: append-only segments that all topics share, written asynchronously after the
- * Raft log, with the newest messages in memory. This file coordinates the writer, reader, recovery and
- * reclaimer.
+ * The message store on disk. Messages of all topics are appended to shared segment files, in the background,
+ * after they are in the Raft log. The newest messages are also kept in memory. This file coordinates writing,
+ * reading, crash recovery and retention.
  *
- * A snapshot is restored in two steps. `replace` stages its files, while the old messages remain readable.
- * `open` with the snapshot's mark then swaps them in. The new files reuse the old names, so from then on the
- * old store must not access any file by name, and readers wait for the new store.
+ * A snapshot is installed in two steps. `replace` copies its files to a staging directory, while the old
+ * messages remain readable. `open` then swaps the directories, and readers wait for it. The new files reuse
+ * the old names, so operations begun before the swap must not access any file by name after it.
  */
 
 import type { Disk } from "../../common/disk.js";
@@ -84,7 +84,8 @@ export interface SegmentStoreOptions {
 /** The upper bound on a segment's size, because its byte offsets are stored in 32 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31;
 /**
- * The size of the cache for reading compressed segments in position order, as a number of full-size groups.
+ * The maximum size of the cache of decompressed messages for reads of many topics. It is given in multiples
+ * of `groupBytesMax`, the most data that such a read decompresses at once.
  */
 const GROUPS_IN_CACHE = 4;
 
@@ -176,10 +177,12 @@ export class SegmentStore implements MessageStore {
     try {
       await settleReplacement(disk, dir, mark);
       await disk.makeDirectory(this.#directory);
-      // Makes the directory's name, and the removal of replaced directories, durable.
+      // Sync the parent directory. This makes it durable that the message directory exists, and that the
+      // directories left over from installing a snapshot are deleted.
       await disk.syncDirectory(dir);
-      // After a process crash, directory entries may exist only in the OS cache. Sync them before recovery
-      // deletes the files that they supersede.
+      // Sync the message directory before recovery deletes obsolete files. After a process crash, the names
+      // of their replacements may exist only in the OS cache. A power loss could then lose both the old and
+      // the new files.
       await disk.syncDirectory(this.#directory);
       const recovery = new SegmentRecovery(catalog, mark);
       const trimsFile = await recovery.segments();
@@ -233,8 +236,9 @@ export class SegmentStore implements MessageStore {
   /** Stops all file operations of the store that is open. */
   async #closeOpened(): Promise<void> {
     await this.#opened?.writer.close();
-    // Cancel the deferred file deletions before the next `await`. They would run when a snapshot stops using
-    // the files, and by then new files may have the same names.
+    // Cancel the file deletions that are waiting for a snapshot to finish with the files. Once the store is
+    // reopened, they could delete new files with the same names. Do it before the next `await`, during which
+    // they could start.
     this.#removals = [];
     await this.#removing;
     await this.#opened?.catalog.close();
@@ -297,7 +301,8 @@ export class SegmentStore implements MessageStore {
       const found = await nextBlocks(catalog, range, bytesMin);
       return found === null ? [] : await runMaintenance("scan", { ...range, ...found, plan });
     } catch {
-      // Let the caller fall back to `read`, which can distinguish a replaced file from a damaged one.
+      // An empty result makes the caller read these messages with `read` instead. The error may mean damage,
+      // or only that compaction replaced the file, and `read` can tell which.
       return [];
     }
   }
@@ -352,8 +357,8 @@ export class SegmentStore implements MessageStore {
     if (state === undefined) return 0;
     const above = Math.max(after, state.firstPosition - 1);
     if (state.qos0Above <= above) return Number.POSITIVE_INFINITY;
-    // Count only the messages after the topic's last removed position. The in-memory QoS 0 counts still
-    // include messages that compaction has removed.
+    // Start counting after the topic's last removed message. `table.qos0` is not updated when compaction
+    // drops QoS 0 messages, so starting earlier could count messages that are gone.
     return table.qos0.countAbove(state, Math.max(above, this.trimmedThrough({ ids: [topicId] }, above)));
   }
 
@@ -386,7 +391,10 @@ export class SegmentStore implements MessageStore {
     return this.#round((reclaimer) => reclaimer.survey(limits, holds));
   }
 
-  /** Runs a retention round or dry run after any running round or repair step has ended. */
+  /**
+   * Calls `run`, which applies or previews retention. First waits until no other such call and no repair of a
+   * file is in progress.
+   */
   async #round<T>(run: (reclaimer: Reclaimer) => Promise<T>): Promise<T> {
     const { reclaimer } = this.#state;
     while ((this.#retaining ?? this.#repairing) !== null) await (this.#retaining ?? this.#repairing);
@@ -406,7 +414,8 @@ export class SegmentStore implements MessageStore {
 
   async erase(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep> {
     const step = await this.#rewriteRound((reclaimer) => reclaimer.erase(erasure, policy));
-    // Evict the in-memory messages, which still have the payloads that were erased from the files.
+    // Evict the erased range from the buffer of recent messages, so that the payloads erased from the files
+    // do not survive in memory.
     if (erasure.deleted.size > 0)
       this.#opened?.recent.evict(Math.min(step.erasedThrough, this.#opened.writer.writtenThrough), 0);
     return step;
@@ -422,8 +431,8 @@ export class SegmentStore implements MessageStore {
   }
 
   /**
-   * Runs a repair step after the current retention and rewrite rounds, and blocks new rounds until it is
-   * done.
+   * Runs `work`, a step of repairing a file, once any retention or compaction in progress has finished.
+   * Neither can start again until `work` is done.
    */
   #alone<T>(work: () => Promise<T>): Promise<T> {
     assertInvariant(this.#repairing === null, "one step of a repair at a time");
@@ -484,8 +493,9 @@ export class SegmentStore implements MessageStore {
     const parsed = parseStoreFileName(file.name);
     const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
     try {
-      // Reject the empty file that recovery creates in place of a lost segment. It would pass the checksum
-      // test, and a snapshot would then overwrite a peer's messages with it.
+      // Reject a segment that was lost together with its index. Startup puts an empty file in its place,
+      // which has no checksum that could fail. A peer that installed a snapshot with that file would lose its
+      // own intact messages.
       this.#opened?.catalog.suspects.assertWhole(number);
       const { disk, runMaintenance } = this.#options;
       await (file.bytes - file.from < THREAD_TASK_BYTES_MIN
@@ -498,8 +508,9 @@ export class SegmentStore implements MessageStore {
   }
 
   hold(): () => void {
-    // Refuse snapshots after a write failure: a rewrite that failed between its renames leaves files that
-    // differ from the catalog.
+    // Do not let a snapshot use the files after a disk write has failed. A compaction may have stopped
+    // between replacing a segment and replacing its index, so the files may not match the in-memory list of
+    // segments.
     const failure = this.#opened?.writer.failure;
     if (failure) throw failure;
     this.#holds += 1;
@@ -552,8 +563,8 @@ export class SegmentStore implements MessageStore {
   }
 
   /**
-   * Removes dropped and superseded files, unless a snapshot holds them. Recovery removes any that a crash
-   * leaves.
+   * Deletes the files that retention or compaction has made obsolete, unless a snapshot is using the store's
+   * files. If the node crashes first, they are deleted at startup.
    */
   #removeFiles(): void {
     if (this.#holds > 0 || this.#opened === null) return;

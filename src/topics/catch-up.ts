@@ -22,8 +22,9 @@ export interface LaggingSubscriber {
 }
 
 /**
- * The size of the cache for pages read from the store, as a fraction of `recentBatchBytesMax`. It is a
- * separate cache, so that replays do not evict live batches.
+ * The size of the cache of stored messages read for lagging subscribers, as a fraction of
+ * `recentBatchBytesMax`, the size of the cache of newly published messages. The caches are separate, so that
+ * a long replay cannot evict the new messages.
  */
 const PAGES_RATIO = 1 / 4;
 
@@ -79,7 +80,8 @@ export class SubscriberCatchUp implements PageSource {
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
-      // While messages are published, catching up takes a quarter of the time at most.
+      // While clients are publishing, pause three times as long as each delivery to lagging subscribers took.
+      // Those deliveries then use at most a quarter of the time.
       restFactor: 3,
       turn: () => {
         if (this.#isQueued) return;

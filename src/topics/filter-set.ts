@@ -32,15 +32,17 @@ export interface Match {
   /** Whether any matching filter has the Retain As Published option. */
   readonly retainAsPublished: boolean;
   /**
-   * The identifiers of all matching filters (MQTT-3.3.4-4), without duplicates: libmosquitto treats a second
-   * such property as an error and reconnects for the same message endlessly, and MQTT.js gives a list where
-   * programs expect a number.
+   * The Subscription Identifiers of all filters that match the message (MQTT-3.3.4-4).
+   *
+   * Duplicates are removed, because some clients mishandle a PUBLISH with more than one identifier.
+   * libmosquitto treats it as an error and reconnects endlessly. MQTT.js gives the application an array where
+   * it expects a number.
    */
   readonly subscriptionIds: readonly number[];
   /**
-   * The delivery options of each copy, for sending the message once per matching subscription (MQTT-3.3.4-5).
-   * Set if several matching filters have a Subscription Identifier, even the same one. Each of those filters
-   * gets a copy, and all filters without an identifier share one.
+   * The delivery options for sending a separate PUBLISH for each of a client's overlapping subscriptions
+   * (MQTT-3.3.4-5). Set only if at least two matching subscriptions have a Subscription Identifier, whether
+   * equal or not. Each of those gets its own PUBLISH, and the subscriptions without an identifier share one.
    */
   readonly copies?: readonly Match[];
 }
@@ -71,8 +73,8 @@ export class FilterSet {
    */
   readonly filters: readonly Filter[];
   /**
-   * The number that marks a message as published by this subscriber itself, so that No Local filters can skip
-   * it. It is 0 if no filter has that option.
+   * The value that the `publisher` field has in messages published by this subscriber itself. Filters with
+   * the No Local option skip those messages. It is 0 if no filter has that option.
    */
   readonly excluding: number;
   /**
@@ -110,9 +112,9 @@ export class FilterSet {
     this.excluding = this.filters.some(({ noLocal }) => noLocal === true) ? excluding : 0;
     const names = this.asked.map((it) => optionsKey(it) + (it.within?.join("\0\0") ?? it.filter)).join("\0");
     const key = this.excluding === 0 ? names : `!${this.excluding}\0${names}`;
-    // Subscribers with equal keys share a queue, so give a different key to filters that permissions have
-    // narrowed. Deleting topic `a` closes subscriptions to exactly `a`, but must not close a `#` that was
-    // narrowed to `a`.
+    // Mark the key if permissions have narrowed a filter, because subscribers with equal keys share a queue
+    // and are treated alike. For example, a subscriber of `#` who may read only `a` must not share with a
+    // subscriber of `a`. Deleting topic `a` closes only the latter's subscription.
     this.key = isNarrowed ? `~${key}` : key;
     const [only, second] = this.filters;
     const isExact = !isNarrowed && only !== undefined && second === undefined && !isWildcard(only.filter);
@@ -211,9 +213,9 @@ function combined(filters: readonly Filter[]): Match | null {
   const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
   const copies = [...ids].flatMap((id) => {
     const alike = filters.filter(({ subscriptionId = 0 }) => subscriptionId === id);
-    // A message is sent once for each matching filter that has a Subscription Identifier. Filters with the
-    // same identifier must use the same RETAIN flag, because the record of an unacknowledged delivery cannot
-    // tell them apart.
+    // Give the same RETAIN flag to all copies of the message that have the same Subscription Identifier. The
+    // session's record of an unacknowledged copy does not tell which of those subscriptions it was for, so a
+    // retransmission could not choose between their flags.
     const copy = joined(alike);
     return id === 0 || identified > limits.copiesMax ? [copy] : alike.map(({ qos }) => ({ ...copy, qos }));
   });

@@ -5,8 +5,9 @@ import type { Cancel, Clock } from "../base/runtime/clock.js";
 const SOON_BELOW_MS = 0.25;
 
 /**
- * The maximum time that one deferred socket write, as with HTTP/2, adds to the measured cost of delivering
- * messages. The cap is needed because unrelated work may run before Node.js performs the write.
+ * The maximum time counted for one socket write that Node.js performs after the delivery code has returned,
+ * as with HTTP/2. Such writes can be timed only together with whatever else the event loop runs meanwhile.
+ * The cap keeps that other work from inflating the measured delivery time.
  */
 const LATER_WRITE_MS_MAX = 0.1;
 
@@ -19,7 +20,10 @@ export interface FlushTimerOptions {
    */
   readonly restFactor: number;
   readonly turn: () => void;
-  /** The callback that `requestUrgent` schedules. Defaults to `turn`. */
+  /**
+   * The callback that delivers messages which cannot wait for the usual batching delay. `requestUrgent`
+   * schedules it. Defaults to the regular delivery callback, `turn`.
+   */
   readonly urgentTurn?: () => void;
 }
 
@@ -49,15 +53,18 @@ export class FlushTimer {
   }
 
   /**
-   * Records a write to a subscriber that Node.js performs only after the delivery callback returns, as with
-   * HTTP/2. Its time is then included in the cost of the delivery, which determines the pause before the next
-   * one.
+   * Notes that Node.js will perform a socket write only after the current delivery to subscribers has
+   * returned, as with HTTP/2. The pause between deliveries is proportional to how long they take, so the
+   * timer has to measure that write too.
    */
   wroteLater(): void {
     this.#laterWrites += 1;
   }
 
-  /** Schedules the `turn` callback, unless it is already scheduled. */
+  /**
+   * Schedules the delivery callback `turn` for when the pause after the previous delivery has passed. Does
+   * nothing if it is already scheduled.
+   */
   request(): void {
     if (this.#cancelTurn !== null || this.#isStopped) return;
     const { clock } = this.#options;
@@ -107,8 +114,9 @@ export class FlushTimer {
     this.#restFor(endMs - startMs);
     const laterMsMax = this.#laterWrites * LATER_WRITE_MS_MAX;
     if (laterMsMax === 0) return;
-    // Deferred socket writes lengthen the pause before the next delivery. Do not postpone a delivery that is
-    // already scheduled, though, or a series of urgent deliveries could delay it forever.
+    // The callback below extends the pause before the next delivery, to account for socket writes that
+    // Node.js has yet to perform. It must not postpone a delivery that is already scheduled now. Otherwise
+    // each `requestUrgent` call could postpone that delivery again, and it might never run.
     const mayPutOff = this.#cancelTurn === null;
     clock.soon(() => {
       this.#restFor(Math.min(laterMsMax, clock.monotonicMs() - endMs));

@@ -1,9 +1,9 @@
 /**
- * A running subscription, which is either live or behind.
+ * Delivers messages to one subscriber, which is either up to date (live) or behind.
  *
- * A live subscription receives each batch when its topic broker flushes. A subscription that is behind reads
- * cached batches and store pages as fast as its sink accepts them, until its cursor reaches the broker's. A
- * slow subscriber therefore needs only a cursor, not a queue.
+ * A live subscriber gets new messages from a queue that it shares with all subscribers of the same filters.
+ * One that is behind reads from a cache or the message store, as fast as its connection allows, until it has
+ * caught up. A slow subscriber therefore needs only a cursor, not a queue of its own.
  */
 import { extraBytesOf } from "../base/limits/limits.js";
 import type { LaggingSubscriber, SubscriberCatchUp } from "./catch-up.js";
@@ -24,8 +24,9 @@ import type { BrokerMember, Flusher, TopicBroker } from "./topic-broker.js";
 const STEPS_PER_TURN = 4;
 
 /**
- * The maximum number of pending filter changes of a subscriber that is behind. Further changes are merged,
- * because each holds a whole filter set.
+ * The maximum number of filter changes remembered for a lagging subscriber, each of which takes effect when
+ * its replay reaches the point of the change. Each stores a full set of filters, so beyond this number
+ * changes are merged to bound the memory.
  */
 const CHANGES_MAX = 64;
 
@@ -41,7 +42,10 @@ export interface Fanout {
    * it if necessary.
    */
   brokerFor(filters: FilterSet): TopicBroker;
-  /** Called when the last subscriber of a topic broker has left. */
+  /**
+   * Called when the last subscriber has left `broker`, the message queue for one set of topic filters, so
+   * that it can be discarded.
+   */
   emptied(broker: TopicBroker): void;
   onError(error: unknown): void;
 }
@@ -59,18 +63,26 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #state: "live" | "behind" | "closed" = "behind";
   /** Whether delivery is paused by backpressure until the sink calls `resume`. */
   #isStalled = false;
-  /** Counts the calls of `resume`, to detect one from within `deliver`. */
+  /**
+   * The number of times that the connection has called `resume` to signal that it is writable. If it does so
+   * while messages are being handed to it, this count changes, and delivery then does not wait for another
+   * signal.
+   */
   #resumes = 0;
   /**
    * The reader that is fetching this subscription's next messages from disk, or `null` if the subscription is
    * not waiting for a read.
    */
   #waitingFor: PageReader | null = null;
-  /** The page from a completed store read, kept until the next catch-up step uses it. */
+  /**
+   * The messages that were read from disk for this lagging subscriber, and that wait for its next turn to be
+   * delivered.
+   */
   #landed: CatchUpPage | null = null;
   /**
-   * The filter changes that the cursor has not reached yet, in position order. The subscription cannot be
-   * live while there are any.
+   * The changes of topic filters that the subscriber made while it was behind, oldest first. Each takes
+   * effect when its cursor reaches the stream position of the change. It cannot return to live delivery until
+   * all have taken effect.
    */
   #changes: FilterChange[];
   #changesAsked = 0;
@@ -145,7 +157,10 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     this.#changes = [];
   }
 
-  /** Delivers a batch that the topic broker has flushed to this live subscriber. */
+  /**
+   * Delivers a batch of newly published messages to this subscriber, which is up to date. If its connection
+   * cannot take them all, it switches to catching up.
+   */
   take(batch: DeliveryBatch): void {
     if (this.#cursor >= batch.through) return;
     // Skip the batch's messages up to this subscriber's cursor. It may have subscribed after they were
@@ -201,8 +216,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #step(): "more" | "full" | "done" {
     for (let step = 0; step < STEPS_PER_TURN; step += 1) {
       if (!this.#canStep() || this.#join()) return "done";
-      // There is nothing to read yet: the subscription's next filter change is at a position that the store
-      // has not reached. Delivery resumes in `skipped()` once a snapshot has supplied the messages.
+      // The subscriber has read all available messages, but its next change of filters lies at a later
+      // position. The messages in between are in a snapshot that is still being installed. Stop for now;
+      // `skipped()` resumes delivery when they arrive.
       if (this.#cursor >= this.#broker.flushedThrough) return "done";
       const page = this.#nextPage();
       if (page === "full") return "full";
@@ -261,16 +277,16 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   }
 
   /**
-   * Returns whether all matching messages up to `position` have been delivered. May flush the topic broker to
-   * find out.
+   * Returns whether this subscriber has received all matching messages up to `position`. As a side effect, it
+   * may deliver the queued messages to the other subscribers with the same filters.
    */
   #isAt(position: number): boolean {
     const broker = this.#broker;
     if (this.#cursor < position && this.#isAheadOfStore(position)) return false;
     if (this.#cursor < position && this.#cursor >= broker.flushedThrough) {
       broker.flush();
-      // If the subscriber is still up to date after the queue was flushed, the queue was empty. No matching
-      // message then lies between its cursor and `position`, so skip ahead.
+      // Flushing a non-empty queue would have moved `flushedThrough` past this subscriber's cursor. If it has
+      // not, no matching message was waiting, so the cursor can jump to `position`.
       if (this.#isOpen() && this.#cursor >= broker.flushedThrough) this.#cursor = position;
     }
     return this.#isOpen() && this.#cursor >= position;
@@ -320,8 +336,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
       this.#gapReportedThrough = trimmedThrough;
       this.#guard(() => this.#sink.gap(after, trimmedThrough));
     }
-    // A batch that was read for a reconnected session may lack QoS 0 messages. It may also have been read for
-    // a different session, so use it only up to the end of this session's own offline backlog.
+    // A batch with `skipped` set may omit QoS 0 messages. That is acceptable only for the period in which
+    // this session was offline, which ends at `backlogThrough`. The batch can extend further if it was read
+    // for another session, so ignore the rest.
     const usableThrough = batch.skipped === null ? batch.through : (this.#sink.backlogThrough ?? 0);
     const through = Math.min(batch.through, usableThrough, this.#changes[0]?.at ?? batch.through);
     if (!this.#isOpen() || this.#cursor >= through) return;
@@ -338,8 +355,8 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   }
 
   /**
-   * Delivers a batch to the sink and advances the cursor. Returns true if the sink accepted the whole batch
-   * and is still writable.
+   * Passes a batch of messages to the subscriber's connection, and advances the cursor past those that it
+   * accepted. Returns true if it accepted all of them and can take more.
    */
   #handOver(part: DeliveryBatch): boolean {
     const resumes = this.#resumes;
@@ -361,11 +378,11 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   }
 
   /**
-   * Shortens the list of filter changes that a lagging subscriber has yet to reach, by merging the two that
-   * are closest together.
+   * Shortens the list of filter changes that a lagging subscriber has yet to reach, by merging two of them.
    *
-   * The later filters then apply from the earlier position. They miss no message, and match as few as
-   * possible too early.
+   * For example, changes at positions 100 and 105 become one change at 100, with the filters from 105. Those
+   * filters then apply slightly too early. The closest pair is chosen, so that the fewest messages are
+   * affected.
    */
   #joinNearest(): void {
     const changes = this.#changes;
@@ -400,8 +417,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #enter(): void {
     this.#state = "behind";
     this.#broker.members.add(this);
-    // Start with live delivery only if the shared queue has no message after this subscriber's cursor. Queued
-    // messages are meant only for earlier subscribers, because their topic may have been deleted since.
+    // If the shared queue already has messages after this subscriber's cursor, let it catch up from the store
+    // instead. The queue may still hold messages of a topic that has just been deleted, and a new subscriber
+    // must not receive those.
     const isUpToDate = this.#cursor >= this.#broker.queuedThrough;
     if (isUpToDate && !this.#isStalled && this.#changes.length === 0) this.#goLive();
     else if (!this.#isStalled) this.#fanout.catchUp.wake(this);
@@ -445,8 +463,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
 }
 
 /**
- * Caches the tails of message batches. Subscribers that resume at the same position inside a batch then share
- * one tail, which is encoded only once. The cache is cleared each time that a run of delivery work ends.
+ * Caches the remainder of a batch of messages from a given position on. Subscribers whose cursors are at the
+ * same point within a batch thus get the same object, which is encoded only once. The cache is cleared
+ * whenever delivery returns to the event loop.
  */
 export class Slices {
   readonly #parts = new Map<DeliveryBatch, Map<number, DeliveryBatch>>();

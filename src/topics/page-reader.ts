@@ -18,7 +18,10 @@ export interface PageSource {
   readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
   readonly topics: PresentTopics;
   readonly limits: Readonly<Record<"catchUpPageBytesMax" | "catchUpPageMessagesMax", number>>;
-  /** The memory budget for cached pages. */
+  /**
+   * Enforces the node-wide memory limit on the messages that were read from the store and cached for lagging
+   * subscribers.
+   */
   readonly budget: RecentBatches;
   /** Whether another store read may start. It is false while too many are in flight. */
   readonly canRead: boolean;
@@ -27,8 +30,8 @@ export interface PageSource {
 }
 
 /**
- * A batch for a subscriber that is catching up. `trimmedThrough` is the highest position that retention
- * removed, or 0, as in `ReadPage`.
+ * The next messages for a subscriber that is catching up. If it has missed messages because retention removed
+ * them, `trimmedThrough` is the position of the last of those, and otherwise 0.
  */
 export interface CatchUpPage {
   readonly batch: DeliveryBatch;
@@ -53,19 +56,21 @@ export class PageReader {
   /** The subscribers waiting for each read in flight, keyed by the cursor at which the read starts. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
   /**
-   * Caches which topics the subscribers' filters match. `at` is the counter of topic creations at that time,
-   * which shows whether a topic has been created since.
+   * Caches which topics match `filters`. `at` is the number of topic creations so far when the result was
+   * computed. If that number has grown, the result may lack a new topic.
    */
   #selection: { readonly filters: FilterSet; readonly topics: TopicSelection; readonly at: number } | null =
     null;
   /**
-   * The filters for reading a persistent session's backlog, without the QoS 0 filters, which receive no
-   * backlog. Computed once a backlog needs a second page.
+   * The subscribers' QoS 1 and 2 filters, used to read what a persistent session missed while offline. QoS 0
+   * subscriptions get no such messages. It is `null` until a session has missed more than one page of
+   * messages.
    */
   #backlogFilters: FilterSet | null = null;
   /**
-   * Caches the highest message position among the matching topics that were removed for being empty. It is
-   * recomputed when the counter of topic removals differs from `#endedAt`.
+   * The position of the newest message of any matching topic that retention has emptied and that was then
+   * removed. A subscriber whose cursor is below it has missed messages. It is cached until another topic is
+   * removed, which `#endedAt` detects.
    */
   #endedThrough = 0;
   #endedAt = -1;
@@ -120,7 +125,10 @@ export class PageReader {
     this.#cache.removeAllOf(this.#source.budget);
   }
 
-  /** Returns the topics that the filters match, or `null` while the topic names are still being sorted. */
+  /**
+   * Returns the topics that the filters match, for a store query. Returns `null` if the caller must retry
+   * later, because the sorted list of topic names needed for wildcards is still being built.
+   */
   #select(filters: FilterSet): TopicSelection | null {
     const { topics } = this.#source;
     const known = this.#selection;
@@ -134,9 +142,11 @@ export class PageReader {
   }
 
   /**
-   * Returns the highest position in a read's range at which retention has removed a matching message, or 0 if
-   * there is none. `ofPresent` is the store's answer for the topics that still exist. This adds the topics
-   * that were removed after becoming empty.
+   * Returns the position up to which a read has missed messages because retention removed them, or 0 if it
+   * missed none.
+   *
+   * `ofPresent` is that position as the store reports it, which covers only existing topics. This method also
+   * considers topics that lost all their messages and were then removed.
    */
   #trimmedThrough({ after, through }: ReadQuery, ofPresent: number): number {
     const { directory, departures } = this.#source.topics;

@@ -11,8 +11,8 @@ import type { DeliveryBatch } from "./subscriber.js";
 const NONE: CachedBatch[] = [];
 
 /**
- * The cached batches of one topic broker, from flushes or store reads. Their position ranges are sorted and
- * do not overlap.
+ * Caches batches of messages for the subscribers that share one set of topic filters. The batches were
+ * recently delivered live or read from the store. They are sorted by stream position, and do not overlap.
  */
 export class BatchCache {
   #ranges = NONE;
@@ -36,8 +36,9 @@ export class BatchCache {
   }
 
   /**
-   * Caches a batch, unless it overlaps a cached batch or contains a dead letter, whose payload may be erased
-   * later.
+   * Caches a batch of messages under the memory limit `budget`, unless it overlaps a cached batch. A batch
+   * with a dead letter is never cached. Deleting the original topic erases a dead letter's payload, and the
+   * cache would keep serving it.
    */
   add(batch: DeliveryBatch, trimmedThrough: number, budget: RecentBatches): void {
     if (this.#isClosed || !batch.messages.every(({ topic }) => isCacheable(topic))) return;
@@ -102,7 +103,10 @@ export class BatchCache {
  */
 const MESSAGE_OVERHEAD_BYTES = 160;
 
-/** The estimated memory of a batch, excluding its messages. It also bounds the number of cached batches. */
+/**
+ * The estimated memory of a cached batch, excluding its messages. Even an empty batch counts this much, so
+ * the cache's byte limit also limits the number of batches.
+ */
 const BATCH_OVERHEAD_BYTES = 1_024;
 
 /**
@@ -137,7 +141,10 @@ export interface CachedBatch {
   newer: CachedBatch | null;
 }
 
-/** Limits the total memory of all topic brokers' cached batches, by evicting the oldest first. */
+/**
+ * Enforces one memory limit across the message caches (`BatchCache`) of all subscribers, by evicting the
+ * oldest batch of messages first.
+ */
 export class RecentBatches {
   readonly #bytesMax: number;
   readonly #monotonicMs: () => number;

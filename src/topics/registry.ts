@@ -19,7 +19,10 @@ import type { SubscribeRequest, Subscription } from "./subscriber.js";
 import { FEW_READERS, Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.js";
 import { PresentTopics, selectTopics, type TopicDirectory, testedTopics } from "./topic-selection.js";
 
-/** The limits on flushing and catching up. limits.ts describes each of them. */
+/**
+ * The limits on delivering messages to subscribers, such as the batching delay and the page size for those
+ * that lag behind. limits.ts describes each of them.
+ */
 export type FanoutLimits = FlusherOptions["limits"] & CatchUpOptions["limits"];
 
 export interface TopicBrokersOptions {
@@ -32,7 +35,10 @@ export interface TopicBrokersOptions {
   readonly metrics: { readonly deliverySeconds: DurationHistogram };
   /** Called when a subscription failed and was closed, or when an invariant of fan-out was violated. */
   readonly onError: (error: unknown) => void;
-  /** The limits on flushing and catching up. Defaults to the node's limits. */
+  /**
+   * The limits on delivering messages to subscribers, such as the batching delay and the batch size. Defaults
+   * to the node's limits.
+   */
   readonly limits?: FanoutLimits;
 }
 
@@ -48,7 +54,11 @@ export interface TopicBrokersStats {
 
 const NONE: readonly TopicBroker[] = [];
 
-/** The cache of brokers by topic is cleared at this size; a miss costs only a look-up in the trie. */
+/**
+ * The maximum number of topics for which the matching subscriber queues are cached. At this size the whole
+ * cache is cleared. That is cheap, because each entry is recomputed with one search of the trie of topic
+ * filters.
+ */
 const CACHED_TOPICS_MAX = 65_536;
 
 export class TopicBrokers {
@@ -61,8 +71,8 @@ export class TopicBrokers {
   readonly #byKey = new Map<string, TopicBroker>();
   readonly #trie = new TopicTrie<TopicBroker>();
   /**
-   * Caches the matching brokers by topic name, so that a publish to a known topic needs one map lookup
-   * instead of a trie search.
+   * Maps a topic name to the subscriber queues whose filters match it. This cache saves searching the trie of
+   * topic filters on every publish.
    */
   readonly #byTopic = new Map<string, readonly TopicBroker[]>();
 
@@ -112,8 +122,9 @@ export class TopicBrokers {
   /**
    * Queues newly stored messages for their subscribers. Messages must be passed in position order.
    *
-   * No subscriber is called synchronously, unless the positions jump ahead because a snapshot was installed
-   * without a call of `restored`.
+   * Subscribers are normally called only after this method returns. The exception is when an installed
+   * snapshot has skipped positions and `restored` has not been called yet. They are then notified at once, so
+   * that they read the skipped messages from the store.
    */
   publish(messages: readonly StoredMessage[]): void {
     const first = messages[0];
@@ -177,7 +188,10 @@ export class TopicBrokers {
     });
   }
 
-  /** Drops all cached batches. Call it when the store would now return their messages differently. */
+  /**
+   * Drops all messages that are cached for delivery to subscribers. Call it when the stored messages have
+   * changed, so that no subscriber gets an outdated copy.
+   */
   dropCached(): void {
     for (const broker of this.#byKey.values()) broker.cache.clear();
   }
@@ -203,7 +217,10 @@ export class TopicBrokers {
     return selectTopics(filters, topics) ?? testedTopics(filters, topics.directory);
   }
 
-  /** Flushes all queues and runs one turn of catching up, without waiting for the timer. */
+  /**
+   * Delivers all queued messages now, without the usual batching delay. Lagging subscribers also get their
+   * next batches. If a delivery is already in progress, this only schedules another one.
+   */
   flushNow(): void {
     if (this.#flusher.isActive) this.#flusher.timer.request();
     else {

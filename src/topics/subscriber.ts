@@ -1,7 +1,9 @@
 /**
- * The contract between fan-out and the protocols. A subscriber is a filter set plus a cursor over the
- * committed stream; its protocol server provides a sink, which takes batches while it is writable and resumes
- * the subscription once it has drained.
+ * The interfaces between message delivery and the protocol servers, such as MQTT and HTTP.
+ *
+ * A subscription consists of topic filters and a cursor in the stream of committed messages. For each, the
+ * protocol server provides a `SubscriberSink`, which writes batches of messages to the client. When the
+ * connection is full, delivery pauses until the server calls `Subscription.resume`.
  */
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { FilterSet } from "./filter-set.js";
@@ -29,8 +31,8 @@ interface Encoding {
   readonly encoder: BatchEncoder<unknown>;
   encoded: unknown;
   /**
-   * The number of entries from this one to the end of the linked list. The list has an entry for each wire
-   * format in which a batch was encoded.
+   * The length of the linked list from this entry on. In the first entry, it is the number of wire formats in
+   * which the batch of messages has been encoded.
    */
   readonly count: number;
   readonly next: Encoding | null;
@@ -164,7 +166,8 @@ export interface SubscriberSink {
    */
   readonly backlogThrough?: number;
   /**
-   * Reports the approximate number of QoS 0 backlog messages that were skipped up to the position `through`.
+   * Tells a reconnected session roughly how many QoS 0 messages up to the position `through` were left out,
+   * because they were published while it was offline.
    */
   skipped?(messages: number, through: number): void;
   /**
@@ -212,8 +215,9 @@ export interface Subscription {
    */
   change(filters: FilterSet): void;
   /**
-   * Replaces the cursor, the filters and all pending filter changes. Unlike `change`, it never merges
-   * changes. Must not be called from `deliver`.
+   * Restarts the subscription at the position `timeline.after`, with the topic filters and later filter
+   * changes in `timeline`. Each change applies at exactly its position, however many there are. Must not be
+   * called from `SubscriberSink.deliver`.
    */
   follow(timeline: FilterTimeline): void;
   /**

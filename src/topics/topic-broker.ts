@@ -1,10 +1,12 @@
 /**
  * Queues published messages and delivers them in batches.
  *
- * A `TopicBroker` queues the messages of one filter set. The `Flusher` flushes it immediately, or at the pace
- * of a `FlushTimer` if that saves writes. A flush turns the queue into one batch, delivers it to every live
- * subscription, and caches it for subscribers that are behind. Successive batches cover contiguous ranges of
- * positions.
+ * A `TopicBroker` is the queue for all subscribers with the same topic filters. Flushing it sends its
+ * messages as one batch to the subscribers that are up to date, and caches the batch for those that are
+ * behind. Each batch starts at the stream position where the previous one ended.
+ *
+ * The `Flusher` decides when to flush: immediately, or after a short delay if a larger batch saves socket
+ * writes.
  */
 
 import { beginPiece, notePiece } from "../../common/job-notes.js";
@@ -19,8 +21,8 @@ import { BatchCache, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 
 /**
- * The array that all empty queues share. Most queues are empty, and hold a single message when they are
- * flushed.
+ * The array that all empty message queues share, which saves memory because most queues are empty. It is
+ * never modified: a queue gets its own array with its first message.
  */
 const NOTHING: StoredMessage[] = [];
 
@@ -30,13 +32,17 @@ const NOTHING: StoredMessage[] = [];
  */
 export const FEW_READERS = 8;
 
-/** The methods of a subscription that its topic broker calls. */
+/**
+ * A subscription as seen by its `TopicBroker`, the message queue that it shares with all subscriptions that
+ * have the same filters.
+ */
 export interface BrokerMember {
   /** Delivers a flushed batch. Called only for live subscriptions, not for those that are catching up. */
   take(batch: DeliveryBatch): void;
   /**
-   * Notifies the subscription that its cursor has advanced although it received nothing. This happens when
-   * non-matching messages are published while a delivery has yielded to the event loop.
+   * Notifies the subscription that its cursor has advanced past messages that do not match its filters.
+   * Called at the end of a delivery that took several turns of the event loop, if such messages were
+   * published meanwhile.
    */
   moved(): void;
   /**
@@ -51,7 +57,10 @@ export interface BrokerMember {
 export class TopicBroker {
   readonly filters: FilterSet;
   readonly cache = new BatchCache();
-  /** All subscriptions of this broker. `live` is the subset that is not catching up. */
+  /**
+   * All subscriptions that share this message queue. `live` has those that are up to date, and so receive
+   * their messages directly from the queue.
+   */
   readonly members = new SmallSet<BrokerMember>();
   readonly live = new SmallSet<BrokerMember>();
   /**
@@ -67,8 +76,8 @@ export class TopicBroker {
   #queue = NOTHING;
   #queueBytes = 0;
   /**
-   * The time at which the oldest queued message arrived or, if the queue is empty, at which the last flush
-   * ended.
+   * When the oldest queued message arrived. If the queue is empty, it is when the last delivery to the
+   * subscribers ended.
    */
   #sinceMs = Number.NEGATIVE_INFINITY;
   /**
@@ -147,8 +156,9 @@ export class TopicBroker {
       this.#isPaced = isForMany && isRecent;
       this.#sinceMs = nowMs;
       this.#queue = [message];
-      // If the previous batch is still being delivered, the next delivery is scheduled when that ends. The
-      // pause between the two is then counted from that moment.
+      // Schedule the delivery of this message, unless the previous batch is still being delivered
+      // (`isPaused`). In that case it is scheduled when that batch is done, so that the batching delay starts
+      // only then.
       if (!this.isPaused) this.#askForFlush();
     } else {
       this.#queue.push(message);
@@ -173,8 +183,9 @@ export class TopicBroker {
   }
 
   /**
-   * Starts or resumes a flush, and pauses it after `readersMax` subscribers. Returns the number of
-   * subscribers served.
+   * Delivers the queued messages to at most `readersMax` subscribers, so that the caller can yield to the
+   * event loop. The next call continues with the remaining subscribers. Returns the number of subscribers
+   * served.
    */
   flushSome(readersMax: number): number {
     const wasPaused = this.isPaused;
@@ -199,8 +210,8 @@ export class TopicBroker {
   }
 
   /**
-   * Handles the deletion of the broker's only topic: delivers its queued messages and closes the
-   * subscriptions.
+   * Handles the deletion of `topic` when this queue's subscribers have subscribed to exactly that topic.
+   * Delivers the topic's queued messages, and then closes the subscriptions.
    */
   topicDeleted(topic: TopicRef): void {
     this.#queue = this.#queue.filter((message) => message.topic.id === topic.id);
@@ -302,8 +313,9 @@ export class Flusher {
   readonly recent: RecentBatches;
   readonly timer: FlushTimer;
   /**
-   * The stream position up to which all messages have been routed to the subscribers' queues, or bypassed
-   * them in a snapshot. It lags behind the newest known position only during the `onSkipped` callback.
+   * The stream position of the newest message that has been made available to subscribers. Messages are
+   * either put in the subscribers' queues or, if they came in a snapshot, announced through `onSkipped`. The
+   * value is updated only after that callback returns.
    */
   publishedThrough = 0;
   /**
@@ -367,8 +379,8 @@ export class Flusher {
    */
   presentHead(): number {
     const head = this.options.head();
-    // Announce an empty range of messages after the store's newest position. If earlier messages were never
-    // queued, this makes subscribers read them from the store.
+    // Call `advance` with an empty range, only to run its check for stored messages that were never queued.
+    // If there are any up to `head`, it tells the subscribers to read them from the store.
     if (!this.isActive) this.advance(head + 1, head);
     return this.#head;
   }
@@ -383,8 +395,9 @@ export class Flusher {
   }
 
   /**
-   * Schedules the delivery of the messages queued in `broker` without the usual batching delay, because its
-   * queue is full. The time that it takes still lengthens the next delay.
+   * Schedules the delivery of the messages queued in `broker` without the usual batching delay, because the
+   * queue is full. That delay is proportional to the time spent delivering, so this delivery still makes the
+   * next regular one wait longer.
    */
   flushFull(broker: TopicBroker): void {
     this.#full.push(broker);
@@ -425,7 +438,8 @@ export class Flusher {
    * an exception to `onError`.
    */
   run(task: () => void): void {
-    // Do nothing after `stop`, because a turn that the scheduler deferred may run after the store is closed.
+    // A delivery that was scheduled before `stop` may still get here afterwards. Skip it, because the message
+    // store may be closed by now.
     if (this.#isStopped) return;
     const startMs = beginPiece();
     this.presentHead();

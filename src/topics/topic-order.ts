@@ -73,8 +73,8 @@ export class TopicOrder {
   }
 
   /**
-   * Returns the index of the only array in `#runs` that may contain the name: the last that begins at or
-   * before it.
+   * The sorted topic names are split across the arrays in `#runs`. Returns the index of the array in which
+   * `name` belongs: the last whose first element does not sort after `name`.
    */
   #runOf(name: string): number {
     let low = 0;
@@ -118,8 +118,9 @@ function nextCandidate(levels: readonly string[], name: string): string | null {
       const base = name.slice(0, start);
       if (name < base + level) return base + level;
       if (name < `${base}${level}/`) return `${base}${level}/`;
-      // This level of the topic name already sorts after the filter's, so no later name with the prefix
-      // `base` can match. Another prefix can match only if the filter had a `+` before this level.
+      // No later name that starts with `base` can match, as with the name `a/z` and the filter `+/m`. If an
+      // earlier level of the filter is `+`, continue after all those names, since `b/m` could still match.
+      // Otherwise the search is over.
       return isWild ? base.slice(0, -1) + AFTER_SEPARATOR : null;
     }
     // The name has fewer levels than the filter. Continue with the very next name, which may have more.

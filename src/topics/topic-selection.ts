@@ -50,7 +50,8 @@ export function selectTopics(filters: FilterSet, topics: PresentTopics): TopicSe
 }
 
 /**
- * Returns a selection whose predicate matches each topic's name against the filters as the store reads it.
+ * Selects the topics for a store query with a predicate instead of a list of ids. Given a topic id, the
+ * predicate looks up the name in `directory` and tests it against `filters`.
  */
 export function testedTopics(filters: FilterSet, directory: Pick<TopicDirectory, "byId">): TopicSelection {
   return {

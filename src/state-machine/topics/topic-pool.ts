@@ -16,8 +16,11 @@ import {
 export type TopicPool = "topics" | "systemTopics";
 
 /**
- * Returns the limit that a topic counts against, or `null` for alarm and dead-letter topics, which must never
- * be rejected. Their number is bounded by the memory that alarm rules reserve and by the limit on consumers.
+ * Returns whether a topic counts towards the maximum number of ordinary topics or of system topics.
+ *
+ * Returns `null` for alarm and dead-letter topics, because creating those must never fail. They still cannot
+ * grow without bound: alarm rules reserve memory for their topics, and dead-letter topics belong to
+ * consumers, whose number is limited.
  */
 export function topicPoolOf(name: string): TopicPool | null {
   if (!name.startsWith("$")) return "topics";

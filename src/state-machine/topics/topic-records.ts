@@ -164,15 +164,20 @@ export interface IdempotencyRecord {
 
 const RECORD_VERSION_PLACES = 8;
 /**
- * The number of hash buckets into which idempotency key records are grouped by user. It is part of the stored
- * format. With one group per user, a checkpoint for a large fleet would rewrite one LMDB page per key.
+ * The number of key prefixes under which idempotency keys are stored in LMDB. A hash of the user's name
+ * selects the prefix, so this number is part of the stored format.
+ *
+ * Users share prefixes so that new records land on few pages. With a prefix for each of many users, nearly
+ * every new record would modify a different page.
  */
 const USER_GROUPS = 256;
 
 /**
- * Returns the record key for an idempotency key. Records are grouped by user, because a full table evicts the
- * oldest keys of one user. If those were interleaved with other users' keys, LMDB pages would become sparse
- * instead of free, and the file would grow by half.
+ * Returns the LMDB key under which an idempotency key is stored.
+ *
+ * With `isGrouped`, a hash of the user's name keeps that user's records close together. When there are too
+ * many records, the oldest of one user are deleted, and that then frees whole pages. Scattered deletions
+ * would leave the pages partly used, and the file would grow by half.
  */
 export function idempotencyRecordKey(
   entry: Readonly<{ number: number; isGrouped: boolean; user: string }>,

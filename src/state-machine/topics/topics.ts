@@ -278,8 +278,9 @@ export class TopicList {
   #sorted: Topic[] = [];
   readonly #added = new Set<Topic>();
   /**
-   * The deleted topics that are still in `#sorted`. They are purged once they make up a quarter of it, since
-   * deleting would otherwise free no memory until the next listing.
+   * The deleted topics that have not been taken out of the array `#sorted` yet. They are taken out when
+   * topics are next listed. To free their memory even if nobody lists topics, that also happens once they
+   * make up a quarter of the array.
    */
   readonly #removed = new Set<Topic>();
 

@@ -51,8 +51,9 @@ export interface ImmediateWrite extends PublishCommand {
 }
 
 /**
- * An immediate or delayed publish within a transaction. It has no idempotency key of its own. A patch, or a
- * publish from an MQTT session, must be its transaction's only write.
+ * One publish within a transaction, either immediate or delayed. Only the transaction as a whole can have an
+ * idempotency key. A transaction that contains a JSON merge patch, or a publish from an MQTT session, may
+ * contain no other publish.
  */
 export type Write = ImmediateWrite | DelayCommand;
 
@@ -70,8 +71,8 @@ export interface TransactionCommand {
    */
   readonly done: readonly HeldJob[];
   /**
-   * The transaction's idempotency key. It is prefixed with its scope, which is a topic name or empty, and a
-   * line feed.
+   * The transaction's idempotency key. The key is stored as `<topic>\n<key>` if it is scoped to one topic,
+   * and as `\n<key>` otherwise.
    */
   readonly idempotency: PublishCommand["idempotency"];
   /** The MQTT client id, for grants that contain `%c`, or "" over HTTP. */

@@ -193,8 +193,9 @@ function mergedFields(reader: JsonReader, patch: Exclude<Patch, string>, found: 
       fields.push(reader.text.slice(keptFrom, reader.at));
       return;
     }
-    // Reject a duplicate of a patched field. Parsers disagree about which duplicate counts, and patching each
-    // would multiply the size of the patch.
+    // Reject a document in which a field to be patched occurs twice, as in `{"a":1,"a":2}`. Patching one
+    // occurrence is not enough, because JSON parsers disagree about which counts. Patching all of them could
+    // grow the document by many times the size of the patch.
     if (found.has(field))
       throw new JsonFault(`repeats the name of a patched field at character ${start + 1}`);
     found.add(field);

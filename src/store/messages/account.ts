@@ -1,6 +1,7 @@
 /**
- * Groups topics into accounts, whose bytes count together against a retention limit. Equal accounts are the
- * same object, so that they can be map keys.
+ * Determines which topics have their disk usage added together when retention checks a disk limit. Each such
+ * set of topics is represented by exactly one `RetentionAccount` object, which can therefore be used as a map
+ * key.
  */
 import type { RetentionRule } from "../../state-machine/command.js";
 import type { TopicLimits } from "../message-store.js";
@@ -22,8 +23,9 @@ export const TIERS = ["protected", "budgeted", "ordinary"] as const;
 export type Tier = (typeof TIERS)[number];
 
 /**
- * The fraction of a byte limit that unprotected topics keep even if protected topics fill the whole limit, so
- * that their readers can still resume.
+ * The fraction of a disk limit that is guaranteed to the topics whose messages are evicted first. Without it,
+ * higher-priority topics could take all the space, and subscribers of the other topics would have no history
+ * to resume from.
  */
 const ORDINARY_RATIO_MIN = 1 / 10;
 

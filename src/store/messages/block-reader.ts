@@ -114,7 +114,8 @@ async function readPiece(handle: BlockFile, block: BlockEntry): Promise<OpenPiec
   const cached = pieces?.get(block.offset);
   if (cached !== undefined) return cached;
   const bytes = await reads.read(block.offset, block.length);
-  // Check the cache again: a concurrent read of another block may have decompressed the same piece.
+  // Check the cache again. While this call waited for the disk, another reader may have decompressed and
+  // cached the same chunk of the file.
   const piece = pieces?.get(block.offset) ?? openPiece(checked(handle, bytes, block), 0);
   pieces?.set(block.offset, piece);
   return piece;

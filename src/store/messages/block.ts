@@ -91,8 +91,11 @@ export interface CompressedBlockSizes {
 }
 
 /**
- * Returns the disk usage of a block, or 0 if it has no message above the position `floor`. A compressed block
- * may span weeks, so it counts only in proportion to its positions above `floor`.
+ * Returns the disk usage of a block of messages, given that retention has removed the messages up to the
+ * position `floor`. Returns 0 if none remain.
+ *
+ * A partly removed block counts in full, unless it is compressed. A compressed block may hold weeks of
+ * messages, so its size is scaled by the fraction of its positions that remain.
  */
 export function diskBytesOf(
   { length, compressed, firstPosition, lastPosition }: BlockEntry,

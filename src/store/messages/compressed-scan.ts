@@ -1,9 +1,9 @@
 /**
- * Reads compressed segments in position order.
+ * Reads the messages of compressed segments in the order in which they were published.
  *
- * A compressed group is sorted by topic, so such a read needs every piece of the group. A range of positions
- * is therefore decompressed and sorted once, and cached for the following pages. When readers are at many
- * different positions, the ranges are shorter, so that they do not evict each other.
+ * Compressed messages are stored sorted by topic, so restoring that order requires decompressing many topics
+ * at once. To avoid doing so for every page, a long range of messages is decompressed, sorted and cached.
+ * With many readers at different positions, shorter ranges are used, so that all fit in the cache.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
@@ -34,7 +34,10 @@ interface Range {
 }
 
 export interface DecompressJob {
-  /** The verified bytes of a compressed group. `offsets` are the starts of the pieces to decompress in it. */
+  /**
+   * The compressed messages as read from the segment file, with their checksums already verified. They
+   * consist of separately compressed chunks, and `offsets` has the start of each chunk to decompress.
+   */
   readonly group: Uint8Array;
   readonly offsets: readonly number[];
   readonly after: number;
@@ -77,7 +80,10 @@ export class CompressedScan {
    * memory.
    */
   #queue: Promise<unknown> = Promise.resolve();
-  /** The groups that are queued for decompression, keyed by segment number and group number. */
+  /**
+   * The groups of compressed messages that readers are waiting to have decompressed. Each string consists of
+   * a segment's number and the group's index within that segment.
+   */
   readonly #awaited = new Set<string>();
 
   constructor(
@@ -183,9 +189,9 @@ export class CompressedScan {
   }
 
   /**
-   * Returns how much of the cache the next range of decompressed messages may fill. The cache is divided
-   * evenly among the ranges being read, plus one spare share. Ranges therefore shrink until all concurrent
-   * readers fit.
+   * Returns how many bytes of messages to decompress and cache for the next reader. The cache is divided
+   * evenly among all concurrent readers, with one share left spare, so that they do not evict each other's
+   * messages.
    */
   #rangeQuotaBytes(): number {
     const others = this.cache.keys().filter(({ isFinished }) => !isFinished).length + this.#awaited.size;

@@ -17,8 +17,8 @@ import type { StoredTopicState, TopicTable } from "./topic-table.js";
 const PAGE_MESSAGES_MAX = 2_000;
 const PAGE_BYTES_MAX = 1024 * 1024;
 /**
- * The maximum number of concurrent reads across all searches, so that a burst of new streams does not hold
- * one page each in memory.
+ * The maximum number of concurrent disk reads for all "last N messages" searches together. Each read holds a
+ * page of messages, so this bounds the memory when many clients request history at once.
  */
 const READS_MAX = 16;
 
@@ -65,13 +65,14 @@ export class HistorySearch {
     let missing = last;
     let expired = 0;
     while (missing > 0 && isWanted?.() !== false) {
-      // Once the search covers more messages than there are topics, list the matching topics. Testing each
-      // topic once is then cheaper than testing the topic of each message.
+      // A wildcard search starts by testing the topic of every message. Once it covers more messages than
+      // there are topics, testing every topic once is cheaper. So switch to a list of the matching topics.
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
         states = await table.accepted(catalog.scheduler, topics.accepts, lowest);
       const newest = states === null ? upper : newestUpTo(states, upper);
-      // Jump back to the newest position at which these topics may have a message. Also reset the size of the
-      // search window, which grew over the empty positions and does not suit the older messages.
+      // Skip backwards over the positions at which the queried topics have no message. Then start again with
+      // a small range per read. The range was enlarged while reads found nothing, and may now contain too
+      // many messages.
       if (newest < upper) [upper, window] = [newest, new Window(missing)];
       if (upper <= lowest) break;
       const after = Math.max(lowest, upper - window.width);
@@ -96,13 +97,17 @@ export class HistorySearch {
       }
       if (missing > 0 && catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
     }
-    // Fail if the searched range has damaged messages of unknown topics, because the search has skipped them.
+    // Fail if the search passed over a damaged part of a file whose topics are unknown. That part may have
+    // held matching messages, which would make the result wrong.
     catalog.suspects.assertListed(missing > 0 ? lowest : start, through, unlisted);
     return start;
   }
 }
 
-/** The adaptive window of the backward search: the number of positions that the next read covers. */
+/**
+ * Decides how many stream positions each read covers while searching backwards for the last N messages. The
+ * number grows while reads find few messages, and is halved when they find more than fit in a page.
+ */
 class Window {
   width: number;
   /**
@@ -117,8 +122,9 @@ class Window {
   }
 
   /**
-   * Lets the next read of the search cover at least `width` positions, an estimate that assumes evenly spread
-   * messages. Does nothing if an earlier read overflowed its page, which shows that they are not.
+   * Makes the search's next read cover at least `width` stream positions. The caller estimates `width` by
+   * assuming that matching messages are evenly spread. If an earlier read found more than fit in a page, they
+   * are evidently clustered, so the estimate is ignored.
    */
   widenTo(width: number): void {
     if (!Number.isFinite(this.#overflowedThrough)) this.width = Math.max(this.width, Math.ceil(width));

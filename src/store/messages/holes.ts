@@ -16,8 +16,9 @@ export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
 }
 
 /**
- * Returns a `Hole` that records that a rewrite removed a topic's QoS 0 messages up to a position. Its message
- * count of 0 distinguishes it from a hole caused by damage.
+ * Returns a record of missing messages (`Hole`) for the QoS 0 messages that compaction dropped from a topic,
+ * up to the position `through`. Its `messages` field is set to 0 as a marker, to distinguish it from a loss
+ * through disk damage.
  */
 export function qos0Hole(topicId: number, through: number): Hole {
   return { topicId, after: 0, through, messages: 0 };
@@ -43,8 +44,8 @@ export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readon
 }
 
 /**
- * Collects ranges of missing messages, and merges those of one topic across adjacent groups. A lost file then
- * has one hole per topic instead of one per block.
+ * Collects the ranges of messages that each topic has lost to disk damage. A topic's ranges are merged if
+ * they come from adjacent parts of the file. Losing a whole file thus gives only one range per topic.
  */
 export class HoleList {
   readonly #holes: Hole[] = [];

@@ -25,8 +25,8 @@ export async function writeIndex(
 }
 
 /**
- * Builds a segment's index by reading the segment file, and writes it like `writeIndex`. Returns `null` if
- * the file is damaged, in which case only the in-memory index records what it contained.
+ * Reads a segment file, builds its index, and writes that to `job.indexPath`. Returns the size of the index
+ * file. Returns `null` if the segment is damaged; the caller must then write the index that it has in memory.
  */
 export async function indexSegment(ports: StorePorts, job: IndexJob): Promise<number | null> {
   const { segmentPath, bytes, basePosition } = job;

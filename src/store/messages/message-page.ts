@@ -1,16 +1,17 @@
 /**
- * Stores a fixed number of recent messages outside the JavaScript heap.
+ * Stores a fixed number of recent messages in reusable buffers outside the JavaScript heap.
  *
- * As objects, the messages would all be promoted to V8's old generation before becoming garbage, and a busy
- * node would use several times their size. Pages are reused for the same reason.
+ * As ordinary objects, the messages would live long enough to reach V8's old generation, which is rarely
+ * collected. A busy node would then accumulate garbage of several times their size.
  */
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
 import { encodedBytesMaxOf } from "./block.js";
 
 export const PAGE_MESSAGES = 256;
 /**
- * The largest message body that is copied into a page. A larger message is kept as an object, whose overhead
- * is small relative to its body. Its payload keeps the log buffer that it points into alive.
+ * Recent messages with a body of up to this many bytes are copied into a shared buffer, which saves an object
+ * for each. For a larger message that saving is negligible, so its object is kept. The kept payload is a view
+ * of the Raft log entry's buffer, which then stays in memory too.
  */
 const COPIED_BYTES_MAX = 2_048;
 
@@ -122,8 +123,10 @@ export class MessagePage {
   }
 
   /**
-   * Returns a numeric field of the message in a slot. All fields are integers, but without `Math.floor` V8
-   * boxes even small values, and then changes the layout of every object that stores one.
+   * Returns a numeric field, such as the timestamp, of the message at index `slot`.
+   *
+   * The value is already an integer; `Math.floor` only makes V8 represent it as one. Otherwise V8 would box
+   * it as a float, and change the layout of every object that it is stored in.
    */
   field(slot: number, field: number): number {
     return Math.floor(this.#numbers[slot * NUMBERS + field] as number);
@@ -134,7 +137,8 @@ export class MessagePage {
   }
 
   /**
-   * Clears the object references of a message that is no longer read, so that they can be garbage collected.
+   * Drops the references to the topic and other objects of the evicted message at index `slot`, so that they
+   * can be garbage collected.
    */
   release(slot: number): void {
     this.#topics[slot] = undefined;
@@ -148,7 +152,8 @@ export class MessagePage {
   }
 
   /**
-   * Grows the page's buffer, with enough space for the remaining slots at the average message size so far.
+   * Enlarges the buffer that holds this page's message bodies, and preserves its first `usedBytes`. The new
+   * size allows for `remaining` more messages of the average size so far.
    */
   #grow(usedBytes: number, remaining: number): void {
     const wanted = (1.125 * this.#used * PAGE_MESSAGES) / (PAGE_MESSAGES - remaining);

@@ -46,7 +46,10 @@ export const MESSAGE_PIECE = 0xffff_fffe;
 export const TIME_PIECE = 0xffff_fffd;
 export const HEADS_AT = 4;
 const CONTENT_AT = BLOCK_HEADER_BYTES + 8;
-/** The limit on the decompressed size of a piece. It is larger than any message with its properties. */
+/**
+ * The maximum size of one chunk of messages after decompression. Even the largest possible message fits, with
+ * its properties.
+ */
 const CONTENT_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * The zlib compression level. Higher levels save only a few percent on sensor readings, and take twice as
@@ -54,8 +57,9 @@ const CONTENT_BYTES_MAX = 64 * 1024 * 1024;
  */
 const LEVEL = 4;
 /**
- * The size above which content is compressed at the fastest level, and only if a sample of it shrinks. Such
- * content is a single message, which has to be compressed within one turn of the event loop.
+ * Data larger than this is compressed at zlib's fastest level, and only if a sample of it shrinks. This
+ * limits how long the event loop is blocked. Such data is always a single large message, so the work cannot
+ * be split into smaller steps.
  */
 const LONG_BYTES = 64 * 1024;
 export const SAMPLE_BYTES = 8 * 1024;
@@ -70,8 +74,8 @@ export function isPiece(topicId: number): boolean {
 }
 
 export function deflate(content: Buffer): Buffer {
-  // Use a small output buffer. zlib's default is larger than a whole piece, and V8 triggers full garbage
-  // collections by the bytes of newly allocated buffers.
+  // Give zlib a small output buffer, because its default is larger than the usual input here. The more buffer
+  // memory is allocated, the more often V8 runs a full garbage collection.
   const chunkSize = 1024 + (content.length >>> 2);
   return deflateRawSync(content, { chunkSize, level: content.length > LONG_BYTES ? 1 : LEVEL });
 }
@@ -109,7 +113,10 @@ export function encodePiece(
   return to.bytes;
 }
 
-/** Returns the lowest and highest topic id in a block or compressed piece. Both are 0 for a `TIME_PIECE`. */
+/**
+ * Returns the lowest and highest topic id of the messages in `block`. They are equal for an uncompressed
+ * block, which holds one topic. Both are 0 for a compressed chunk that holds only timestamps.
+ */
 export function topicRangeOf(block: Buffer): readonly [number, number] {
   const topicId = block.readUInt32LE(8);
   if (!isPiece(topicId)) return [topicId, topicId];

@@ -10,8 +10,9 @@ import { firstIndex } from "../../../common/search.js";
 import type { ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 
 /**
- * The size from which a run of QoS 0 messages is worth skipping, and is remembered after it has ended.
- * Shorter runs are forgotten, which bounds the memory.
+ * The minimum size at which a topic's consecutive QoS 0 messages are skipped when reading for a reconnected
+ * session, which would discard them. To bound the memory, shorter sequences are no longer tracked once a QoS
+ * 1 or 2 message ends them.
  */
 const LONG_RUN_BYTES = 256 * 1024;
 
@@ -28,7 +29,10 @@ interface Run {
   bytes: number;
 }
 
-/** The part of a topic's state that `Qos0Runs` maintains. */
+/**
+ * The fields of a topic's state that track its most recent unbroken sequence of QoS 0 messages. `Qos0Runs`
+ * updates them.
+ */
 export interface TopicQos {
   readonly ref: { readonly id: number };
   /** The topic has only QoS 0 messages above this position. */
@@ -119,9 +123,11 @@ export class Qos0Runs {
   }
 
   /**
-   * Narrows a read query so that it skips long sequences of QoS 0 messages. A topic is left out if the query
-   * starts inside such a sequence. The new query ends where the earliest-ending sequence does, because that
-   * topic must be read again from there.
+   * Narrows a read query so that it skips long sequences of QoS 0 messages, which a reconnected session would
+   * discard.
+   *
+   * For example, a query covers positions 100 to 900, and topic A has only QoS 0 messages up to 500. The new
+   * query omits A and ends at 500, so that the next read can include A again.
    */
   skip(query: ReadQuery): Skip {
     const { topics, after } = query;

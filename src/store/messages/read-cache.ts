@@ -60,8 +60,9 @@ export class ReadCache<Key, Value> {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     this.bytes -= entry.bytes;
-    // Clear the value explicitly, because the map's old hash tables keep their entries alive until the next
-    // full garbage collection.
+    // Drop the reference to the cached value, so that it can be freed soon. Deleting the key is not enough:
+    // hash tables that V8 used earlier for this `Map` may refer to the entry until the next full garbage
+    // collection.
     entry.value = undefined;
     this.#entries.delete(key);
   }

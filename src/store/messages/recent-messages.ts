@@ -11,8 +11,8 @@ import { BODY_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } f
  */
 export const MESSAGE_OVERHEAD_BYTES = 200;
 /**
- * The maximum number of empty pages kept for reuse. It exceeds the pages of one disk write, which are evicted
- * together.
+ * The maximum number of empty `MessagePage` buffers kept for reuse. Many become empty at once when their
+ * messages have been written to disk. This is enough to keep all that one write frees.
  */
 const SPARE_PAGES_MAX = 128;
 const IDLE_BYTES_MAX = 1024 * 1024;
@@ -32,8 +32,9 @@ export class RecentMessages {
   #sweptAt = -1;
 
   /**
-   * Creates an empty buffer whose first message will follow `lastPosition`. `bytesMax` limits the messages'
-   * `bodyBytes` plus their overhead.
+   * Creates an empty buffer of recent messages, whose first message will have the position
+   * `lastPosition + 1`. `bytesMax` limits the memory for payloads and properties, plus a fixed overhead per
+   * message.
    */
   constructor(bytesMax: number, lastPosition: number) {
     this.#bytesMax = bytesMax;
@@ -92,9 +93,11 @@ export class RecentMessages {
   }
 
   /**
-   * Makes the readers of every topic check the disk for older messages, because a repair may have restored
-   * some. To do so, it points the "previous message" link of each topic's oldest message in memory to the
-   * last position that is not in memory.
+   * Makes readers look on disk for each topic's older messages, because a repair may have restored some.
+   *
+   * Each message in memory links to the position of its topic's previous message, and those links would skip
+   * the restored messages. Every link that leads out of memory is therefore reset to the position just before
+   * the oldest message in memory.
    */
   linkToDisk(): void {
     for (let at = this.#first; at <= this.#last; at += 1)

@@ -124,8 +124,8 @@ export class RecentReader {
 }
 
 /**
- * Hides all messages of a topic that is deleted or not queried. A reader sees a topic's messages only above a
- * certain position, and none is above this one.
+ * A read returns a topic's messages only above a per-topic threshold position. This threshold excludes all of
+ * them, and is used for topics that are deleted or not part of the query.
  */
 export const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
 
@@ -152,8 +152,8 @@ function visibleAbove(topics: TopicSelection, table: TopicTable): (topicId: numb
 }
 
 /**
- * Returns the distinct selected topics that have messages above `after`, or `null` for a selection by
- * predicate.
+ * Returns those of `topics` that have stored messages after the position `after`, without duplicates. Returns
+ * `null` if `topics` is a predicate instead of a list of ids.
  */
 export function waitingTopics(
   topics: TopicSelection,

@@ -101,7 +101,10 @@ export class RecordTable {
     return this.#start(row + 1) - this.#start(row);
   }
 
-  /** Copies a row's record into `to` at offset `at`, and returns the end offset. */
+  /**
+   * Copies the encoded bytes of message number `row` into `to` at offset `at`. Returns the offset just after
+   * them.
+   */
   copyRecord(row: number, to: Buffer, at: number): number {
     return at + this.#bytes.copy(to, at, this.#start(row), this.#start(row + 1));
   }

@@ -1,9 +1,9 @@
 /**
- * Recovers the segments at startup from a checkpoint's `StoreMark`: removes later data, verifies earlier
- * data, rebuilds lost indexes and counts each topic's messages.
+ * Restores the message files at startup to the point saved by the last checkpoint. It removes later data,
+ * verifies earlier data, rebuilds lost indexes and counts each topic's messages.
  *
- * The trims file distinguishes dropped segments from missing ones. If repairs are enabled, the intact parts
- * of a damaged segment are opened, and the segment is queued for examination.
+ * A missing segment counts as damage, unless the `.trims` file records that it was deleted on purpose. If
+ * repairs are enabled, a damaged segment is reported for repair, and its intact parts stay readable.
  */
 
 import {
@@ -53,7 +53,10 @@ import {
   withoutAbove,
 } from "./trims.js";
 
-/** The contents of the current trims file, with its file number (0 if there is no file) and its size. */
+/**
+ * The current `.trims` file, which records the messages and segments that retention has removed. `number` is
+ * the number in its name, or 0 if there is no such file, and `bytes` is its size.
+ */
 export interface TrimsFile {
   readonly trims: Trims;
   readonly number: number;
@@ -111,8 +114,9 @@ export class SegmentRecovery {
   }
 
   /**
-   * Removes from the catalog the segments that a rewrite merged into the given segment just before a crash,
-   * and returns their numbers.
+   * Cleans up after a crash that came after segments were merged, but before the originals were deleted.
+   * Removes from the list of segments those whose positions the given merged segment covers, and returns
+   * their numbers.
    */
   #takeCovered({ basePosition, lastPosition }: SealedSegment): number[] {
     const { sealed } = this.#catalog;
@@ -123,8 +127,8 @@ export class SegmentRecovery {
   }
 
   /**
-   * Counts each topic's untrimmed messages into `table`, and registers the damaged ranges whose topics are
-   * unknown.
+   * Fills `table` with the number of messages that each topic still has on disk. Damaged messages whose
+   * topics are unknown cannot be counted, so their positions are recorded for repair instead.
    */
   async count(table: TopicTable): Promise<void> {
     const catalog = this.#catalog;
@@ -145,8 +149,9 @@ export class SegmentRecovery {
   }
 
   /**
-   * Loads the newest trims file. Segments after the checkpoint are no longer listed as dropped, because log
-   * replay will write them again under the same numbers.
+   * Loads the newest `.trims` file, which records the messages and segments that retention has removed.
+   * Segments newer than the last checkpoint are taken off its list of deleted segments. Replaying the Raft
+   * log will create segments with those numbers again.
    */
   async #trims(): Promise<TrimsFile> {
     const number = Math.max(0, ...this.#names.trims);
@@ -200,7 +205,10 @@ export class SegmentRecovery {
       );
   }
 
-  /** Opens a segment that must exist, and runs `work` on it. Closes the file only if that fails. */
+  /**
+   * Opens the file of segment `number` and passes it to `work`. Throws `store_corrupt` if it is missing. The
+   * file is closed if an error occurs, and otherwise `work` is responsible for it.
+   */
   async #opened<T>(
     number: number,
     mode: "read" | "update",
@@ -259,9 +267,11 @@ export class SegmentRecovery {
   }
 
   /**
-   * Returns whether startup has to verify the rows of an index. Compressed segments have most of the rows of
-   * a long history, so startup reads only those needed to count messages, and leaves the rest to the
-   * background scrub.
+   * Returns whether startup must verify every entry in a segment's index file.
+   *
+   * Doing so for a long compressed history would be slow. A compressed segment is therefore left to the
+   * background check, unless its entries are needed to count messages. They are needed if it is damaged, or
+   * if retention may have removed part of a topic's messages in it.
    */
   #needsRows(index: SealedIndex): boolean {
     if (!index.isCompressed || index.summary(UNKNOWN_TOPIC) !== undefined) return true;
@@ -284,14 +294,15 @@ export class SegmentRecovery {
     const index = new GrowingIndex();
     const path = this.#catalog.path(number, "seg");
     const lastPosition = await scanSegment(file, path, bytes, basePosition, index);
-    // Detect truncation by comparing with the old index or the next segment. A file that was cut between two
-    // groups still has valid checksums.
+    // Check that the segment's messages reach the position at which its old index ends, or at which the next
+    // segment starts. Checksums alone miss a file that was truncated exactly between two groups of messages.
     if (
       this.#catalog.suspects.isRepairable &&
       lastPosition < (indexedThrough ?? (await this.#baseOf(number + 1)) ?? 0)
     )
       throw storeCorrupt(path, "the segment is cut short");
-    // Sync the segment first, because it may come from a peer's snapshot and not be durable yet.
+    // Make the segment file durable before writing its index. A file that came in a peer's snapshot may not
+    // have been synced yet.
     await file.sync();
     const sidecar = await encodeSidecar(
       index,
@@ -345,8 +356,9 @@ export class SegmentRecovery {
    */
   async #salvagedSealed(number: number, trims: Trims, error: unknown): Promise<SealedSegment> {
     if (!this.#catalog.suspects.note(number, error)) throw error;
-    // Retry first. After a transient read error, the code below could pair a rewritten file with the index of
-    // the file that it replaced.
+    // Try once more to open the segment normally, in case the read error was transient. The fallback below
+    // trusts the index file on disk. After a crash during compaction, that index may still describe the
+    // segment's previous contents.
     const again = await unlessDamaged(this.#sealed(number));
     if (again !== null) return again;
     const stored = await unlessDamaged(this.#intactIndex(number));
@@ -456,8 +468,9 @@ async function countSegment(
     if (!isPreloaded) await index.preload();
     isPreloaded = true;
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
-      // Estimate the time of the topic's oldest remaining message. A compressed block may span weeks, so use
-      // the topic's oldest timestamp in the segment. Retention looks up the exact time when it next runs.
+      // Estimate the timestamp by which retention judges the age of this block. Normally that is its newest
+      // message's. A compressed block may span weeks, so its first messages may be due for removal much
+      // earlier; use the topic's oldest timestamp in the segment. Retention later looks up the exact time.
       const timestampMs = index.isCompressed ? summary.firstTimestampMs : block.newestTimestampMs;
       table.countBlock(state, await above(block, state.floor), timestampMs);
     }

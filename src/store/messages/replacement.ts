@@ -1,9 +1,9 @@
 /**
  * Replaces the message store's files with those of a snapshot, in a crash-safe way.
  *
- * The new files are first written durably to a second directory. The state machine's checkpoint records where
- * its messages end (a `StoreMark`), and `open` uses the directory that matches. After any crash, the messages
- * therefore belong to the state.
+ * The new files are first written durably to a second directory. The saved state machine records the point at
+ * which its messages end, and the store opens the directory that matches that point. A crash therefore never
+ * leaves the old state with the new messages, or the reverse.
  */
 import { type Disk, readWhole, unlessMissing, writeFully } from "../../../common/disk.js";
 import { assertInvariant } from "../../base/errors.js";
@@ -94,8 +94,8 @@ export async function settleReplacement(disk: Disk, parent: string, mark: StoreM
   } else if (names.includes(OUTGOING) && !names.includes(CURRENT)) {
     await disk.rename(path(OUTGOING), path(CURRENT));
   }
-  // The renames, including those of a run that crashed here, must be durable before the other directory is
-  // removed.
+  // Make the directory renames durable before deleting the unused message directories. Sync even if nothing
+  // was renamed just now, because an earlier process may have crashed between renaming and syncing.
   await disk.syncDirectory(parent);
   await disk.removeTree(path(INCOMING));
   await disk.removeTree(path(OUTGOING));
@@ -115,8 +115,8 @@ async function endsAt(disk: Disk, directory: string, mark: StoreMark): Promise<b
     if (parsed?.kind === "trims") trims = Math.max(trims, parsed.number);
   }
   if (last === mark.segment) return last === 0 || (await segmentEndsAt(disk, directory, mark));
-  // The expected last segment is not the last in the directory. That is valid only if it was deleted on
-  // purpose, which the `.trims` file records.
+  // The newest segment in the directory is not the expected one, `mark.segment`. The directory can still
+  // match if retention has deleted the expected segment, so check the list of deletions in the `.trims` file.
   if (last > mark.segment || trims === 0) return false;
   const path = `${directory}/${storeFileName(trims, "trims")}`;
   return isDropped(decodeTrims(await readWhole(disk, path), path), mark.segment);

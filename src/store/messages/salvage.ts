@@ -195,8 +195,9 @@ export class Salvage {
     }
     const isFilled = at === bytes.length && found.length > 0;
     const firstBad = found.indexOf(null);
-    // Trust the blocks after a damaged one only if the lengths fill the group exactly. A damaged length may
-    // point into a payload that looks like a block.
+    // Each block was located through the length field of the previous block. A damaged length may lead into a
+    // payload that merely looks like a block. So keep the blocks after a damaged one only if all lengths add
+    // up to exactly the size of the enclosing group.
     const blocks = (isFilled || firstBad === -1 ? found : found.slice(0, firstBad)).filter(
       (it) => it !== null,
     );
@@ -229,8 +230,9 @@ export class Salvage {
         if (head === null || head.firstPosition <= after + 1) continue;
         const candidate = { offset: from + at, after: head.firstPosition - 1 };
         const reached = await this.#follow(candidate);
-        // Accept the candidate only if its chain of groups reaches the end of the segment, because a payload
-        // may look like a group header.
+        // These bytes look like the header of a group of messages, but could be part of a payload. Accept
+        // them only if following the headers from here, one group after another, leads exactly to the end of
+        // the segment.
         if (reached.offset === end && reached.after === lastPosition) return candidate;
         at = Math.max(at, reached.offset - from - 1);
       }

@@ -56,9 +56,9 @@ export class SealedIndex implements SegmentIndex {
   readonly #view: DataView;
   #rows: Buffer | null = null;
   /**
-   * Caches the most recently decompressed page of index rows. `#place` likewise caches where the last topic
-   * was found in the index. Code that visits all topics in order usually needs the same page and the next
-   * topic.
+   * The most recently decompressed page of the index file. `#place` is the entry at which the last topic
+   * lookup ended. Both speed up visiting all topics in order, because the next topic is then in the next
+   * entry and usually on the same page.
    */
   #page: { readonly number: number; readonly rows: RowPage } | null = null;
   #place = 0;
@@ -231,10 +231,11 @@ export class SealedIndex implements SegmentIndex {
   }
 
   /**
-   * Fetches up to `wanted` index rows, starting at row number `row`, as many as fit in one read.
+   * Reads up to `wanted` rows of the index file, starting at row number `row`. Each row describes one block
+   * of a topic's messages. Returns fewer rows if they do not fit in one read.
    *
-   * The rows belong to a topic that has `topicRows` rows in total. That count is used only to spread the
-   * topic's overhead in the index over the disk usage of its blocks.
+   * `topicRows` is the topic's total number of rows. It affects only the reported disk usage: each block is
+   * charged `1 / topicRows` of the topic's own entry in the index.
    */
   async #read(row: number, wanted: number, topicRows = 1): Promise<Rows> {
     if (row + wanted > this.header.blocks) throw this.#damaged();

@@ -42,8 +42,9 @@ export interface SealedSegment {
   isWorthCompressing?: boolean;
   readonly marks: TopicBitmap;
   /**
-   * A topic that had untrimmed messages in this segment when it was last checked. Retention tests this topic
-   * first, so that it can keep the segment without opening it.
+   * One topic that recently still had messages in this segment, with the position of the last of them. As
+   * long as that message has not been removed, retention knows that it must keep the segment, without opening
+   * the file.
    */
   witness: { readonly topicId: number; readonly lastPosition: number } | null;
   /** Whether the segment is damaged. It is not rewritten until it has been repaired. */
@@ -115,12 +116,16 @@ export function storeClosed(): JangadaError {
 
 const OPEN_SEGMENTS_MAX = 48;
 /**
- * The size of the cache of decompressed pieces, which only has to serve a reader's next page or next topic.
- * In a larger cache, pieces would reach V8's old generation and cause full garbage collections.
+ * The size of the cache of decompressed chunks of messages. It can be small, because a chunk only has to last
+ * until the same reader asks for its next page or topic. Chunks kept for longer would reach V8's old
+ * generation, and cause full garbage collections.
  */
 const PIECE_CACHE_BYTES = 1024 * 1024;
 
-/** One compressed segment's view of the store-wide cache of decompressed pieces, keyed by file offset. */
+/**
+ * Gets and stores the decompressed chunks of one segment file, keyed by their offset in the file. All
+ * segments share the underlying cache.
+ */
 export interface PieceCache {
   readonly scheduler: Scheduler;
   get(offset: number): OpenPiece | undefined;
@@ -269,7 +274,8 @@ export class SegmentCatalog implements StorePorts {
    * is closed.
    */
   firstAbove(position: number): Segment | null {
-    // Throw, because a closed catalog is empty and a reader would conclude that its messages were dropped.
+    // After `close`, the list of segments is empty. Throw instead of returning `null`, which a reader would
+    // take to mean that retention has deleted the messages.
     if (this.#isClosed) throw storeClosed();
     const place = lowerBound(this.sealed.length, (i) => (this.sealed[i]?.lastPosition ?? 0) > position);
     const sealed = this.sealed[place];
@@ -313,7 +319,7 @@ export class SegmentCatalog implements StorePorts {
       this.#open.set(segment.number, opened);
       this.#used.add(segment.number);
       const handle = await opened;
-      // The handle may have been evicted while this reader waited.
+      // Open the segment again if it was dropped from the cache of open files during the `await` above.
       if (!handle.usable) continue;
       const result = handle.use(work);
       this.#evict();
@@ -362,7 +368,10 @@ export class SegmentCatalog implements StorePorts {
     return this.#openIndexBytes + this.#pieces.bytes;
   }
 
-  /** Closes the segments and evicts the cached pieces that have not been read since the previous sweep. */
+  /**
+   * Frees what no reader has used since the previous call: it closes idle segment files, and evicts unused
+   * decompressed data from the cache.
+   */
   sweep(): void {
     for (const [number, opened] of this.#open) if (!this.#used.has(number)) this.#retire(number, opened);
     this.#used.clear();
@@ -407,8 +416,8 @@ export class SegmentCatalog implements StorePorts {
         this.#pieces.set(`${opening} ${offset}`, piece, piece.content.buffer.byteLength),
     });
     if (this.#isClosed) {
-      // Discard the handle, because a snapshot may have put other files under these names since the catalog
-      // was closed.
+      // The store was closed while this segment was being opened, so close the files again. They may be the
+      // wrong ones, because installing a snapshot puts new files under the same names.
       handle.retire();
       throw storeClosed();
     }
@@ -435,8 +444,9 @@ export class SegmentCatalog implements StorePorts {
 }
 
 /**
- * The bitmap size per topic when topic ids are scattered. At most one bit in eight is then set, at a cost of
- * one to two bytes per topic.
+ * The number of bits per topic in the bitmap that tells which topics a segment may contain. Different topic
+ * ids can map to the same bit. With at most one bit in eight set, such false positives are rare, for one to
+ * two bytes per topic.
  */
 const BITS_PER_TOPIC = 8;
 
@@ -455,8 +465,8 @@ export class TopicBitmap {
       this.#lowest = Math.min(this.#lowest, id);
       this.#highest = Math.max(this.#highest, id);
     }
-    // Use one bit per id if the ids are close together, as in a fleet of devices. The bitmap then has no
-    // false positives.
+    // If the topic ids lie in a narrow range, give each id in that range its own bit. That takes less memory
+    // and has no false positives.
     const bits = Math.min(count * BITS_PER_TOPIC, this.#highest - this.#lowest + 1);
     this.#bits = new Uint8Array(2 ** Math.ceil(Math.log2(Math.max(8, bits))) / 8);
     for (const id of ids) this.#bits[this.#byteOf(id)] = this.#byte(id) | (1 << (id & 7));

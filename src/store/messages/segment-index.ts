@@ -13,8 +13,9 @@ export interface TopicSummary {
   readonly firstPosition: number;
   readonly lastPosition: number;
   /**
-   * The timestamp by which retention judges the age of the topic's first block in the segment. It is that of
-   * the block's newest message, or of its oldest message if the segment is compressed.
+   * The timestamp that retention compares with the age limit to see whether it can remove any of the topic's
+   * messages in this segment. Uncompressed messages are normally removed in whole blocks, so it is the newest
+   * timestamp in the first block. In a compressed segment, it is the oldest message's timestamp.
    */
   readonly firstTimestampMs: number;
   readonly newestTimestampMs: number;
@@ -46,7 +47,10 @@ export interface SegmentIndex {
   groupAt(position: number): number;
   groupFirst(group: number): number;
   groupOffset(group: number): number;
-  /** Keeps the rows of all blocks in memory until `unload`, for a pass over many topics. */
+  /**
+   * Loads the whole index into memory until `unload` is called. Use it before looking up many topics, to
+   * avoid a disk read for each.
+   */
   preload(): Promise<void>;
   unload(): void;
 }
@@ -158,8 +162,8 @@ export class GrowingIndex implements SegmentIndex {
     this.#newestTimes.push(block.newestTimestampMs);
     if (block.compressed !== undefined) {
       this.isCompressed = true;
-      // Pad with zeros to keep the array aligned with the block numbers. Earlier entries that stand for
-      // damaged, unidentified blocks added no sizes.
+      // `#compressedSizes` must have two values for every block, so that it can be indexed by block number.
+      // Placeholders for damaged blocks were added without sizes, so fill in zeros for them.
       while (this.#compressedSizes.length < 2 * number) this.#compressedSizes.push(0);
       this.#compressedSizes.push(block.compressed.recordBytes);
       this.#compressedSizes.push(block.compressed.diskBytes);

@@ -18,21 +18,21 @@ import type { TopicTable } from "./topic-table.js";
 /** The maximum number of bytes fetched in one read when whole groups are scanned. */
 const GROUPS_BYTES = 512 * 1024;
 /**
- * The maximum length of the array that orders messages without sorting, by placing each in the slot of its
- * position. A group of stored messages that spans more positions is sorted instead. Only compaction produces
- * such groups.
+ * Messages read from disk are normally put in order by placing each in an array indexed by its stream
+ * position. This is the maximum length of that array. Messages that span more positions, as happens only
+ * after compaction, are ordered with an ordinary sort.
  */
 const SLOTS_MAX = 8_192;
 /**
- * A wildcard read first scans at least `LEG_MIN` positions, and tests the topic of each message. If that does
- * not fill the page, it lists the matching topics and reads only those, provided that there are fewer than
- * `LISTED_MAX`.
+ * Limits for reading with a wildcard filter. The read first scans at least `LEG_MIN` stream positions,
+ * testing each message's topic. If that yields less than a page, it determines which topics match. If fewer
+ * than `LISTED_MAX` do, it continues with just those topics.
  */
 const LEG_MIN = 4_096;
 const LISTED_MAX = 4_096;
 /**
- * The maximum number of attempts at a read. A read is retried if messages were trimmed meanwhile, so that its
- * messages and its reported gap are consistent.
+ * The maximum number of attempts to read a page of messages. A read is repeated if retention removed messages
+ * while it ran. Otherwise the page could omit those messages without reporting them as missed.
  */
 const ATTEMPTS_MAX = 4;
 
@@ -178,8 +178,8 @@ export class SegmentReader {
         const above = Math.max(from, reading.visibleAbove(topicId));
         const before = messages.length;
         decode(state.ref, above, horizon, (message) => messages.push(message), wanted);
-        // If this block alone has enough messages to fill the page, stop decoding the other blocks at the
-        // position of the last message that fits.
+        // If this block alone supplied the `wanted` messages, no later message can fit in the page. Lower
+        // `horizon`, the last position to decode, to save work in the remaining blocks.
         horizon = messages[before + wanted - 1]?.position ?? horizon;
       });
       if (ids.length > 1) messages.sort((a, b) => a.position - b.position);
@@ -287,22 +287,27 @@ function mayHave(segment: Segment, { waiting }: PageReadState): boolean {
  */
 const TOPICS_BY_INDEX_MAX = 16;
 const TOPICS_TRIED_MAX = 2_048;
-/** One read by index costs about as much as scanning this many messages. */
+/**
+ * The estimated cost of fetching one block through a segment's index, as the number of messages that a
+ * sequential scan covers in the same time. Used to choose between the two ways of reading.
+ */
 const OTHERS_PER_READ = 64;
 /**
- * One read by index costs about as much as scanning this many bytes. Used for segments with large messages.
+ * The estimated cost of fetching one block through a segment's index, as the number of bytes that a
+ * sequential scan covers in the same time. Used to choose between the two ways of reading when messages are
+ * large.
  */
 const BYTES_PER_READ = 16 * 1024;
 /**
- * The cost of reading one topic through the index of a compressed segment, as the number of messages that
- * could be scanned in the same time. It is high because index rows and messages are decompressed again for
- * each topic and each page of results.
+ * Looking up one topic in a compressed segment takes about as long as scanning this many messages
+ * sequentially. A lookup is slow because it decompresses parts of both the index and the segment, and is
+ * repeated for every page of results.
  */
 const OTHERS_PER_COMPRESSED_TOPIC = 512;
 
 /**
- * Returns the ids of the topics to read by index, or `null` if there are so many that scanning the segment is
- * faster.
+ * Decides how to read the queried topics from a segment. Returns their ids if each should be looked up in the
+ * segment's index, or `null` if scanning all messages is faster.
  */
 function topicsByIndex(
   { waiting, page, visibleAbove: visible }: PageReadState,
@@ -339,8 +344,9 @@ function hasLargeBlocks({ bytes }: Segment, { blockCount }: SegmentIndex): boole
 }
 
 /**
- * Returns whether reading the topics in `ids` by index is cheaper than a scan, because the segment's other
- * topics have large messages.
+ * Returns whether looking up the topics `ids` in the segment's index is cheaper than scanning the file. It
+ * compares the cost of the lookups with the bytes of other topics that they avoid reading. This only pays off
+ * in a segment with large messages.
  */
 function savesBytes(
   segment: Segment,
@@ -397,8 +403,8 @@ async function pick(
       break;
     }
     count += 1;
-    // This block starts before the read cursor, so most of it may have been returned already. Do not count it
-    // towards the page's size limits.
+    // Do not count this block when estimating whether enough blocks are selected to fill the page. It starts
+    // at or before the reader's cursor `after`, so it may contribute only a few new messages.
     if (block.firstPosition <= after) continue;
     messages += block.messages;
     // Count the block's full size against the page's byte limit. The limit includes message properties, which

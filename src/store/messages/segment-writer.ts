@@ -1,7 +1,9 @@
 /**
- * Writes recent messages to the active segment, many appends in one write. There is no timer: messages are
- * written when enough have gathered or on `sync`, and are safe in the Raft log until then. Sealing and
- * retention share the queue of writes.
+ * Writes newly appended messages from memory to the current segment file, in large batches.
+ *
+ * A write starts when enough messages are pending or `sync` is called. No timer is needed, because the
+ * messages are already durable in the Raft log. Finishing a segment and applying retention use the same queue
+ * as the writes, so they never overlap one.
  */
 import { writeFully } from "../../../common/disk.js";
 import { assertInvariant, type FatalError } from "../../base/errors.js";
@@ -34,14 +36,16 @@ import type { TopicTable } from "./topic-table.js";
 
 const KIB = 1024;
 /**
- * A write starts once `WRITE_BYTES_MIN` are pending, and accepts no more groups after `WRITE_BYTES_MAX`.
- * Disks are most efficient in this range.
+ * The size range of one write to a segment file, chosen for disk efficiency. Writing starts once
+ * `WRITE_BYTES_MIN` of messages are pending. No more messages are added to a write that has reached
+ * `WRITE_BYTES_MAX`.
  */
 const WRITE_BYTES_MIN = 256 * KIB;
 const WRITE_BYTES_MAX = 1024 * KIB;
 /**
- * The size limit of a group of messages. It is about one page of a read, because a wildcard reader decodes
- * whole groups.
+ * The size limit of a group, the unit in which consecutive messages are written to a segment. A wildcard read
+ * has to decode whole groups. They are therefore kept to about one page of results, so that little is decoded
+ * in vain.
  */
 const GROUP_BYTES_MAX = 256 * KIB;
 /** The estimated size of a stored record, excluding its payload. */
@@ -54,8 +58,8 @@ export interface WriterOptions {
   readonly segmentBytes: number;
   readonly mark: StoreMark;
   /**
-   * Runs `indexSegment` as a maintenance task. If it resolves with `null`, the writer writes the index from
-   * memory instead.
+   * Builds and writes a finished segment's index file in a background task, and resolves with its size. If it
+   * resolves with `null`, no file was written, and the caller must write its in-memory index instead.
    */
   readonly indexInBackground: (job: IndexJob) => Promise<number | null>;
 }
@@ -148,7 +152,8 @@ export class SegmentWriter {
       this.#mark = mark;
       return mark;
     });
-    // Messages appended after the call of `sync` had to wait for it. Resume writing them when it finishes.
+    // Messages that arrive during a sync are not written until it ends. Once it does, `appended(0, 0)` starts
+    // a write if enough of them are pending.
     sync.then(
       () => this.appended(0, 0),
       () => undefined,
@@ -190,8 +195,11 @@ export class SegmentWriter {
   }
 
   /**
-   * Finishes the segment that is being written and starts an empty one. The next checkpoint then points into
-   * the new segment, so that the finished one can be replaced. Must be called within `exclusive`.
+   * Finishes the segment file that is being written and starts an empty one. Must be called within
+   * `exclusive`.
+   *
+   * This allows the finished segment to be compacted or repaired after the next checkpoint. The newest
+   * segment can never be replaced, because the checkpoint records its exact length.
    */
   async roll(): Promise<void> {
     await this.seal();
@@ -220,8 +228,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Resolves when the queued work is done. Later calls get `JangadaError` `not_ready`, because a snapshot may
-   * reuse the file names.
+   * Closes the writer, and resolves when its queued work is done. Any work requested later is rejected with
+   * `JangadaError` `not_ready`. It could otherwise modify the files that a snapshot installs under the same
+   * names.
    */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -229,7 +238,10 @@ export class SegmentWriter {
     await this.#beside;
   }
 
-  /** Queues `work`. The first disk error is final and fails all later work too. */
+  /**
+   * Runs `work` after all earlier disk operations of this writer. Once one has failed, all later ones fail
+   * with the same error. `doing` names the operation in that error, as in "syncing messages".
+   */
   #turn<T>(doing: string, work: () => Promise<T>): Promise<T> {
     if (this.#isClosed) return Promise.reject(storeClosed());
     const turn = this.#queue.then(async () => {
@@ -361,13 +373,16 @@ class GroupEncoder {
   readonly #bytesMax: number;
   #next = new Int32Array(1024);
   /**
-   * The indexes of each topic's first message (`#heads`) and last message (`#tails`) in the planned group.
+   * The start (`#heads`) and end (`#tails`) of each topic's linked list of messages. The values are indexes
+   * into the messages that `plan` selected for encoding.
    */
   #heads: number[] = [];
   #tails: number[] = [];
   /**
-   * Maps a topic id to its index in `#heads` and `#tails`. The map is replaced instead of cleared: V8 links a
-   * cleared hash table to its successor, which then survives the young generation too.
+   * Maps a topic id to its index in `#heads` and `#tails`.
+   *
+   * Assign a new `Map` instead of calling `clear()`. After `clear()`, V8's discarded hash table points to the
+   * new one, which keeps minor garbage collections from freeing the new one.
    */
   #places = new Map<number, number>();
   #first = 0;
@@ -383,12 +398,12 @@ class GroupEncoder {
     this.#bytesMax = bytesMax;
   }
 
-  /** Position of the last message of the planned group. */
+  /** The stream position of the last message that `plan` selected for encoding. */
   get lastPosition(): number {
     return this.#last;
   }
 
-  /** An upper bound on the encoded size of the planned group, in bytes. */
+  /** The buffer size, in bytes, that is enough to encode the messages that `plan` selected. */
   get encodedBytesMax(): number {
     return this.#encodedBytesMax;
   }

@@ -13,8 +13,8 @@ import type { SegmentCatalog, StorePorts } from "./segment-catalog.js";
 import { SharedReads } from "./shared-reads.js";
 
 /**
- * The approximate limits on the size of one scan task. Blocks are limited too, because each is an object that
- * is copied to the maintenance thread.
+ * Approximate limits on the data that one worker-thread task aggregates for a time series. The number of
+ * blocks of messages is limited too, because an index entry for each must be copied to the thread.
  */
 const JOB_MAX = { messages: 50_000, bytes: 4 * 1024 * 1024, blocks: 2_000 } as const;
 const BLOCKS_PER_READ = 16;
@@ -29,8 +29,9 @@ export interface ScanJob extends ScanQuery {
 const bytesOf = ({ compressed, length }: BlockEntry): number => compressed?.recordBytes ?? length;
 
 /**
- * Returns the topic's next blocks to scan, all from one segment, or `null` if they total less than
- * `bytesMin`.
+ * Selects the next blocks of a topic's messages for a worker thread to aggregate into a time series. They
+ * follow the position `after`, and all come from one segment. Returns `null` if they total less than
+ * `bytesMin`, which is too little to justify the thread.
  */
 export async function nextBlocks(
   catalog: SegmentCatalog,
@@ -55,8 +56,9 @@ export async function nextBlocks(
 }
 
 /**
- * Reads the task's blocks and aggregates their messages for a time series. Throws `store_corrupt` if the file
- * is damaged, and also if a rewrite has replaced it.
+ * Reads the blocks of messages listed in `job`, and aggregates them into the time buckets of a time series.
+ * Throws `store_corrupt` if the file does not contain those blocks intact. That means either damage, or that
+ * compaction has replaced the file since they were listed.
  */
 export async function scanBlocks(
   { disk, scheduler }: StorePorts,

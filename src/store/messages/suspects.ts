@@ -6,13 +6,14 @@ import { asError, isDamage } from "../../../common/errors.js";
 import { storeCorrupt } from "./segment-format.js";
 
 /**
- * The number that stands for the trims file in sets of segment numbers. Real segments are numbered from 1.
+ * A pseudo segment number for the `.trims` file, which records what retention has removed. It lets damage to
+ * that file be tracked like damage to a segment. Real segments are numbered from 1.
  */
 export const TRIMS = 0;
 
 /**
- * A damaged range of positions whose topics are unknown, because no index lists them. The topic table lacks
- * these messages, so a reader of any topic could miss some.
+ * A range of stream positions whose messages are damaged, and for which the segment's index is lost too. The
+ * messages could have belonged to any topic, so the damage affects every read of the range.
  */
 export interface UnindexedRange {
   readonly number: number;
@@ -30,8 +31,8 @@ export class SuspectSegments {
   confirmed: Pick<ReadonlySet<number>, "has"> = new Set();
   unlisted: UnindexedRange[] = [];
   /**
-   * The numbers of the damaged segments whose messages are counted wrongly in the topic table until they are
-   * repaired.
+   * The numbers of the segments whose damage has made the per-topic message counts unreliable. The messages
+   * are counted again after the repair.
    */
   readonly miscounted = new Set<number>();
   readonly #onSuspect: (() => void) | null;
@@ -72,10 +73,11 @@ export class SuspectSegments {
   }
 
   /**
-   * Returns the result of `read`, or `null` if it fails on a damaged segment that will be repaired.
+   * Returns the result of `read`, or `null` if it fails because of a damaged segment that will be repaired.
    *
-   * `SegmentCatalog.use` reports damage for repair only after its callback has failed. Inside such a
-   * callback, pass the segment's `number`, so that this method reports it.
+   * With `number`, this method reports that segment for repair. Without it, the error must have been reported
+   * already, as `SegmentCatalog.use` does for the errors that it throws. Inside a callback of `use` that has
+   * not happened yet, so pass `number` there.
    */
   unlessDamaged<T>(read: Promise<T>, number?: number): Promise<T | null> {
     return read.catch((error: unknown) => {
@@ -99,8 +101,9 @@ export class SuspectSegments {
   }
 
   /**
-   * Throws `FatalError` `store_corrupt` if the range of positions has damaged messages whose topics are
-   * unknown.
+   * Throws `FatalError` `store_corrupt` if a read of the positions above `after` and up to `through` could
+   * silently miss messages. That is so if it overlaps one of `ranges`, the damaged parts of files for which
+   * no index tells the topics.
    */
   assertListed(after: number, through: number, ranges = this.unlisted): void {
     const range = this.unlistedIn(after, through, ranges);

@@ -73,8 +73,9 @@ export async function positionBefore(
 }
 
 /**
- * Returns the position and timestamp of a segment's first message. The block's checksum is not verified, but
- * a position outside the segment is rejected, because the search would never terminate.
+ * Returns the position and timestamp of a segment's first message, without verifying a checksum. Throws
+ * `store_corrupt` if the position lies outside the segment. Such a value could keep the caller's binary
+ * search from narrowing, so that it would never end.
  */
 async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType<typeof startOf> {
   const start = await startOf(handle, 0);
@@ -97,8 +98,9 @@ async function startOf(
 /**
  * Returns the position of a segment's first message at `timeMs` or later, or `null` if there is none.
  *
- * The binary search does not verify the headers that it reads. Damage is still detected: a wrong header makes
- * the search end at that header, and the checksums there are verified.
+ * The binary search reads timestamps without verifying checksums. If a corrupt timestamp sends it the wrong
+ * way, it converges right next to that timestamp. The data at the final location is verified, so the damage
+ * is still detected.
  */
 async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
   const { index } = handle;

@@ -29,8 +29,9 @@ export interface StoredTopicState extends TopicQos {
   lastPosition: number;
   floor: number;
   /**
-   * The highest removed position that counts as a gap for a reconnecting persistent session. It stays behind
-   * `floor`, the highest removed position overall, while sessions lose only QoS 0 messages.
+   * The highest position at which retention may have removed a message that an offline persistent session
+   * needed. A session that resumes below it has missed messages. Removing only QoS 0 messages need not raise
+   * it, because offline sessions do not receive those.
    */
   backlogFloor: number;
   /**
@@ -70,9 +71,10 @@ export class TopicTable {
   #countedThrough: number;
 
   /**
-   * Creates an empty table of per-topic message counts. `resolve` looks up a topic by id. `countedThrough` is
-   * the position of the last message on disk: the caller counts the messages up to it, and later ones are
-   * counted from memory.
+   * Creates an empty table of per-topic message counts. `resolve` looks up a topic by id.
+   *
+   * `countedThrough` is the position of the last message on disk. The caller must add the messages on disk
+   * with `countBlock`. Messages appended later are added by `countThrough`.
    */
   constructor(resolve: (topicId: number) => TopicRef | undefined, countedThrough: number) {
     this.#resolve = resolve;
@@ -81,11 +83,11 @@ export class TopicTable {
   }
 
   /**
-   * Restores how far retention has removed each topic's messages. `floors` alternates between a topic id and
-   * that topic's last removed position.
+   * Restores at startup how far retention has removed each topic's messages. `floors` has the form
+   * `[topic id, last removed position, ...]`, and `position` is the last position in the checkpoint.
    *
-   * `position` is the last position in the checkpoint. An unknown topic's entry is kept if it is above that
-   * position, because replaying the Raft log will create the topic.
+   * A topic that does not exist, but had messages after `position`, was created after the checkpoint. Its
+   * entry is set aside until replaying the Raft log creates it again.
    */
   restoreFloors(floors: Float64Array, position: number): void {
     for (let i = 0; i < floors.length; i += 2) {
@@ -98,8 +100,9 @@ export class TopicTable {
   }
 
   /**
-   * Returns the non-zero trim positions (floors) to persist, with the changes in `moved` applied, as
-   * alternating topic ids and floors.
+   * Returns how far retention has removed each topic's messages, for saving to disk, as
+   * `[topic id, last removed position, ...]`. `moved` has the new positions of the topics that are about to
+   * lose more. Topics that have lost nothing are omitted.
    */
   floors(moved: ReadonlyMap<number, { readonly floor: number }>): Float64Array {
     const floors = new Float64Array((this.#states.size + this.#floorsAhead.size) * 2);
@@ -116,9 +119,12 @@ export class TopicTable {
   }
 
   /**
-   * Lists the topics whose most recently removed messages all had QoS 0, so that persistent sessions are not
-   * told of a loss after a restart. `moved` has the removals that are about to happen, and `onlyQos0` the
-   * topics among them in which sessions lose nothing.
+   * Returns, for saving to disk, the position up to which offline sessions have lost messages of each topic.
+   * A topic is listed only if retention has removed more than that, all of it QoS 0 messages that they would
+   * not receive. Without this list, such removals would be reported as losses after a restart.
+   *
+   * `moved` has the removals that are about to happen, by topic id. `onlyQos0` has the topics in which those
+   * removals cost sessions only QoS 0 messages.
    */
   backlogFloors(
     moved: ReadonlyMap<number, { readonly floor: number }>,
@@ -132,7 +138,10 @@ export class TopicTable {
     return floors;
   }
 
-  /** Restores a stored result of `backlogFloors` at startup. Call it after `restoreFloors`. */
+  /**
+   * Restores at startup the position up to which offline sessions have lost messages of each topic. Call it
+   * after `restoreFloors`, which would overwrite these values.
+   */
   restoreBacklogFloors(floors: readonly BacklogFloor[] = []): void {
     for (const [topicId, position] of floors) {
       const state = this.#states.get(topicId);
@@ -296,7 +305,8 @@ export class TopicTable {
     if (state === undefined) return;
     state.bytes -= bytes;
     state.messages -= messages;
-    // If messages remain, `firstPosition` may now be too low. The next retention round looks it up again.
+    // If the topic still has messages, `firstPosition` may now refer to a removed one. Retention corrects it
+    // when it next runs.
     if (state.messages === 0) state.firstPosition = 0;
   }
 
@@ -356,7 +366,8 @@ function hasAbove({ messages, lastPosition }: StoredTopicState, after: number): 
 
 function count(state: StoredTopicState, recent: RecentMessages, position: number): void {
   state.lastPosition = position;
-  // A message replayed after a restart may already be trimmed.
+  // Do not count a message that retention has already removed. Replaying the Raft log after a restart can
+  // append such a message again.
   if (position <= state.floor) return;
   if (state.messages === 0) {
     state.firstPosition = position;

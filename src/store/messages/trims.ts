@@ -23,8 +23,9 @@ const HEADER_BYTES = 32;
 const HOLE_BYTES = 32;
 const MAGIC = 0x5254_474a; // "JGTR"
 /**
- * The number of dropped segments above which they are stored as ranges (version 2) instead of one by one. A
- * single old segment that is kept would otherwise make the list grow with all later traffic.
+ * The maximum number of deleted segments that the `.trims` file lists one by one. Beyond it, they are stored
+ * as ranges (format version 2). Every deletion after the oldest remaining segment must be listed, so one
+ * long-lived segment would otherwise make the list grow without bound.
  */
 const LISTED_MAX = 1_024;
 
@@ -33,14 +34,19 @@ type Range = readonly [first: number, last: number];
 export interface Drops {
   /** All segments up to this number were dropped. */
   readonly droppedThrough: number;
-  /** The ranges of dropped segment numbers above `droppedThrough`, in ascending order. */
+  /**
+   * The deleted segments with numbers above `droppedThrough`, as inclusive ranges of segment numbers in
+   * ascending order.
+   */
   readonly dropped: readonly Range[];
 }
 
 /**
- * The position up to which persistent sessions have lost messages of a topic. Above it, retention has removed
- * only QoS 0 messages, which those sessions would not get anyway. It is stored as a hole that ends at 0,
- * which release 1.0.0 ignores.
+ * A topic and the position up to which offline persistent sessions have lost its messages. Above that
+ * position, retention has removed only QoS 0 messages, which those sessions would not get anyway.
+ *
+ * For compatibility, the file stores it in the list of missing ranges, as a range that ends at position 0.
+ * Release 1.0.0 ignores such a range.
  */
 export type BacklogFloor = readonly [topicId: number, position: number];
 
@@ -72,8 +78,8 @@ export function isDropped({ droppedThrough, dropped }: Drops, segment: number): 
 }
 
 /**
- * Returns `drops` with more segments added. Dropped segments that are contiguous from the start are merged
- * into `droppedThrough`.
+ * Returns the set of deleted segment numbers `drops` with `segments` added. Adjacent numbers are merged: if 1
+ * to 4 and 6 are deleted, adding 5 gives `droppedThrough: 6`.
  */
 export function withDropped(drops: Drops, segments: Iterable<number>): Drops {
   const ranges = [...drops.dropped, ...[...segments].map((number): Range => [number, number])];

@@ -1,7 +1,8 @@
 /**
- * Reconstructs a damaged part of a segment from its intact blocks, from memory and from other members.
- * Members split the stream into files and blocks differently, so the copy is assembled message by message,
- * and is complete when the message count matches.
+ * Reconstructs a damaged part of a segment from what is still readable, from memory and from other members.
+ *
+ * A peer's bytes cannot simply be copied, because each member lays out the same messages differently in its
+ * files. Messages are therefore collected one by one, until as many are found as were lost.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -29,8 +30,9 @@ import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../r
  */
 const MESSAGES_AT_ONCE = 8_192;
 /**
- * The reasons why a repair could not fetch lost messages from peers. If several apply, the first in this list
- * is reported, because it gives the least cause to give up on the messages.
+ * The reasons why a repair could not fetch lost messages from peers, from most to least hopeful. If several
+ * apply, the first is reported. For example, a peer that has not answered may still have messages that the
+ * others have removed.
  */
 const SHORTFALLS: readonly Shortfall[] = ["unanswered", "damaged", "removed"];
 
@@ -90,15 +92,16 @@ export class Refill {
       for (const { bytes } of extent.blocks) await found.addBlocks(bytes, this.#scheduler);
       yield await this.#complete(found);
       after = found.through;
-      // Double the range while it is sparse, because a rewritten file may have billions of positions without
-      // a message.
+      // If this step recovered few messages, cover twice as many positions in the next. A compacted file may
+      // have billions of positions without a message, which would take too long in steps of a fixed size.
       width = 2 * found.size < MESSAGES_AT_ONCE ? 2 * width : MESSAGES_AT_ONCE;
     }
   }
 
   /**
-   * Reconstructs a compressed group. Its intact pieces are kept unchanged, and the missing blocks are fetched
-   * a few topics at a time.
+   * Reconstructs a damaged group of compressed messages. The compressed chunks that are intact (`blocks`) are
+   * kept unchanged. The missing ranges of messages (`holes`) are recovered a few topics at a time, which
+   * bounds the memory.
    */
   async #compressedGroup({ after, through, blocks }: Extent, holes: readonly Hole[]): Promise<Refilled> {
     const parts: Refilled[] = [];
@@ -135,9 +138,9 @@ export class Refill {
   }
 
   /**
-   * Returns whether a range of missing messages still has to be recovered, which is not so if retention has
-   * removed them. Retention may remove only the first messages of a block, so a peer's partial copy of the
-   * block can be enough.
+   * Returns whether a repair still has to recover a range of missing messages. It need not if their topic is
+   * deleted, or if this node's retention has removed them anyway. A repair can thus succeed even if peers no
+   * longer have the oldest of the damaged messages.
    */
   #isNeeded(hole: Hole): boolean {
     return isLive(this.#table, hole) && hole.through >= (this.#table.get(hole.topicId)?.firstPosition ?? 0);
@@ -154,8 +157,9 @@ export class Refill {
           await found.addBlocks(page.bytes, this.#scheduler);
           isDamaged ||= page.isDamaged;
           after = page.next;
-          // If the lost topics are unknown, rebuild only one response's worth of messages at a time. The
-          // index is lost too in that case, and the damaged range may be a whole file.
+          // If the index is lost too, the affected topics are unknown and the damaged range may be a whole
+          // file. To bound the memory, end this step of the repair where the peer's response ends. The next
+          // step continues from there.
           if (found.topicIds === null) found.through = Math.min(found.through, after);
         }
       } catch {
@@ -172,8 +176,9 @@ class RecoveredMessages {
   readonly after: number;
   through: number;
   /**
-   * The ids of the topics that lost messages in the damaged range, or `null` if they are unknown. With
-   * `null`, the range counts as recovered only when a message was found for each of its positions.
+   * The ids of the topics that lost messages in the damaged range, or `null` if they are unknown. In that
+   * case the number of lost messages is unknown too, so recovery is complete only when every position in the
+   * range has a message.
    */
   readonly topicIds: readonly number[] | null;
   readonly #topics: ReadonlySet<number> | null;
@@ -243,7 +248,8 @@ class RecoveredMessages {
       const own = byTopic.get(hole.topicId) ?? [];
       const found = own.filter(({ position }) => position > hole.after && position <= hole.through);
       if (found.length >= hole.messages) return [];
-      // Retention removes a topic's oldest messages, so a peer may have only the end of a block.
+      // A peer may have supplied only the newest of the missing messages, because its retention has removed
+      // the older ones. In that case, shorten the missing range to end just before those supplied.
       const tail = found.findLast(({ offset }, i) => found[i - 1]?.offset !== offset - 1);
       const through = tail && found.at(-1)?.position === hole.through ? tail.position - 1 : hole.through;
       return [{ ...hole, through, messages: hole.messages - found.length }];

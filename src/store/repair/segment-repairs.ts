@@ -1,7 +1,7 @@
 /**
- * Finds and repairs the damage of an open segment store. A repair is a rewrite (rewrite.ts) whose copy gets
- * the missing messages from elsewhere. The damaged file stays until the copy is durable and has been read
- * back, so a crash only repeats the repair.
+ * Finds and repairs damaged message files while the store is running. A repair writes a copy of the segment,
+ * and fills in the missing messages from memory or from other members. The damaged file is replaced only once
+ * the copy is durable and verified, so after a crash the repair can simply start again.
  */
 
 import { type Pace, readWhole } from "../../../common/disk.js";
@@ -58,8 +58,8 @@ export interface RepairParts {
   readonly reclaimer: Reclaimer;
   readonly compressionSizes: CompressionSizes;
   /**
-   * Runs `isIntactMessageSegment` as a maintenance task. It works only for sealed segments, because a task
-   * cannot access an in-memory index.
+   * Verifies a finished segment's files in a background task, and returns whether they are intact. It cannot
+   * check the segment that is being written, whose index exists only in the main thread's memory.
    */
   readonly scrubSealed: (files: SegmentFiles, pace: Pace) => Promise<boolean>;
   readonly isHeld: () => boolean;
@@ -157,9 +157,9 @@ export class SegmentRepairs implements Repairs {
     return alone(async () => {
       if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
       const lost = new HoleList();
-      // If a segment was lost together with its index, it is unknown whether it was compressed, so rebuild it
-      // compressed. Uncompressed, it could exceed the disk budget and cause this node's other messages to be
-      // evicted.
+      // If a segment's index was lost too, it is unknown whether the segment was compressed. Assume that it
+      // was. An uncompressed copy could be much larger than the original, and force retention to evict other
+      // messages.
       const isUnknown = damage.holes.some(({ topicId }) => topicId === UNKNOWN_TOPIC);
       const isCompressed = segment.isCompressed || (isUnknown && policy.mayCompress === true);
       try {
@@ -259,8 +259,9 @@ export class SegmentRepairs implements Repairs {
     }
     const suspect = this.#segment(number);
     const damage = suspect === undefined ? null : await this.#damageOf(suspect);
-    // Seal a damaged active segment, because only a sealed file can be replaced. Sealing also saves the
-    // index, which records what is missing.
+    // If the damaged segment is still being written, finish it and start a new one, because a repair can
+    // replace only a finished file. Finishing it also writes its index to disk, from which the repair can
+    // tell which messages are missing.
     if (damage !== null) await this.#leave(number);
     const segment = this.#segment(number);
     if (writer.isClosed) throw storeClosed();
@@ -297,8 +298,9 @@ export class SegmentRepairs implements Repairs {
       });
       if (extents.size > 0) return damage("seg");
       if (segment.kind === "sealed") {
-        // Compare the stored index with a rebuilt one. A crash between the renames of a repair leaves an
-        // index that has valid checksums but describes the old, damaged file.
+        // Compare the index file with an index rebuilt from the segment, because valid checksums do not prove
+        // that it is current. A repair replaces the segment first and its index second, so a crash in between
+        // leaves the old index.
         const stored = await unlessDamaged(readWhole(catalog.disk, catalog.path(number, "idx")));
         if (!stored?.equals(await encodeSidecar(index, segment, this.#parts.catalog.scheduler)))
           return damage("idx");
@@ -357,8 +359,8 @@ export class SegmentRepairs implements Repairs {
     }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isCompressed: boolean },
   ): Promise<void> {
     const { writer, catalog, compressionSizes } = this.#parts;
-    // Copy trimmed and deleted messages too: while a segment is damaged, the topic table may not know all of
-    // its topics.
+    // Copy every message, even those that seem to be past retention or to belong to a deleted topic. Damage
+    // can leave an existing topic out of the store's table of topics, which makes it look deleted.
     const compressor = isCompressed
       ? new SegmentCompressor(copy, compressionSizes, catalog.scheduler, () => 0)
       : null;
@@ -376,8 +378,8 @@ export class SegmentRepairs implements Repairs {
         await add(extent.after, bodies, true);
         continue;
       }
-      // An operator agrees to discard only the messages that were listed as damaged, so check that no more
-      // have been damaged since.
+      // Check that this part of the file has lost no more messages since the damage was reported. An
+      // operator's permission to discard unrecoverable messages covers only the reported ones.
       const isListed = messagesIn(extent.missing) <= (damage.extents.get(extent.offset)?.messages ?? 0);
       for await (const group of refill.groups(extent)) {
         if (group.holes.length > 0 && !policy.givesUp.includes(group.shortfall))
@@ -392,9 +394,10 @@ export class SegmentRepairs implements Repairs {
 
   /**
    * Replaces a damaged segment with its repaired copy, or deletes it if `copy` is `null` because no message
-   * is left. Returns false if the segment cannot be replaced now.
+   * is left. `lost` lists the unrecoverable messages. Returns false if the segment cannot be replaced now.
    *
-   * The copy may lack the messages of deleted topics, so a checkpoint first makes those deletions durable.
+   * The state machine is checkpointed first, because the copy may omit the messages of deleted topics. A
+   * restart from an older checkpoint would bring such a topic back without its messages.
    */
   #swap(
     segment: SealedSegment,
@@ -407,8 +410,8 @@ export class SegmentRepairs implements Repairs {
     return policy.atCheckpoint(async (mark) => {
       if (isHeld() || mark.segment <= number) return false;
       await writer.exclusive(async () => {
-        // Persist the lost ranges before replacing the file, so that after a crash every missing message is
-        // still reported as a gap.
+        // Durably record which messages are unrecoverable before replacing the file. In the opposite order, a
+        // crash in between would make readers skip those messages without being told.
         if (copy === null || lost.length > 0) await reclaimer.record(lost, copy === null ? [number] : []);
         if (lost.length > 0) catalog.suspects.miscounted.add(number);
         if (copy !== null) await catalog.replace([segment], copy);

@@ -34,9 +34,11 @@ const KIB = 1024;
 
 export interface CompressionSizes {
   /**
-   * The limit on the decompressed size of a group. It is a trade-off: a reader of one topic decompresses a
-   * piece per group and benefits from few groups, while a reader of all topics decompresses a whole group at
-   * once and benefits from small groups.
+   * The maximum uncompressed size of a group: consecutive messages that are sorted by topic and then
+   * compressed in chunks.
+   *
+   * Large groups suit a reader of one topic, which finds its messages in fewer chunks. Small groups suit a
+   * reader of all topics, which has to decompress a whole group at once.
    */
   readonly groupBytesMax: number;
   /**
@@ -48,9 +50,9 @@ export interface CompressionSizes {
 
 export const COMPRESSION_SIZES: CompressionSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
 /**
- * The minimum amount of messages to collect before compressing them as a group, as a fraction of
- * `groupBytesMax`. Beyond it, collecting stops once the average topic has a third of `pieceBytes`, the size
- * of one compressed chunk.
+ * Messages are collected, sorted by topic, and then compressed in chunks. These two constants decide when
+ * enough have been collected. They must fill `GROUP_RATIO_MIN` of the maximum size `groupBytesMax`, and an
+ * average chunk must contain at most `TOPICS_PER_PIECE` topics.
  */
 const GROUP_RATIO_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;
@@ -60,13 +62,13 @@ const TOPICS_PER_PIECE = 3;
  */
 const PIECE_GROWTH_MAX = 2;
 /**
- * The maximum number of messages in a compressed piece. It bounds how many a reader has to skip to reach its
- * topic.
+ * The maximum number of messages that are compressed together as one chunk. A chunk can hold several topics
+ * and is decoded from its start, so this limits how many other messages a reader of one topic must skip.
  */
 const PIECE_MESSAGES_MAX = 512;
 /**
- * The minimum metadata per message in a piece: one byte each for the position, the time and the record
- * length.
+ * The minimum bytes of metadata that each message adds to a chunk before compression: one varint each for its
+ * position, timestamp and length.
  */
 const HEAD_BYTES_MIN = 3;
 const SAMPLES = 8;
@@ -80,15 +82,15 @@ export interface SourceGroup {
   readonly from: Scratch;
   readonly blocks: readonly number[];
   /**
-   * Whether the group can be copied unchanged: it is as it was written, and none of its messages is trimmed
-   * or deleted.
+   * Whether these stored messages can be copied byte for byte. That requires that a repair has not
+   * reconstructed them, and that none was removed by retention or a topic deletion.
    */
   readonly isWhole: boolean;
 }
 
 /**
- * A transformation of messages while they are copied. `topics` maps the ids of the affected topics to their
- * names.
+ * Modifies or drops messages while a segment is being compressed, for example to erase the payloads of dead
+ * letters. `topics` maps the ids of the affected topics to their names.
  */
 export interface Edit {
   readonly topics: ReadonlyMap<number, string>;
@@ -144,8 +146,8 @@ export class SegmentCompressor {
   }
 
   /**
-   * Adds a source group. Groups must be added in position order. The data is copied, so the caller may reuse
-   * its buffer.
+   * Adds a group of messages from the old segment to the compressed copy. Groups must be added in stream
+   * order. The data is copied, so the caller may reuse its buffer.
    */
   async add(group: SourceGroup): Promise<void> {
     const { from, blocks } = group;
@@ -223,8 +225,9 @@ export class SegmentCompressor {
   };
 
   /**
-   * Writes one chunk of the table that maps timestamps to positions in a compressed segment. The chunk covers
-   * the messages from `rows[start]` on. Returns the index in `rows` at which the next chunk starts.
+   * Writes one chunk of a compressed segment's lookup table from timestamps to positions. `rows` lists the
+   * messages being compressed, in stream order, and the chunk starts at `rows[start]`. Returns the `start`
+   * for the next chunk.
    */
   #addTimes(rows: Uint32Array, start: number): number {
     const records = this.#records;
@@ -257,7 +260,10 @@ export class SegmentCompressor {
     return next;
   }
 
-  /** Returns how many of the leading rows fit into the next compressed piece. */
+  /**
+   * Returns how many messages to compress together as the next chunk. `rows` has the indexes of the remaining
+   * messages, sorted by topic, and the chunk is taken from its start.
+   */
   #rowsOfPiece(rows: Uint32Array): number {
     const records = this.#records;
     const { pieceBytes } = this.#sizes;

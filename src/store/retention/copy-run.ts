@@ -37,21 +37,23 @@ export interface CopyJob extends MessageSegmentHeader {
   readonly lastPosition: number;
   readonly segments: readonly Source[];
   /**
-   * Alternating topic ids and the positions up to which those topics are trimmed. Messages of topics that are
-   * not listed are not copied.
+   * Selects the messages to copy, in the form `[topic id, position, ...]`. Only a topic's messages above its
+   * position are copied, because retention has removed the rest. Topics that are not listed are left out
+   * entirely.
    */
   readonly floors: Float64Array;
   readonly compressionSizes: CompressionSizes;
   /**
-   * The dead letters to erase. `topics` has the names of the dead-letter topics by id, and `deleted` the
-   * source topics whose letters lose their content. Requires a compressed copy.
+   * If set, the copy erases the content of dead letters whose original message was in one of the `deleted`
+   * topics. `topics` maps the ids of the dead-letter topics to their names. Requires `isCompressed`, because
+   * only compression re-encodes each message.
    */
   readonly letters?:
     | { readonly topics: ReadonlyMap<number, string>; readonly deleted: DeletedNames }
     | undefined;
   /**
-   * The position up to which a compressed copy omits QoS 0 messages, by topic id. Ignored if `letters` is
-   * set.
+   * Maps a topic id to the position up to which its QoS 0 messages are left out of the new segment. It has an
+   * effect only if the new segment is compressed and `letters` is not set.
    */
   readonly qos0Through?: ReadonlyMap<number, number> | undefined;
 }
@@ -212,8 +214,9 @@ async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: Fl
   await visitTopics(
     scheduler,
     index,
-    // In an uncompressed segment, skip the topics whose messages are all removed. They could only set the
-    // `HAS_DEAD` flag, which is needed only to decide whether compressed data can be copied unchanged.
+    // Choose the topics whose index entries are read. In an uncompressed segment, only topics that still have
+    // messages matter. In a compressed segment, all do, because compressed data may be copied unchanged only
+    // if it contains no removed message.
     (id) => index.isCompressed || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
     (id, blocks) => {
       const floor = floorOf(id);

@@ -45,9 +45,10 @@ export async function removeCopy(catalog: SegmentCatalog, number: number): Promi
 }
 
 /**
- * Writes a new segment file, group by group. Each group is extended over the positions of the removed
- * messages after it, so that the groups stay contiguous. A group's end is therefore known only when the next
- * group begins.
+ * Writes the new segment file for a compaction or a repair, one group of messages at a time.
+ *
+ * The groups' position ranges must be contiguous, even where messages were removed. Each group's range is
+ * therefore extended to the start of the next, and its header is written only once that start is known.
  */
 export class Copy {
   readonly index = new GrowingIndex();
@@ -70,8 +71,8 @@ export class Copy {
   }
 
   /**
-   * Adds a block or a compressed piece to the current group. Passing the piece's content as `opened` avoids
-   * decompressing it for the index.
+   * Appends an encoded block of messages to the new segment, and indexes it. If the block is compressed, pass
+   * its uncompressed content as `opened` when available, so that indexing need not decompress it.
    */
   add(block: Buffer, opened?: OpenPiece): void {
     indexBlock(scratch(block), 0, this.bytes + this.#groupBytes, this.index, opened);
@@ -79,7 +80,10 @@ export class Copy {
     this.#groupBytes += block.length;
   }
 
-  /** Begins a group with these blocks, unless there are none. */
+  /**
+   * Appends encoded blocks of messages to the new segment, as a new group that starts at `firstPosition`.
+   * Starts no group if `blocks` is empty.
+   */
   async addGroup(firstPosition: number, blocks: readonly Buffer[]): Promise<void> {
     if (blocks.length > 0) this.endGroup(firstPosition - 1);
     for (const block of blocks) this.add(block);

@@ -1,10 +1,10 @@
 /**
- * Finds how many of a segment's oldest messages must be evicted for a set of topics to fit their disk budget.
- * Evicting whole segments is too coarse, because a budget may be far smaller than a segment.
+ * Finds how many of a segment's oldest messages must be evicted for a set of topics to fit their disk limit.
+ * Evicting whole segments is too coarse, because the limit may be far smaller than a segment.
  *
- * The index does not record the positions within a block, so the blocks are read. The search starts at the
- * oldest position and reads only as far as necessary, because each retention run evicts only a little from a
- * full budget.
+ * The index does not describe individual messages, so the search has to read the segment itself. It reads
+ * only as much of the oldest part as necessary. That is usually little, because the topics exceed their limit
+ * only by what was published since retention last ran.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -84,8 +84,9 @@ export class CutSearch {
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;
   /**
-   * The fraction of the segment's remaining positions that is examined for messages to evict, starting at the
-   * oldest. It grows if too few are found. `#through` is the last position examined.
+   * How much of the segment to read when looking for messages to evict: 0.25 means the oldest quarter of the
+   * positions not removed yet. It is increased if that part frees too few bytes. `#through` is the position
+   * at which the part ends.
    */
   #searchRatio: number;
   #through = 0;

@@ -1,10 +1,10 @@
 /**
  * Plans which messages to evict when a set of topics exceeds its shared disk limit. The largest topics lose
- * their oldest messages first; see docs/retention.md.
+ * their oldest messages first, until the disk usage fits; see docs/retention.md.
  *
- * Disk usage determines how much is evicted. Topics are compared by their uncompressed sizes, because those
- * are available in memory. Sizes within a factor of two count as equal, so a fleet of similar devices loses
- * whole segments.
+ * Topics are ranked by uncompressed size, which is known without reading the disk. Sizes within a factor of
+ * two count as equal. Similar topics thus lose their old messages together, which empties whole segment
+ * files.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
@@ -22,7 +22,10 @@ const EXEMPT_RATIO = 1 / 8;
 /** Topics that compete for the same bytes on disk. */
 export interface EvictionPool {
   readonly capacity: number;
-  /** Returns how many bytes of a segment count against `capacity`, the disk limit that these topics share. */
+  /**
+   * Given the disk usage of one segment, returns the bytes that count against this set of topics' disk limit,
+   * `capacity`.
+   */
   readonly bytesIn: (usage: SegmentDiskUsage) => number;
   /**
    * Where eviction stops once the topics fit their disk limit again: at that very message, or at the end of
@@ -35,8 +38,9 @@ export interface EvictionPool {
 type Usages = ReadonlyMap<Segment, SegmentDiskUsage>;
 
 /**
- * Adds evictions to the trim plan until each pool of topics fits its capacity. The pools are processed
- * together, so that they share index reads.
+ * Adds messages to `plan`, the list of what retention will remove, until each set of topics fits its disk
+ * limit. `pools` maps each limit to the topics that share it. All sets are processed together, so that they
+ * can share the reads of a segment's index.
  */
 export async function evict(
   catalog: SegmentCatalog,
@@ -55,8 +59,8 @@ export async function evict(
     const searches = [...steps.values()].flatMap(({ search }) => search ?? []);
     await findCuts(catalog, searches);
     await takeSteps(scheduler, plan, steps.values());
-    // Continue only with the sets of topics whose messages were evicted up to the end of a segment. If
-    // eviction stopped within a segment, those topics fit their disk limit.
+    // Stop evicting from each set of topics that needed only part of a segment removed, because it now fits
+    // its disk limit. The other sets may need another step.
     evictions = [...steps].filter(([, step]) => cutOf(step) === step.end).map(([eviction]) => eviction);
     if (evictions.length > 0) usages = await plan.usages();
   }
@@ -96,7 +100,10 @@ async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<S
   });
 }
 
-/** Tracks the eviction from one pool of topics during one retention round. */
+/**
+ * Chooses, step by step, the messages to evict from one set of topics that exceeds its shared disk limit. A
+ * new instance is created each time that retention runs.
+ */
 class Eviction {
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;

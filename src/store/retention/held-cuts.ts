@@ -18,8 +18,9 @@ const CELLS_MAX = 1_000_000;
 const SPANS_MIN = 8;
 const SPANS_MAX = 128;
 /**
- * The cap on the ranks that decide which backlog messages are dropped first. A rank is multiplied by up to
- * `SPANS_MAX` to form a sort key, which must remain a safe integer.
+ * The highest supported rank. Ranks decide which unread messages are dropped first when sessions' backlogs
+ * use too much disk space. A rank is multiplied by up to `SPANS_MAX` to form a sort key, and this cap keeps
+ * the product a safe integer.
  */
 const RANK_MAX = 2 ** 44;
 
@@ -59,8 +60,9 @@ export interface HeldExcess {
 interface Measured {
   readonly table: HeldTable;
   /**
-   * For each column of `table`, the factor that converts its message bytes into the disk bytes that dropping
-   * those messages would free. It accounts for the headers and already removed messages in the same segments.
+   * The disk bytes freed per byte of messages dropped, for each range of segments (each column of `table`).
+   * It can exceed 1, because deleting a segment also frees its headers and the messages that were removed
+   * from it earlier.
    */
   readonly worths: readonly number[];
   /**
@@ -76,9 +78,11 @@ interface Measured {
 }
 
 /**
- * Decides which messages to drop when the backlogs of sessions and consumers exceed their disk limit. QoS 0
- * messages that nobody needs go first, and `rank` orders the rest. The result's `cuts` maps a topic id to the
- * last position to drop.
+ * Decides which unread messages to drop when the backlogs of sessions and consumers exceed their disk limit.
+ *
+ * QoS 0 messages that would not be delivered anyway go first; `qos0Bytes` in the result has their size per
+ * segment. If that is not enough, the callback `rank` chooses among the other messages. `cuts` then maps a
+ * topic id to the last position to drop.
  */
 export async function cutsOfHeld(
   parts: HeldParts,
@@ -109,8 +113,9 @@ async function cutsByRank(
         freed += (bytes[cell] ?? 0) * (worths[cell % spans] ?? 0);
     return Math.round(freed);
   };
-  // Messages are dropped in descending order of `orderOf`. Find the cutoff that frees enough bytes by binary
-  // search, which unlike a sort can yield to the event loop.
+  // `orderOf` gives each range of messages a priority for being dropped. Find the highest threshold at which
+  // dropping everything of that priority or above frees `excessBytes`. Use a binary search, because a sort
+  // could not yield to the event loop.
   let low = 0;
   let high = (RANK_MAX + 1) * spans;
   while (low < high) {
@@ -167,8 +172,9 @@ async function measure(parts: HeldParts, { ranges, segments, excessBytes }: Held
 }
 
 /**
- * Measures a segment's messages that are kept beyond retention. Passes the bytes that readers need to
- * `addNeeded`, and returns the bytes of the QoS 0 messages that no reader needs.
+ * Measures the messages in a segment that are past their retention, but are kept for sessions or consumers.
+ * `rangeOf` gives their positions in each topic. Reports the bytes that still have to be delivered to
+ * `addNeeded`. Returns the remaining bytes, which are QoS 0 messages that nobody will receive.
  */
 async function measureSegment(
   { catalog, table, qos0Scans }: HeldParts,

@@ -27,8 +27,9 @@ export async function surveyTopics(
   topicIds: readonly number[],
   all: readonly RetentionLimits[],
 ): Promise<RetentionSurvey[]> {
-  // Work on copies of the topic states. Planning retention reassigns topics to disk limits, which on the real
-  // states would invalidate the store's cached disk usage.
+  // Run the preview on copies of the topics' states. Planning records in each state which disk limit the
+  // topic counts against. Changing that in the real states would invalidate the store's cached usage per
+  // limit.
   const table = new TopicTable((id) => whole.get(id)?.ref, 0);
   await catalog.scheduler.each(topicIds, (id) => {
     const copy = table.found(id);

@@ -1,7 +1,9 @@
 /**
- * Reads segments to measure the QoS 0 messages among those kept for sessions. Trimming cannot remove a QoS 0
- * message that follows a needed message, so that requires a rewrite. The scan runs only when the sessions'
- * backlogs exceed their limit.
+ * Reads segments to measure how much of the offline sessions' backlogs consists of QoS 0 messages, which
+ * those sessions will not receive. It runs only when the backlogs exceed their disk limit.
+ *
+ * Ordinary retention cannot free that space, because it removes a topic's messages oldest first and stops at
+ * the first one still needed. The segment has to be copied without the QoS 0 messages instead.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
@@ -12,18 +14,19 @@ import { uncompressedSizeOf } from "../messages/topic-table.js";
 import { liveGroups } from "./copy-run.js";
 
 /**
- * The approximate number of bytes scanned per retention round. Writes are paused during a scan, so the rest
- * is left to the next round.
+ * The approximate number of segment bytes that are searched for QoS 0 messages each time that retention runs.
+ * The search blocks writing new messages to disk, so any remainder is left for the next time.
  */
 const ROUND_BYTES = 128 * 1024 * 1024;
 /**
- * A segment's measured share of QoS 0 messages is cached. It is measured again when the size of the backlog
- * messages in the segment has changed by more than this fraction.
+ * The threshold for scanning a segment for QoS 0 messages again. The previous result is reused until the
+ * bytes that the segment keeps for offline sessions have changed by more than this fraction.
  */
 const CHANGE_MAX = 1 / 8;
 /**
- * A topic's share of QoS 0 messages is stored individually only if the topic has at least this fraction of
- * the bytes scanned in a segment. Smaller topics share one average, which bounds the memory.
+ * Limits the memory for the result of scanning a segment for QoS 0 messages. A topic with at least this
+ * fraction of the scanned bytes gets its own QoS 0 percentage. For all smaller topics, only one average is
+ * stored.
  */
 const OWN_RESULT_MIN = 1 / 1024;
 
@@ -88,8 +91,9 @@ export class Qos0Scans {
     for (const range of ranges.values()) diskBytes += range.diskBytes;
     const known = this.#results.get(segment);
     if (known !== undefined && Math.abs(diskBytes - known.diskBytes) <= known.diskBytes * CHANGE_MAX) {
-      // The cached measurement does not cover the bytes added since. Assume that they are removable QoS 0
-      // messages, so that no needed message is evicted because of bytes that were never scanned.
+      // The earlier scan of this segment may have covered fewer bytes than are asked about now. Count the
+      // unscanned bytes as QoS 0 messages, which can be dropped harmlessly. Counting them as QoS 1 or 2 could
+      // overstate the sessions' backlogs, and cause needed messages to be evicted.
       const scanned = Math.min(1, known.diskBytes / diskBytes);
       return (topicId) => 1 - scanned * (1 - known.ratioOf(topicId));
     }

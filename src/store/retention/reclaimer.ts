@@ -1,4 +1,7 @@
-/** Carries out retention, deletions and rewrites on an open store, and keeps its trims file. */
+/**
+ * Frees disk space in the message store: it applies retention, removes the messages of deleted topics, and
+ * compacts segments. It records what has been removed in the `.trims` file.
+ */
 
 import { writeAtomically } from "../../../common/disk.js";
 import type {
@@ -40,10 +43,16 @@ export class Reclaimer {
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
-  /** Whether all members can read version 3 of the trims file, which came with compressed segments. */
+  /**
+   * Whether the `.trims` file, which records what retention has removed, may be written in format version 3.
+   * All members can read that format once they support compressed segments.
+   */
   #mayWriteHoles = false;
   #lastRewrite: RewriteRound | null = null;
-  /** The removable QoS 0 messages that the last retention round found, for the rewrite that follows it. */
+  /**
+   * The QoS 0 messages that retention last found in the backlogs of offline sessions, which will not receive
+   * them. The next compaction drops them from the segment files.
+   */
   #unneededQos0: UnneededQos0 | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
@@ -161,7 +170,8 @@ export class Reclaimer {
     const round = new RewriteRound(this.#parts, policy, null);
     try {
       await writer.exclusive(async () => undefined);
-      // Evict the in-memory messages, whose dead letters still have the payloads that are being erased.
+      // Evict this range of messages from the in-memory buffer too. It may contain dead letters with copies
+      // of the deleted topics' payloads.
       if (erasure.deleted.size > 0) recent.evict(Math.min(erasure.through, writer.writtenThrough), 0);
       return await round.erase(erasure);
     } catch (error) {
@@ -172,8 +182,8 @@ export class Reclaimer {
   }
 
   /**
-   * Writes a new trims file that also records these lost ranges and dropped segments. Must be called within
-   * `SegmentWriter.exclusive`.
+   * Durably records in the `.trims` file that the message ranges in `lost` are gone, and deletes the segments
+   * numbered in `dropped`. Must be called within `SegmentWriter.exclusive`, which pauses message writes.
    */
   async record(lost: readonly Hole[], dropped: readonly number[]): Promise<void> {
     const needless = await this.#persist(new Map(), new Set(dropped), lost);
@@ -187,8 +197,9 @@ export class Reclaimer {
   }
 
   /**
-   * Runs a step of retention while disk writes are paused, and returns `otherwise` if it fails on a damaged
-   * file. Retention normally skips damaged files. When it does fail on one, it has not changed anything yet.
+   * Runs `work`, a step of retention, while message writes are paused. Returns `otherwise` if the step fails
+   * on a damaged file that it could not skip. Abandoning the step is safe, because such a failure comes
+   * before it has changed anything.
    */
   #unlessDamaged<T>(otherwise: T, work: () => Promise<T>): Promise<T> {
     const { writer, catalog } = this.#parts;
@@ -230,8 +241,9 @@ export class Reclaimer {
   }
 
   /**
-   * Durably writes a new trims file, which must happen before any message is hidden or removed. Returns the
-   * paths of the files that can now be deleted.
+   * Durably records in a new `.trims` file which messages and segments are about to be removed. Call it
+   * before removing them, so that a restart neither brings messages back nor mistakes a deleted segment for
+   * damage. Returns the paths of the files that can now be deleted.
    */
   async #persist(
     moved: ReadonlyMap<number, TopicTrim>,

@@ -1,7 +1,7 @@
 /**
- * Plans one round of retention. `propose` applies each topic's limits, the rules' disk budgets and the node's
- * byte limit. `spare` then exempts the messages that sessions and shared subscriptions still need. No message
- * may be written while either runs.
+ * Plans which messages retention removes, in two steps. `propose` selects the messages that exceed a limit of
+ * their topic, of a retention rule or of the node. `spare` then takes those out of the plan that sessions and
+ * shared subscriptions still need. Writing messages to disk must be paused during each step.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -38,11 +38,15 @@ export interface Segments {
   readonly qos0Scans: Qos0Scans;
 }
 
-/** The QoS 0 messages that are past their retention, and that only a rewrite can remove. */
+/**
+ * QoS 0 messages that are past their retention, but are stored after messages that an offline session still
+ * needs. Retention removes only a topic's oldest messages, so these have to be dropped by compacting their
+ * segments.
+ */
 export interface UnneededQos0 {
-  /** The position up to which QoS 0 messages may be removed, by topic id. */
+  /** Maps a topic id to the stream position up to which nobody needs the topic's QoS 0 messages. */
   readonly through: ReadonlyMap<number, number>;
-  /** The estimated disk usage of the removable QoS 0 messages, by segment number. */
+  /** Maps a segment number to the estimated disk bytes of the QoS 0 messages in it that nobody needs. */
   readonly bytes: ReadonlyMap<number, number>;
 }
 
@@ -51,13 +55,13 @@ export class RetentionRound implements RetentionOutcome {
   readonly lost = new Map<number, number>();
   lostMessages = 0;
   /**
-   * The ids of the topics from which retention removes messages that a persistent session has not read, all
-   * of them QoS 0. The session would discard those anyway, so it sees no gap.
+   * The ids of the topics in which the planned removals take only QoS 0 messages from offline persistent
+   * sessions. Those sessions would not receive such messages anyway, so they are not told of a loss.
    */
   readonly qos0Trimmed = new Set<number>();
   /**
-   * The QoS 0 messages for the next rewrite to remove. Set only when the sessions' backlogs exceed their byte
-   * limit.
+   * The QoS 0 messages that the next compaction should drop from the backlogs of offline sessions, which will
+   * not receive them. It is `null` unless those backlogs exceed their disk limit.
    */
   unneededQos0: UnneededQos0 | null = null;
   readonly #qos0Through = new Map<number, number>();
@@ -89,8 +93,8 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Plans what retention would trim if no session or consumer needed any message. Calls `forget` for each
-   * deleted topic.
+   * Plans the removal of all messages that exceed a retention limit, ignoring for now whether a session or
+   * consumer still needs them. Calls `forget` with the id of each stored topic that turns out to be deleted.
    */
   async propose(forget: (topicId: number) => void): Promise<void> {
     const hasRules = await this.#applyTopicLimits(forget);
@@ -117,9 +121,9 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Cancels the planned removal of the messages that sessions and consumers still need, as far as the disk
-   * allowance `heldBytesMax` permits. `holdAbove` tells which messages they need. Call it after `propose`; it
-   * never adds removals.
+   * Takes the messages that sessions and consumers still need out of the removals that `propose` has planned.
+   * `holdAbove` returns the position above which a topic's messages are needed. If keeping them all would
+   * take more disk space than `heldBytesMax`, some are removed anyway.
    */
   async spare(holdAbove: HoldAbove): Promise<void> {
     const { catalog, usage } = this.#segments;
@@ -169,8 +173,9 @@ export class RetentionRound implements RetentionOutcome {
    */
   #endOfQos0(state: StoredTopicState, after: number): number {
     const { catalog, table } = this.#segments;
-    // The topic normally has no stored message below `state.firstPosition`. Do not rely on that while a
-    // damaged file has no index, because that file may contain older messages of the topic.
+    // Find the position up to which the topic certainly has no stored message. Normally that is just before
+    // its oldest known message. A damaged file without an index may hide older ones, so in that case use the
+    // last position that retention removed.
     const emptyThrough = catalog.suspects.unlisted.length > 0 ? state.floor : state.firstPosition - 1;
     return table.qos0.endOfRun(state, Math.max(after, emptyThrough));
   }
@@ -247,9 +252,9 @@ export class RetentionRound implements RetentionOutcome {
         state.messages - messages - portion.messages >= (limits.last ?? Number.POSITIVE_INFINITY)
       );
     };
-    // Process the topics that exceed their age limit separately from those that exceed their size limit. The
-    // latter usually have messages only in the newest segments, so they need no lookups in the many older
-    // ones.
+    // Plan the topics over their age limit (`old`) separately from those over their size limit (`large`).
+    // Each call looks for all of its topics in every segment from their oldest message on. The large topics
+    // usually have only recent messages, so a separate call lets them skip the old segments.
     for (const states of [old, large]) await this.plan.advance(states, shouldTrim);
     // Remember the removals planned so far, before eviction adds more. A shallow copy suffices, because later
     // planning replaces the map's values instead of modifying them.
@@ -258,8 +263,8 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Plans eviction for the retention rules that exceed their disk budget. As under the node's limit, topics
-   * with their own retention settings are evicted last.
+   * Plans to evict messages wherever the topics under one retention rule together exceed that rule's disk
+   * limit. Topics that also have retention settings of their own lose messages last.
    */
   async #applyBudgets(): Promise<void> {
     const used = bytesByAccount((await this.plan.usages()).values());
@@ -396,8 +401,9 @@ function stayingBytes(usage: SegmentDiskUsage): number {
 }
 
 /**
- * Returns the bytes of a segment that count against the node's limit. This excludes topics with their own
- * disk budget, and their proportion of the space not yet reclaimed.
+ * Returns how many bytes of a segment count against the node's disk limit. Topics whose retention rule has
+ * its own disk limit are excluded proportionally. If they have a third of the remaining message bytes, two
+ * thirds of the segment count.
  */
 function nodeCost(usage: SegmentDiskUsage): number {
   return stayingBytes(usage) * (1 - usage.budgeted / Math.max(1, liveBytes(usage)));

@@ -3,8 +3,9 @@ import type { SealedSegment } from "../messages/segment-catalog.js";
 import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 
 /**
- * The fraction of a segment that must be removed messages before it is rewritten, normally and under disk
- * pressure. Freeing one byte then costs at most one written byte, or seven under pressure.
+ * A segment is compacted once removed messages make up this fraction of it: a half normally, and an eighth
+ * when disk space is short. Compaction copies the rest of the segment, so it writes at most one byte, or
+ * seven, for each byte that it frees.
  */
 const DEAD_RATIO = 1 / 2;
 const DEAD_RATIO_PRESSED = 1 / 8;
@@ -72,9 +73,9 @@ export function runOf(
     totalBytes: usage.total,
     liveBytes: liveBytes(usage),
     blocks: segment.blocks * liveRatio,
-    // Estimate the decompressed size of the messages that remain. For a compressed segment, assume the full
-    // size. The removed messages may have been incompressible, and so a large part of the file but a small
-    // part of its decompressed content.
+    // Estimate the uncompressed size of the remaining messages. For a compressed segment, use the size of all
+    // its messages, to be safe. The remaining ones may take little of the file only because they compress
+    // well, so scaling by `liveRatio` could be far too low.
     decompressedBytes: segment.decompressedBytes * (segment.isCompressed ? 1 : liveRatio),
     isDue: hasWaste || shouldCompress,
     isWasteful: hasWaste,

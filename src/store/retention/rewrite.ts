@@ -1,9 +1,9 @@
 /**
- * Runs one round of compressing segments and reclaiming the space of removed messages.
+ * Compresses segment files, and compacts them to free the space of removed messages.
  *
- * A run of adjacent segments is copied while writes and reads continue, and the copy is renamed over the
- * run's last segment. That rename is the commit point: after a crash, recovery rebuilds an index that does
- * not match, and drops the segments that the copy covers.
+ * Adjacent segments are copied into one new file while writes and reads continue. Renaming that file over the
+ * last of them commits the change. If the node crashes right after that, startup completes the work: it
+ * rebuilds the new file's index and deletes the other old segments.
  */
 
 import type { Pace } from "../../../common/disk.js";
@@ -29,21 +29,22 @@ import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./r
 import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 
 /**
- * The active segment is sealed early for a rewrite only if that frees at least this fraction of a full
- * segment.
+ * The segment that is being written must be closed before it can be compacted. It is closed early only if
+ * compaction would free at least this fraction of the maximum segment size.
  */
 const SEAL_RATIO_MIN = 1 / 16;
 /** A segment is rewritten to remove unneeded QoS 0 messages once they make up this fraction of its size. */
 const QOS0_RATIO_MIN = 1 / 8;
 /**
- * A round ends after `RUNS_MAX` rewrites or after compressing `COMPRESSION_INPUT_BYTES_MAX` bytes, so that
- * retention can run again.
+ * Compaction stops after writing `RUNS_MAX` new segments, or after compressing `COMPRESSION_INPUT_BYTES_MAX`
+ * bytes, and continues later. Retention waits for compaction, so these limits keep it from being delayed for
+ * long.
  */
 const RUNS_MAX = 16;
 const COMPRESSION_INPUT_BYTES_MAX = 128 * 1024 * 1024;
 /**
- * Compression is suspended while more than this many bytes are appended between rounds, because it could not
- * keep up.
+ * If more than this many bytes were published since the previous compaction began, the next one skips
+ * compression. Messages are then arriving faster than they could be compressed.
  */
 const FLOOD_BYTES = 256 * 1024 * 1024;
 /** The maximum span of positions in a segment, because its index stores relative positions in 32 bits. */
@@ -107,8 +108,9 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Whether the segments chosen for this round may no longer exist, because retention dropped some or a
-   * snapshot reopened the store.
+   * Whether this compaction must be abandoned because the segments that it is copying may be gone. That is so
+   * if retention has deleted any segment meanwhile, or if the store was closed, for example to install a
+   * snapshot.
    */
   get isOvertaken(): boolean {
     const { catalog, writer } = this.#parts;
@@ -148,8 +150,8 @@ export class RewriteRound implements RewriteOutcome {
     let compressionInputBytes = 0;
     for (const run of runs) {
       if (this.#isFlooded && run.isCompressed && !run.isWasteful) continue;
-      // If a topic deletion has just emptied these segments, request another retention round, which drops
-      // them.
+      // A topic deletion may have left these segments without any message. Empty segments are deleted by
+      // retention, not by compaction, so ask for retention to run again soon.
       this.isUnfinished ||= run.liveBytes === 0;
       // If there is too little free disk space to compact these segments, ask to run again. The segments
       // already compacted will have freed some by then.
@@ -168,11 +170,12 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Rewrites the next segment in a range of positions that still contains data of deleted topics, and returns
-   * how far the erasure has got.
+   * Erases deleted topics' data from one segment file, by replacing it with a copy without that data. It
+   * takes the first affected segment between the positions `after` and `through`, and returns the position
+   * reached.
    *
-   * While a snapshot or backup is using the files, it reports "busy" even if no segment is left. The snapshot
-   * may still link to old files with that data.
+   * While a snapshot or backup is using the files, the result is "busy" even if all segments are clean. The
+   * snapshot's hard links may still keep the old files on disk.
    */
   async erase({ after, through, deleted }: Erasure): Promise<ErasureStep> {
     const { catalog, usage, writer, isHeld } = this.#parts;
@@ -185,7 +188,8 @@ export class RewriteRound implements RewriteOutcome {
       if (segment.kind === "active") return { erasedThrough };
       if (segment.isDamaged || catalog.suspects.miscounted.has(segment.number))
         return { erasedThrough, obstacle: "damage" };
-      // Erasing dead letters requires a compressed copy, because only compression re-encodes each message.
+      // If payloads must be erased from dead letters, compress the new segment. Only compression decodes
+      // individual messages and can alter them; a plain copy transfers whole blocks unchanged.
       const run = runOf(segment, await usage.of(segment), { hasWaste: true, shouldCompress: hasLetters });
       if (run.liveBytes > this.#policy.freeSpaceBytes) return { erasedThrough, obstacle: "room" };
       const letters = hasLetters ? { topics: letterTopics, deleted } : undefined;
@@ -246,8 +250,9 @@ export class RewriteRound implements RewriteOutcome {
     const { basePosition, lastPosition, isCompressed } = run;
     const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
     const floors = table.allFloors();
-    // Retention cannot run during this copy, so cancel the copy if publishers append too much meanwhile. A
-    // copy that reclaims the space of removed messages is exempt.
+    // Cancel the copy if too many bytes are published while it runs. Retention waits for the copy, so the
+    // disk could fill up meanwhile. Do not cancel a copy whose purpose is to free the space of removed
+    // messages.
     const outrunAt = run.isWasteful
       ? Number.POSITIVE_INFINITY
       : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
@@ -304,18 +309,22 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Replaces adjacent segments with their compacted copy, and returns whether it did. The copy lacks the
-   * messages of deleted topics, so a checkpoint first makes those deletions durable.
+   * Replaces the adjacent segments in `run` with their compacted copy, and returns whether it did.
    *
-   * `floors` has the last removed position of topics as of the start of the copy. If retention has advanced
-   * any since, the copy is discarded, because messages would be subtracted from the topic's counts twice.
+   * The state machine is checkpointed first, because the copy omits the messages of deleted topics. A restart
+   * from an older checkpoint would bring such a topic back without its messages.
+   *
+   * `floors` has the topics' last removed positions from when copying began. If one has changed, the copy is
+   * discarded. Retention and the copy may then have dropped the same messages, and both would subtract them
+   * from the topic's count.
    */
   #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;
     if (writer.isClosed) throw storeClosed();
     return this.#policy.atCheckpoint(async (mark) => {
-      // Never replace the segment in which the checkpoint ends, or a later one. At startup that segment is
-      // truncated to the length saved in the checkpoint, which would not fit the new file.
+      // Replace only segments older than `mark.segment`, the one that was being written at the checkpoint. A
+      // restart truncates that segment to the byte length saved in the checkpoint, and the length would be
+      // wrong for a compacted file.
       const mustWait = isHeld() || run.segments.some(({ number }) => mark.segment <= number);
       this.isUnfinished ||= mustWait;
       if (mustWait) return false;
@@ -334,8 +343,8 @@ export class RewriteRound implements RewriteOutcome {
     const numbers = run.segments.map(({ number }) => number);
     const holes = [...removed].flatMap(([id, it]) => (it.messages > 0 ? qos0Hole(id, it.lastPosition) : []));
     if (holes.length > 0) {
-      // Persist the removed ranges before replacing the file, so that after a crash every missing message is
-      // still reported as a gap.
+      // Durably record which QoS 0 messages the copy omits before replacing the file. In the opposite order,
+      // a crash in between would make readers skip those messages without being told.
       await record(holes, copy === null ? numbers : []);
       this.#version = catalog.version;
       recent.evict(run.lastPosition, 0);

@@ -37,9 +37,11 @@ export const PRELOAD_TOPICS_MIN = 64;
 const RECORD_WEIGHT = 8;
 
 /**
- * The disk usage of a segment and its index, in bytes. The fields `ordinary`, `protected` and `budgeted` have
- * the bytes still needed by each class of topics. They include an upper bound on the headers that would
- * remain after compaction.
+ * The disk usage of a segment and its index, in bytes.
+ *
+ * The inherited fields divide the bytes that compaction would keep, including headers, by kind of topic:
+ * evicted first (`ordinary`), evicted last (`protected`), or under a retention rule with its own disk limit
+ * (`budgeted`). The headers' size is an upper bound.
  */
 export interface SegmentDiskUsage extends Readonly<Record<Tier, number>> {
   readonly total: number;
@@ -119,8 +121,8 @@ export async function visitTopics(
 }
 
 /**
- * The disk usage reported for a segment whose index cannot be read. Its bytes count against no disk limit, so
- * that intact messages are not evicted to make up for them.
+ * The disk usage assumed for a segment whose index cannot be read: zero for all topics. Retention cannot free
+ * such a segment. If its bytes counted against a disk limit, intact messages would be evicted in their place.
  */
 const UNREADABLE = {
   ordinary: 0,
@@ -136,8 +138,9 @@ export class SegmentUsage {
   readonly #recent: RecentMessages;
   #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<SegmentDiskUsage> }>();
   /**
-   * Caches the untrimmed messages and bytes of each topic's oldest block, if the topic has a disk budget or
-   * the block is damaged.
+   * Caches how many messages and bytes remain in each topic's oldest block after retention has removed part
+   * of it. These exact figures are computed only if the topic's retention rule has a disk limit, or if the
+   * block is damaged.
    */
   #parts = new WeakMap<StoredTopicState, Part & { readonly floor: number; readonly lastPosition: number }>();
 
@@ -147,7 +150,10 @@ export class SegmentUsage {
     this.#table = table;
   }
 
-  /** Returns a segment's disk usage at the topics' current trim positions. The result is cached. */
+  /**
+   * Returns a segment's size on disk, and how much of it belongs to messages that have not been removed. The
+   * result is cached.
+   */
   of(segment: Segment): Promise<SegmentDiskUsage> {
     const known = this.#known.get(segment);
     const total = diskBytes(segment);
@@ -211,8 +217,8 @@ export class SegmentUsage {
   }
 
   /**
-   * Returns the cached number of messages and bytes of a block above the trim position `floor`, or
-   * `undefined` if the block has to be read.
+   * Returns the cached count and size of the messages in `block` that come after `floor`, the last position
+   * that retention removed. Returns `undefined` if they are not cached.
    */
   knownPart(state: StoredTopicState, block: BlockEntry, floor: number): Part | undefined {
     const part = this.#parts.get(state);
@@ -221,9 +227,9 @@ export class SegmentUsage {
   }
 
   /**
-   * Computes how many messages and bytes remain in a topic's oldest block when that block is damaged. It
-   * subtracts all of the topic's later messages from the topic's totals. The caller must pause disk writes
-   * meanwhile.
+   * Computes how many messages and bytes remain in a topic's oldest block, which is damaged and cannot be
+   * read. The result is the topic's totals minus all of its later messages. The caller must pause message
+   * writes, so that none moves from memory to disk during the count.
    */
   async inferPart(state: StoredTopicState, { lastPosition }: BlockEntry): Promise<Part> {
     const { id } = state.ref;
@@ -312,8 +318,8 @@ export class SegmentUsage {
       const { groupCount, blockCount, topicCount } = index;
       const ofBlocks = total - headerBytes(groupCount);
       let liveBlocks = blockCount;
-      // Starts as the disk usage of all blocks. Each block visited below is subtracted, which leaves the
-      // usage of the topics that were skipped.
+      // `remainder` will be the disk usage of the topics that the loop below skips. It starts as the usage of
+      // all topics in the segment, and the loop subtracts each topic that it visits.
       let remainder = ofBlocks + (indexed ? -topicCount * TOPIC_BYTES : blockCount * ROW_BYTES);
       const sums = { trimmed: 0, deleted: 0 };
       const accounts = new Map<RetentionAccount, number>();
@@ -350,8 +356,9 @@ export class SegmentUsage {
   /**
    * Returns the disk usage of a topic's `blocks`, excluding the removed messages up to the position `floor`.
    *
-   * A partly removed block is normally estimated. It is read if the topic has a disk budget, because an
-   * overestimate would then evict or reject messages.
+   * For a partly removed block, an estimate normally suffices. If the topic's retention rule has a disk
+   * limit, the block is read to count what remains. An overestimate could make that limit seem exceeded, so
+   * that messages would be evicted or rejected needlessly.
    */
   async #bytesAbove(
     { number }: Segment,
@@ -386,8 +393,9 @@ export class SegmentUsage {
   }
 
   /**
-   * Measures the disk usage of a compressed segment. Index rows are read only for the topics that are partly
-   * trimmed in it.
+   * Measures the disk usage of a compressed segment. `floorOf` returns the last position that retention
+   * removed from a topic. The index's per-topic totals suffice, except for a topic that has lost only some of
+   * its messages here. Its blocks are looked up individually.
    */
   async #measureCompressed(
     segment: Segment,

@@ -30,7 +30,10 @@ export interface TopicTrim {
   firstTimestampMs: number;
 }
 
-/** A unit that may be trimmed: one message, one block, or all of a topic's blocks in a segment. */
+/**
+ * Consecutive messages of one topic that retention considers for removal together: a single message, one
+ * stored block, or all of the topic's messages in a segment.
+ */
 export interface Portion {
   readonly messages: number;
   readonly bytes: number;
@@ -44,14 +47,16 @@ export interface Portion {
 }
 
 /**
- * Returns whether to trim a topic's oldest portion of messages. If it returns false for all of a segment's
- * blocks together, it is called again for each block.
+ * Returns whether retention should remove `portion`, the oldest remaining messages of a topic. `trim` has the
+ * topic's removals planned so far. If the predicate declines all of the topic's messages in a segment, it is
+ * asked again block by block.
  */
 export type TrimPredicate = (portion: Portion, trim: TopicTrim) => boolean;
 
 /**
- * The maximum number of damaged blocks whose size one plan infers. Each requires an index lookup in every
- * later segment while writes are paused.
+ * The maximum number of damaged blocks for which one retention run works out the number of remaining
+ * messages. That requires counting the topic's messages in every later segment, and message writes are paused
+ * meanwhile.
  */
 const INFERRED_MAX = 8;
 
@@ -111,8 +116,8 @@ export class TrimPlan {
     const usages = new Map<Segment, SegmentDiskUsage>();
     for (const segment of this.#catalog.filled()) {
       const known = this.#touched.get(segment.number);
-      // Measure the segment if its cached usage was invalidated or the file has grown. Messages are still
-      // appended while retention waits to learn which ones sessions need.
+      // Measure the segment again if its cached usage was invalidated or the file has grown. It can grow
+      // because message writes resume between the steps of planning retention.
       if (known !== undefined && known?.total !== diskBytes(segment))
         this.#touched.set(segment.number, await this.#usage.measure(segment, (state) => this.floorOf(state)));
       usages.set(segment, this.#touched.get(segment.number) ?? (await this.#usage.of(segment)));
@@ -124,8 +129,9 @@ export class TrimPlan {
    * Plans to remove the oldest messages of each topic in `states`, for as long as `shouldTrim` returns true.
    * Opens only the segments that contain those messages.
    *
-   * Messages are normally removed in whole blocks. The last block is split message by message if the segment
-   * is compressed, or if the topic's retention rule has a message limit or a disk budget.
+   * Messages are stored in blocks, and a block is normally removed entirely or not at all. Removal can stop
+   * in the middle of a block only if the segment is compressed, or if the topic's retention rule limits the
+   * message count or disk usage.
    */
   async advance(states: Iterable<StoredTopicState>, shouldTrim: TrimPredicate): Promise<void> {
     const { scheduler } = this.#catalog;
@@ -220,9 +226,11 @@ export class TrimPlan {
   }
 
   /**
-   * Infers the untrimmed part of an unreadable block, or returns `null` if it cannot. This lets retention
-   * trim the block as a whole. Otherwise its topic would keep every later file until an operator discards the
-   * damaged messages.
+   * Returns the index entry of a damaged block, reduced to the messages that retention has not removed yet.
+   * Returns `null` if their count and size cannot be worked out.
+   *
+   * Retention needs those figures to remove the block. It works oldest first, so it could otherwise remove
+   * none of the topic's later messages until an operator discards the damaged ones.
    */
   async #damagedPart(block: BlockEntry, { state, floor }: TopicTrim): Promise<BlockEntry | null> {
     let part = this.#usage.knownPart(state, block, floor) ?? null;
@@ -239,8 +247,9 @@ function mayHaveAbove(segment: Segment, { state, floor }: TopicTrim): boolean {
 }
 
 /**
- * Stops planning removals from a topic because its next messages are in a damaged file. Records only an
- * estimate of its oldest remaining message, which retention looks up again when it next runs.
+ * Ends the planned removal `trim` where the topic's messages continue in a damaged file. The oldest remaining
+ * message cannot be read, so its position and timestamp are estimated. Retention looks them up again when it
+ * next runs.
  */
 function waitForRepair(trim: TopicTrim): void {
   trim.firstPosition = Math.max(trim.state.firstPosition, trim.floor + 1);

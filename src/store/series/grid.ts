@@ -10,8 +10,8 @@ import type { LocalTime } from "./local-time.js";
 /** The maximum number of points in a time series, which is enough for a week at one point per minute. */
 export const POINTS_MAX = 11_000;
 /**
- * If a time series query gives no step, the smallest step is chosen that divides the data into at most this
- * many time buckets.
+ * The maximum number of time buckets when a time series query specifies no bucket width (step). The narrowest
+ * width that stays within this number is chosen.
  */
 export const DEFAULT_STEPS_MAX = 500;
 
@@ -72,7 +72,7 @@ export class Grid {
     this.#local = local;
   }
 
-  /** Returns the start of the step that contains `timeMs`. */
+  /** Returns the start time of the time series bucket that contains `timeMs`. */
   startOf(timeMs: number): number {
     const offset = this.#local.offsetAt(timeMs);
     const localStart = this.#floor(timeMs + offset);
@@ -83,8 +83,8 @@ export class Grid {
       start += this.#firstOf(timeMs - from, (ms) => this.#local.offsetAt(from + ms) === offset);
     }
     const earlier = this.#local.offsetAt(start - 1);
-    // When the clocks go back, the repeated hour is a separate step if steps last an hour or less. A longer
-    // step, such as a day, includes it.
+    // When daylight saving time ends, one local hour occurs twice. Time buckets of an hour or less keep the
+    // two occurrences apart. A longer bucket, such as a day, contains both.
     const continuesStep =
       earlier !== offset && this.step.ms > HOUR_MS && this.#floor(start - 1 + earlier) === localStart;
     return continuesStep ? this.startOf(start - 1) : start;
@@ -99,8 +99,11 @@ export class Grid {
   }
 
   /**
-   * Finds the first time within `spanMs` for which `isPast` is true. It searches in seconds where possible,
-   * because `lowerBound` is limited to 32 bits and UTC offsets change only at whole seconds.
+   * Finds when a time zone's UTC offset changes, by binary search. Returns the first number of milliseconds,
+   * from 0 to `spanMs`, for which `isPast` is true.
+   *
+   * Offsets change only at whole seconds, so the search counts in seconds where possible. A long span in
+   * milliseconds would overflow the 32-bit indexes of `lowerBound`.
    */
   #firstOf(spanMs: number, isPast: (ms: number) => boolean): number {
     const unit = this.step.ms % 1_000 === 0 ? 1_000 : 1;

@@ -69,8 +69,8 @@ export interface AggregatedLine {
 }
 
 /**
- * A range of positions that contains readings of the queried period, with the earliest and latest time of
- * those readings.
+ * A range of stream positions whose messages contribute values to a time series query. `firstMs` and `lastMs`
+ * are the earliest and latest timestamp of those values.
  */
 interface Stretch {
   readonly after: number;
@@ -169,8 +169,9 @@ export class LineReader {
       const runs = await this.#cover(after, through);
       const storedMs = runs[0]?.times[0]?.[1];
       if (storedMs === undefined) return;
-      // If the message just before the queried period has no timestamp from its device, assume that earlier
-      // messages have none either. None of them can then belong to the period.
+      // A message stored before the queried period can fall within it only if it carries its own timestamp
+      // from the device. If the last message before the period has none, assume that the earlier ones have
+      // none either.
       const isPlain = !Array.isArray(selection.time) && runs[0]?.toMs === storedMs;
       const isPast = count === 1 ? isPlain : runs.every(({ toMs }) => toMs < sinceMs);
       const hasPrior =

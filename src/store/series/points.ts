@@ -80,8 +80,9 @@ function* statePoints(
 }
 
 /**
- * Returns a counter's increase in one step. It includes the rise since the previous step's last reading, so
- * that nothing is lost between steps.
+ * Returns how much a counter, such as an energy meter, rose in one time bucket. `before` is the last reading
+ * before the bucket. The rise from there to the bucket's first reading is included, because no other bucket
+ * counts it.
  */
 function increaseOf({ increase, first, min, max }: Sums, before: SeriesReading | null): number {
   const gained = unscaled(increase + (before === null ? 0 : riseOf(before, first)));
@@ -99,7 +100,8 @@ function meanOf(scaled: number, min: number, max: number): number {
 }
 
 /**
- * Divides a scaled value by `SCALE` and clamps it to a finite number, because JSON cannot represent infinity.
+ * Converts a sum back to its real magnitude; values are multiplied by `SCALE` before summing to prevent
+ * overflow. The result is clamped to a finite number, because JSON cannot represent infinity.
  */
 function unscaled(scaled: number): number {
   return meanOf(scaled, -Number.MAX_VALUE, Number.MAX_VALUE);

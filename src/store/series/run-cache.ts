@@ -6,7 +6,10 @@ import { firstIndex } from "../../../common/search.js";
 import type { PageReadings, Tally } from "./readings.js";
 import type { Sums } from "./sums.js";
 
-/** The aggregates of a cached range of messages, for one step size. */
+/**
+ * The cached time series aggregates (count, minimum, sum and so on) of a range of messages, for time buckets
+ * of one width.
+ */
 export interface CachedAggregates {
   /**
    * Identifies the query options that these aggregates were computed for: the requested bucket width, and how
@@ -24,12 +27,15 @@ export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toM
   readonly first: number;
   readonly through: number;
   /**
-   * The timestamps of the first and last message that this cache entry covers. Each is a pair: the time on
-   * the cluster's replicated clock, and the wall-clock time that it converted to. The entry is stale if the
-   * conversion now gives another result.
+   * When the first and the last message of this cache entry were stored. Each pair has the time on the
+   * cluster's replicated clock, and the corresponding wall-clock time. The mapping between the two clocks can
+   * change later, and comparing these pairs detects that the entry is then stale.
    */
   readonly times: readonly (readonly [logMs: number, dateMs: number])[];
-  /** The cached aggregates for different step sizes, most recently computed first. */
+  /**
+   * The aggregates of these messages for each width of time bucket that is cached, most recently computed
+   * first.
+   */
   readonly parts: readonly CachedAggregates[];
 }
 

@@ -75,7 +75,10 @@ export async function aggregatePage(
   };
 }
 
-/** Aggregates the pages in order, and stops early once there are `SUMS_MAX` aggregates. */
+/**
+ * Aggregates each page of messages into the time buckets of a time series. Stops early once the results have
+ * `SUMS_MAX` buckets in total, so they may cover only the first pages.
+ */
 export async function aggregatePages(
   pages: AsyncIterable<readonly StoredMessage[]>,
   plan: ScanPlan,

@@ -17,8 +17,9 @@ export interface SeriesReading {
  */
 export const SCALE = 2 ** -48;
 /**
- * The fraction by which a counter must fall to count as reset. A smaller drop is a correction or jitter, and
- * treating it as a reset would add the meter's whole reading.
+ * The fraction by which a counter, such as an energy meter, must fall to count as reset to zero. After a
+ * reset, the whole new value counts as an increase. Without this threshold, jitter from 1000 to 999 would be
+ * reported as an increase of 999.
  */
 const RESET_RATIO = 0.1;
 
@@ -142,7 +143,10 @@ export class Steps {
     this.add(finer);
   }
 
-  /** Aggregates readings into one `Sums` per step. The readings must be sorted with `byTime`. */
+  /**
+   * Groups readings (timestamped values) into time buckets, and returns each bucket's count, minimum, sum and
+   * other aggregates. The readings must be sorted with `byTime`.
+   */
   fold(readings: readonly SeriesReading[]): Sums[] {
     const all: Sums[] = [];
     let sums: Sums | undefined;

@@ -13,8 +13,9 @@ const CONTAINER = "run Jangada in its container image (docs/install.md)";
 
 /** Loads LMDB's native module. Throws `FatalError` `lmdb_unavailable` if that fails. */
 export function loadLmdb(): void {
-  // Yarn's Plug'n'Play loader cannot find the bundled lmdb, and replaces Node's file handles with ones that
-  // cannot sync. The thread of an embedded broker runs without that loader.
+  // Refuse to run under Yarn's Plug'n'Play loader. It cannot find the bundled lmdb package, and it replaces
+  // Node's file handles with ones that cannot fsync. A broker started with `startBroker` is not affected,
+  // because it runs in a worker thread without that loader.
   if (process.versions["pnp"] !== undefined)
     throw new FatalError(
       "lmdb_unavailable",

@@ -50,9 +50,11 @@ const TRANSACTION_AT = LAST_PAGE_AT + WORD_BYTES;
 const META_BYTES = TRANSACTION_AT + WORD_BYTES;
 const PAGE_BYTES_MAX = 65_536;
 /**
- * The maximum number of committed pages that may lie beyond the end of the file. It is more than one
- * transaction can allocate and free again, and stops a corrupt page count from determining how much memory
- * the check uses.
+ * The maximum number of pages by which an LMDB file may be shorter than its recorded page count.
+ *
+ * A valid file can be short, because LMDB does not write pages that a transaction allocates and frees again.
+ * No transaction has this many. Validation allocates memory for every page, so a corrupt, huge count must be
+ * rejected first.
  */
 const UNWRITTEN_PAGES_MAX = 2 ** 24;
 
@@ -178,15 +180,15 @@ const DEPTH_MAX = 32;
 
 interface LmdbTree {
   /**
-   * The file descriptor, used for synchronous reads. They save a turn of the event loop per page, and the
-   * node is not serving clients yet.
+   * The descriptor of the LMDB file. It is read synchronously, which is faster than awaiting each page.
+   * Blocking is harmless, because the node is not serving clients yet.
    */
   readonly file: number;
   readonly pageBytes: number;
   readonly root: bigint;
   /**
-   * The id of the last committed transaction. A page with a higher id is invalid, because LMDB would modify
-   * it in place.
+   * The id of the last committed LMDB transaction. A page stamped with a higher id is corrupt. LMDB would
+   * take it for an uncommitted page, and modify it in place instead of copying it.
    */
   readonly transaction: bigint;
   readonly pages: LmdbPages;
@@ -303,7 +305,8 @@ function areOrdered({ compareKeys }: LmdbTree, keys: readonly (Buffer | null)[],
   for (const key of keys) {
     if (key === null) continue;
     const order = low === null ? 1 : compareKeys(key, low);
-    // Only the first key may equal the parent's lower bound.
+    // The keys of a B-tree page must be strictly ascending. The first is compared with the lower bound from
+    // the parent page, which it may equal.
     if (order < 0 || (order === 0 && !isFirst)) return false;
     low = key;
     isFirst = false;

@@ -97,16 +97,17 @@ export class LmdbStateStore implements StateStore {
   readonly #path: string;
   #environment: Environment | null = null;
   /**
-   * A view of the state before the commit in progress. Readers use it because LMDB exposes the new state
-   * shortly before the commit's promise resolves.
+   * While a commit is in progress, a read transaction on the state before it; otherwise `null`. Readers use
+   * it so that they see only finished commits. A new read transaction could see the changes before the
+   * commit's promise has resolved.
    */
   #settled: SharedView | null = null;
   /** The commit that is under way. */
   #running: Promise<void> | null = null;
   #replacing: Promise<void> | null = null;
   /**
-   * The digest of all entries as of the last commit, or `null` if the store was written by an earlier release
-   * without digests.
+   * The combined checksum of all keys and values as of the last commit. It is `null` if the store was written
+   * by an earlier release that did not keep one.
    */
   #sum: StateSum | null = null;
   #isMarked = false;
@@ -282,7 +283,9 @@ export class LmdbStateStore implements StateStore {
     let last: Uint8Array = new Uint8Array(0);
     try {
       for (const { key, value } of environment.getRange({ ...range, end: SUM_KEY })) {
-        // Check the key order, because swapped pages leave the digest unchanged but break lookups by key.
+        // Check that the keys are in ascending order. If corruption has swapped two LMDB pages, lookups by
+        // key fail. The checksum over all entries would not reveal that, because it does not depend on their
+        // order.
         if (Buffer.compare(key, last) <= 0) throw storeCorrupt(this.#path, "entries are out of order");
         last = key;
         const content = value.subarray(0, Math.max(0, value.length - CRC_BYTES));
@@ -328,7 +331,10 @@ export class LmdbStateStore implements StateStore {
     }
   }
 
-  /** Creates the `SUMMED` marker file, after which a missing digest is treated as corruption. */
+  /**
+   * Creates a marker file which records that this store has a checksum over all its entries. From then on, a
+   * missing checksum means corruption, and not that an earlier release wrote the store.
+   */
   async #mark(): Promise<void> {
     const file = await openFile(`${this.#path}/${SUMMED}`, "w", 0o600);
     await file.close();
@@ -398,8 +404,9 @@ async function isThere(path: string): Promise<boolean> {
 }
 
 /**
- * Flushes the drive's cache on macOS, where LMDB's O_DSYNC write of the meta page reaches only that cache.
- * The `sync` method, which the type declarations lack, uses F_FULLFSYNC there.
+ * Makes the last LMDB commit durable on macOS. There, the commit's final write (with O_DSYNC) reaches only
+ * the drive's volatile cache. The `sync` method of lmdb-js flushes that cache with F_FULLFSYNC. It needs a
+ * cast, because the type declarations lack it.
  */
 function flush(environment: Environment): Promise<void> {
   const syncing = environment as Environment & { sync(done: (error?: Error) => void): void };
@@ -439,21 +446,22 @@ async function failure(error: unknown, what: string, path: string): Promise<Fata
 }
 
 /**
- * The key of the `StateSum`. It is invalid UTF-8, so it sorts after every key of the state and equals none.
+ * The LMDB key under which the checksum over all entries is stored. All other keys are UTF-8, which never
+ * contains the byte 0xff, so this key collides with none and sorts last.
  */
 const SUM_KEY = Buffer.from([0xff, 0xff]);
 const CRC_BYTES = 4;
 
 /**
- * The size of the buffers into which values are copied. Many values share one, because lmdb-js looks up the
- * address of each distinct buffer.
+ * The size of the buffers that hold a transaction's values until LMDB writes them. Packing many values into
+ * one buffer is faster, because lmdb-js has to look up the memory address of each distinct buffer.
  */
 const BUFFER_BYTES = 64 * 1024;
 
 const KEY_BUFFER = Buffer.alloc(512);
 /**
- * Preallocated views of `KEY_BUFFER`, indexed by length. A new view for each key would use as much heap as
- * the rest of its change.
+ * `KEY_VIEWS[n]` is a view of the first `n` bytes of `KEY_BUFFER`. The views are reused, because allocating
+ * one for each key would double the heap used per write to LMDB.
  */
 const KEY_VIEWS = Array.from({ length: KEY_BUFFER.length }, (_, length) => KEY_BUFFER.subarray(0, length));
 

@@ -1,12 +1,17 @@
 /**
- * An order-independent digest of all entries: their count and two sums of their checksums. It is committed
- * with the entries and compared on every full read. It detects a lost or stale page, whose values all have
- * valid checksums.
+ * A checksum over all entries of the state store, independent of their order. It consists of their count and
+ * two sums of their CRCs. It is saved with each commit, and verified whenever all entries are read.
+ *
+ * The per-entry CRCs alone cannot detect that an entry is missing, or that an old version of it has
+ * reappeared.
  */
 
 const BYTES = 12;
 
-/** Mixes the bits of a checksum, so that related checksums do not add up to the same sum. */
+/**
+ * Scrambles the bits of an entry's CRC before it is added to the checksum over all entries. This makes it
+ * unlikely that changes to similar entries cancel out in the sum. Each `factor` gives a different scrambling.
+ */
 function spread(crc: number, factor: number): number {
   const half = Math.imul(crc ^ (crc >>> 15), factor);
   return (half ^ (half >>> 13)) >>> 0;

@@ -61,8 +61,8 @@ export function isReceived(
 }
 
 /**
- * Adds to `needs` the memory for storing a command's new idempotency key. A full table of keys needs none,
- * because it evicts an old key.
+ * Adds the memory for a new idempotency key to `needs`, the total resources that a command requires. Adds
+ * nothing if the table of keys is full, because the new key then replaces an old one.
  */
 export function checkIdempotencyKey(
   { idempotency }: State,
@@ -90,8 +90,9 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const retained = lastRetained(messages);
   if (retained === undefined) return;
   const bytes = state.retained.growthBy(topic?.id, name, retained);
-  // A full node still lets a retained message grow by `JITTER_BYTES`. The memory estimate `bytes` counts a
-  // large body twice (see `chargedBytesOf`), so double the tolerance if the body itself stays within it.
+  // Even a node that is out of memory lets a retained message's body grow by up to `JITTER_BYTES`. The memory
+  // estimate `bytes` counts a large body twice, to allow for a checkpoint's copy. So if the body grows no
+  // more than permitted, allow the estimate to grow twice as much.
   const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
   needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
   demandRetained(state, topic, retained, needs);
@@ -121,8 +122,8 @@ function demandRetained(
   message: OutgoingMessage,
   needs: Needs,
 ): void {
-  // Skip the quota check if retained messages have expired. Their space is freed only by the next log entry,
-  // so they must not block this publish.
+  // Skip the quota on retained messages if some of them may have expired. Expired messages are still counted
+  // until the next log entry deletes them, so the quota could wrongly reject this publish.
   if (message.payload.byteLength === 0 || retained.mayHaveExpired(timeMs)) return;
   const presentBytes = retained.bytesOf(topic?.id ?? 0);
   if (presentBytes === 0)

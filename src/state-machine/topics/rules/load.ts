@@ -57,7 +57,8 @@ function loadRetained(state: State, messages: RetainedMessage[], loading: Loadin
       throw corruptStateError("a retained message is newer than the state");
     message.topic = topic.ref;
     state.retained.load(message);
-    // Check the memory again, because the topic tree is built only in this step.
+    // Check the node's memory limit again. Loading the retained message has also added its topic to the tree
+    // that wildcard subscriptions search, which takes more memory.
     loading.checkMemory();
   }
 }

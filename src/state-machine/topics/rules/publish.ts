@@ -118,8 +118,9 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
     return storePublish(state, command, effects, topic);
   const refusal = checkCapacity(state, needsOf(state, command));
   if (refusal !== null) return refusal;
-  // A `$pins/` topic stores what a user has pinned on the dashboard. Re-create the topic to discard its
-  // earlier messages: any user may write pins, so old versions must not take space from other topics.
+  // Keep only the latest publish in a `$pins/` topic, which stores what a user has pinned on the dashboard.
+  // Any user may write to one, so its history must not take space from other topics. Removing the topic here
+  // discards that history, and the publish below creates the topic again.
   if (topic !== undefined && isPinsTopic(name) && state.clusterVersion >= LATEST_PINS_SINCE)
     endTopic(state, topic, effects);
   return storePublish(state, command, effects);
@@ -212,8 +213,10 @@ function append(
 
 export interface Inheriting extends OutgoingMessage {
   /**
-   * Whether the message's `expiresAtMs` was copied from a stored message and must be used unchanged. A new
-   * expiry time is extended while the cluster's clock runs fast to catch up, and that must not happen twice.
+   * Whether `expiresAtMs` was copied from a stored message, and so must be used unchanged.
+   *
+   * While the cluster's clock runs fast to catch up with real time, new expiry times are extended so that
+   * messages do not expire early. A copied expiry time has already had that adjustment.
    */
   readonly inheritsExpiry?: boolean;
 }
@@ -223,9 +226,10 @@ function expiryOf(state: State, { expiresAtMs, inheritsExpiry }: Inheriting): nu
 }
 
 /**
- * Returns the number that identifies an MQTT session's client id across sessions, for the No Local option.
- * Returns 0 if the session does not exist. If `session` identifies a bridge instead, it is returned
- * unchanged.
+ * Converts the number of a publisher's MQTT session into a hash of its client id, or 0 if there is no such
+ * session. No Local uses the hash to recognize a client's own messages, even those from an earlier session.
+ *
+ * If the publisher is a bridge to another broker, `session` is the bridge's number and is returned unchanged.
  */
 function clientOf(state: State, session: number): number {
   if (session > BRIDGE_PUBLISHERS) return session;

@@ -40,7 +40,10 @@ export function isValidName(state: State, name: string): boolean {
   return isTopicName(name) && (state.clusterVersion >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
 }
 
-/** Whether these new topics fit the replicated limit. Before cluster version 9, all topics count together. */
+/**
+ * Returns whether the topics in `names` can be created without exceeding the cluster's limit on the number of
+ * topics. Since cluster version 9, the limit applies separately to ordinary topics and to system topics.
+ */
 export function topicsFit({ clusterVersion, topics, topicsMax }: State, names: readonly string[]): boolean {
   if (clusterVersion < ALARM_TOPICS_SINCE) return topics.size + names.length <= topicsMax;
   const added = { topics: 0, systemTopics: 0 };
@@ -135,11 +138,11 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
 }
 
 /**
- * Returns whether a topic may be removed automatically once its messages are gone. It must be auto-created,
- * and have no retention settings, retained message or idempotency key.
+ * Returns whether a topic may be removed automatically once its messages are gone. It must have been created
+ * by a publish, and have no retention settings, retained message or idempotency key.
  *
- * A topic that never had a message is kept. Either it was created explicitly, or the broker's first release
- * created it for a subscription.
+ * A topic that never had a message cannot have been created by a publish, so it is kept. That includes the
+ * topics that the broker's first release created for subscriptions.
  */
 export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
   if (state.clusterVersion < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
@@ -148,8 +151,11 @@ export function mayEnd(state: State, { id, isNamed, retention, newestPosition }:
 }
 
 /**
- * Removes empty topics, so that names that are used only once do not accumulate. Retention is not replicated,
- * so the leader must have confirmed that no message is left. The other conditions are checked here.
+ * Removes the empty topics that the command lists, so that topics used only once do not accumulate.
+ *
+ * Each node deletes old messages on its own, so the replicated state cannot tell whether a topic is empty.
+ * The leader checks that before it proposes the command. A topic is kept if it has had a new message since,
+ * or if `mayEnd` forbids removing it.
  */
 export function applyEndTopics(state: State, command: EndTopicsCommand, effects: EffectList): CommandResult {
   for (const { id, newestPosition } of command.topics) {
@@ -161,7 +167,8 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
 }
 
 /**
- * Removes a topic with its messages. Unlike after a deletion, its subscribers stay and its offsets continue.
+ * Removes a topic and its messages as automatic cleanup. Unlike an explicit deletion, this leaves
+ * subscriptions open. If the topic is created again, its message offsets continue where they stopped.
  */
 export function endTopic(state: State, topic: MutableTopic, effects: EffectList): void {
   state.retained.delete(topic.id);

@@ -22,8 +22,8 @@ import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } fro
 export type TransactionWithActor = TransactionCommand & { readonly actor?: CommandActor };
 
 /**
- * The most memory that one write's offset or due time adds to a transaction's stored result. See
- * `IdempotencyRecord.places`.
+ * The maximum bytes per publish that are stored with a transaction's idempotency key. They hold the publish's
+ * offset or due time, so that a retry gets the same response.
  */
 const PLACE_BYTES_MAX = 16;
 
@@ -118,8 +118,8 @@ function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
   for (const message of write.messages) {
     const more = bodyBytes(message);
     needs.causedBytes += retained.bytesOf(topic.id);
-    // Count the added bytes twice, because the memory limit also reserves space for a checkpoint's copy of a
-    // large message body. See `chargedBytesOf`.
+    // Count twice the bytes that the patch may add to the retained message. Saving a large message to disk
+    // makes a temporary copy of it, which also has to fit within the memory limit. See `chargedBytesOf`.
     needs.grow(more > JITTER_BYTES ? "lasting" : "passing", 2 * more + textCost(message.contentType));
     demandRetainedBytes(retained, more, true, needs);
   }

@@ -15,11 +15,12 @@ import { retainedOf } from "./conditions.js";
  */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
 /**
- * The bytes that merge patches may copy per log entry, as a budget to divide among users.
+ * The total from which per-user quotas for JSON merge patches are computed. The quotas limit the bytes of
+ * retained messages that patches copy in one log entry.
  *
- * One user may take only a fraction of a budget, so it is scaled up to give a lone user the full
- * `PATCHED_BYTES_PER_ENVELOPE_MAX`. Users who have copied little may exceed the budget, until the total is
- * twice that constant.
+ * A lone user's quota is 90% of the total, so dividing by 0.9 gives that user exactly
+ * `PATCHED_BYTES_PER_ENVELOPE_MAX`. Users who have copied little may continue beyond the total, until all
+ * users together have copied twice that constant.
  */
 const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_QUOTA.ofRest;
 
