@@ -47,10 +47,10 @@ interface OwnProcess {
 }
 
 /**
- * Makes the main process handle two kinds of requests from its workers: checking a client's credentials, and
- * recording how much of each user's quota a worker uses. Call this before any worker connects.
+ * Makes the node's main process answer its worker processes' requests to check a client's credentials, and
+ * keep the node-wide totals of each user's quota usage. Call this before any worker connects.
  *
- * The main process records its own quota usage too, because it serves clients while no worker is available.
+ * The totals include the main process's own clients, which it serves while no worker is available.
  */
 export function serveSharedLimits({
   nodeId,

@@ -1,9 +1,9 @@
 /**
- * Stops a node that has lost its data and accidentally bootstrapped a second cluster.
+ * Stops the first node of a cluster from running as a second cluster after it has lost its data.
  *
- * If a cluster grew with `--join`, the command line of its first node names no other member. With an empty
- * data directory that node contacts nobody, so it only learns of its old cluster when a member connects to
- * it.
+ * If the other members were added with `--join`, the first node's command line lists none of them. Restarted
+ * with an empty data directory, it therefore bootstraps a new cluster. It notices the mistake only when a
+ * member of the old cluster connects to it.
  */
 
 import { existsSync, writeFileSync } from "node:fs";
@@ -37,8 +37,9 @@ export class WipedFounderGuard {
   }
 
   /**
-   * Called when a peer lists this node as a cluster member, but with a different data directory. If this node
-   * has bootstrapped a new one-member cluster, it has lost its original data, so it is stopped.
+   * Called when a connecting peer knows this node as a member of its cluster, but with a different data
+   * directory. That shows that this node has lost its data. If this node has since bootstrapped a new
+   * one-member cluster, it is stopped, so that there are not two clusters.
    */
   readonly onOtherDirectoryExpected = ({ id, address }: PeerIdentity): void => {
     if (!this.#isLoneFounder()) return;
@@ -54,11 +55,11 @@ export class WipedFounderGuard {
   };
 
   /**
-   * Delays the startup of a new one-member cluster, in case this node belongs to an existing cluster and has
-   * lost its data. That cluster's members then have time to connect, which stops this node.
+   * Delays the first startup of a one-member cluster, in case this node really belongs to an existing cluster
+   * and has lost its data. The delay gives that cluster's members time to connect. If one does, this node
+   * stops and leaves a marker file.
    *
-   * The delay applies at the first startup with a data directory. After such a stop, every later startup
-   * fails, even while the other members are down.
+   * Throws if that file exists, so that later startups fail even while those members are down.
    */
   async waitForFormerPeers(): Promise<void> {
     const { config, directory, lifecycle } = this.#parts;

@@ -43,8 +43,9 @@ function fail(thrown: unknown): void {
 }
 
 /**
- * Creates a logger that sends its lines to the main process. Lines from before the worker serves are dropped,
- * because the main process already logs configuration warnings and startup progress.
+ * Creates the worker's logger, which sends its lines to the main process. Lines are dropped until the worker
+ * is serving clients. They would only repeat the configuration warnings and startup progress that the main
+ * process logs.
  */
 function loggerOf(level: LogLevel): Logger {
   return createLogger(level, { write: (line) => void (isServing && tell({ kind: "log", line })) });

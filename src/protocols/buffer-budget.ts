@@ -1,13 +1,15 @@
 /**
- * Limits the total buffer memory of a process's MQTT connections, WebSockets and event streams. It counts
- * unsent output, and input that is incomplete or not yet processed. Above the limit, connections are closed,
- * because pausing them instead would let a few stalled clients block all others.
+ * Limits the total memory that a process's MQTT connections, WebSockets and event streams use for unsent
+ * output and unprocessed input.
+ *
+ * Above the limit, some connections are closed. Waiting for memory instead would not work: a few stalled
+ * clients could keep all of it, and block everyone else.
  */
 import type { Clock } from "../base/runtime/clock.js";
 
 /**
- * Buffer memory counts as scarce once all connections together use more than this fraction of its limit.
- * `SendQueue` then writes output in small chunks.
+ * Once connections use more than this fraction of the buffer memory limit, output is written to sockets in
+ * small chunks (see `SendQueue`).
  */
 const TIGHT_RATIO = 0.25;
 /**
@@ -169,9 +171,11 @@ export class BufferBudget {
   }
 
   /**
-   * Returns the connections in the order in which to close them: stalled connections first, then those of the
-   * user that buffers the most, then those that started buffering last. Transfers in progress can therefore
-   * finish, even if the closed clients reconnect immediately.
+   * Returns the order in which to close connections when buffer memory runs out: stalled connections first,
+   * then those of the user that buffers the most, then those that started buffering last.
+   *
+   * Closing the newest first lets older transfers finish, because a client that reconnects cannot displace
+   * them.
    */
   #evictionOrder(): readonly BufferAccount[] {
     // Skip connections that buffer less than half the average, because closing them would free very little.
@@ -180,8 +184,8 @@ export class BufferBudget {
     const ranked: (Candidate & { readonly olderBytes: number })[] = [];
     for (const candidate of this.#candidates()) {
       const { account, bytes } = candidate;
-      // Rank each connection for closing by how much the same user's earlier connections have buffered. Its
-      // own bytes are left out, so that a nearly complete upload is not closed because of its size.
+      // The more a user's older connections have buffered, the sooner this connection is closed. Its own
+      // bytes do not count, or a large upload would be closed just as it nears completion.
       const olderBytes = bytesByUser.get(account.user) ?? 0;
       bytesByUser.set(account.user, olderBytes + bytes);
       if (bytes >= leastBytes) ranked.push({ ...candidate, olderBytes });

@@ -78,8 +78,8 @@ export function scheduleOf(
  */
 export function timingAt({ delayMs, atMs, schedule }: DelayTiming, nowMs: number): DelayTiming {
   if (schedule === undefined) return { delayMs, atMs };
-  // Skip the cron calculation if the requested start is far beyond the maximum delay. The state machine then
-  // rejects that start time, with a more accurate error.
+  // Do not compute the first cron occurrence if `atMs` is far beyond the maximum delay. Return it unchanged,
+  // so that the state machine rejects it as too far in the future, which is the more accurate error.
   if (!("cron" in schedule) || atMs - nowMs > 2 * limits.delayDaysMax * DAY_MS)
     return { delayMs, atMs, schedule };
   return { delayMs: 0, atMs: nextOccurrence(schedule, Math.max(nowMs + delayMs, atMs - 1)), schedule };

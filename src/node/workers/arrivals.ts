@@ -23,8 +23,8 @@ export class Arrivals implements ConnectionReceiver {
   readonly #tell: Tell;
   readonly #uses = new Map<PortName, PortUse>();
   /**
-   * The listening sockets that the main process has lent to this worker, so that it can accept connections
-   * directly. The key, as in `#accepted`, is the number that the main process gave the socket.
+   * The listening sockets that the main process has lent to this worker, which accepts connections on them
+   * directly. Each is keyed by the number that the main process assigned to it.
    */
   readonly #borrowed = new Map<number, Server>();
   readonly #accepted: Record<number, number> = {};

@@ -35,9 +35,9 @@ export class Child implements DispatchTarget, Borrower {
   #given = 0;
   #accepted: Readonly<Record<number, number>> = {};
   /**
-   * One part of the worker's open connection count, which is `#given + #balance`. `#given` counts the
-   * connections that the main process passed to the worker. This field adds those that the worker accepted
-   * itself, and subtracts every connection that has closed.
+   * The number of connections that the worker has accepted itself, minus the number of all its connections
+   * that have closed. Adding `#given`, the number that the main process passed to it, yields the worker's
+   * open connections.
    */
   #balance = 0;
   #onTaken: ((isTaken: boolean) => void) | null = null;
@@ -68,7 +68,8 @@ export class Child implements DispatchTarget, Borrower {
       child.on("error", ({ message }) => child.pid === undefined && end(message));
       child.on("exit", (code, signal) => {
         this.signal = signal;
-        // Defer handling the exit, because the worker's last messages are still read in this event loop turn.
+        // Handle the worker's exit at the end of this event loop turn, so that its last IPC messages are read
+        // first.
         setImmediate(end, signal === null ? `it exited with code ${code}` : `it was killed by ${signal}`);
       });
     });
@@ -111,8 +112,8 @@ export class Child implements DispatchTarget, Borrower {
     this.#onTaken = done;
     this.#given += 1;
     const message: ToWorker = { kind: "connection", port, waitedMs };
-    // Keep the socket open here until it has been sent, because Node.js loses the sockets that are queued for
-    // a child process that dies.
+    // Keep this process's handle to the socket open until the transfer completes. If the worker dies first,
+    // Node.js discards the transfer, and the client's connection would otherwise be lost.
     this.#process.send(message, socket, { keepOpen: true }, (error) => {
       if (error) this.kill(`a connection could not be passed to it: ${error.message}`);
       else this.#taken(true);

@@ -22,8 +22,9 @@ export interface DispatchTarget {
   readonly isFree: boolean;
   readonly connections: number;
   /**
-   * Transfers a connection to the worker. `done` is called asynchronously, with false if the worker has
-   * exited and the socket is still usable.
+   * Transfers a client connection to the worker. `waitedMs` is how long it has waited in the main process.
+   * `done` is called asynchronously. It receives false if the worker exited first, in which case the caller
+   * can still use the socket.
    */
   take(port: PortName, socket: Socket, waitedMs: number, done: (isTaken: boolean) => void): void;
 }
@@ -36,8 +37,9 @@ interface Waiting {
 }
 
 /**
- * How long connections wait for a worker before the main process serves them. This leaves time to replace a
- * worker, because clients of the main process are never moved to a worker later.
+ * How long new connections wait, while no worker is available, before the main process serves them itself.
+ * The wait gives a replacement worker time to start. That matters because a connection served by the main
+ * process stays there until it closes.
  */
 const WORKER_TIMEOUT_MS = 3_000;
 
@@ -86,7 +88,8 @@ export class Dispatcher implements ConnectionDispatcher {
   }
 
   give(port: PortName, socket: Socket, keep: () => void): void {
-    // During startup, serve HTTP in the main process so that health checks get a response.
+    // While the node is starting, the main process serves HTTP connections itself. Health checks would
+    // otherwise have to wait until the workers are ready.
     if (this.#phase === "starting" && port.startsWith("HTTP")) keep();
     else this.#waiting.add({ port, socket, keep, sinceMs: this.#clock.monotonicMs() });
     this.#dispatch();

@@ -26,8 +26,8 @@ export class EdgeRelay implements EdgeGate {
     const fields = rawHeaders.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join("");
     const relay = (toNode: Socket): void => {
       toNode.write(`GET ${url} HTTP/1.1\r\n${fields}\r\n`, "latin1");
-      // Use `pipe` for this direction: a second `pipeline` would add so many listeners that Node.js warns of
-      // a leak. The `pipeline` below closes both sockets.
+      // Copy the edge node's bytes to the main process with `pipe`. Using `pipeline` in both directions would
+      // trigger Node's warning about too many listeners, and one `pipeline` is enough to close both sockets.
       socket.pipe(toNode);
       pipeline(toNode, socket, () => socket.destroy());
     };

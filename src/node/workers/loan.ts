@@ -1,8 +1,9 @@
 /**
- * Lends a listening socket to the workers during a connection storm. Dispatching connections one by one
- * balances them exactly, but each costs the main process CPU time and a round trip. Letting the workers
- * accept directly avoids that cost, but the operating system may favour some workers, so the socket is taken
- * back when their connection counts diverge.
+ * Lends the main process's listening socket to the worker processes during a burst of new connections.
+ *
+ * Normally the main process accepts each connection and passes it to the worker with the fewest, which costs
+ * CPU time and an IPC round trip. Workers that accept directly avoid this cost. But the operating system may
+ * favour some of them, so the main process takes the socket back if their loads become uneven.
  */
 import type { AddressInfo, Server } from "node:net";
 import { limits } from "../../base/limits/limits.js";
@@ -28,7 +29,9 @@ export interface Borrower {
 }
 
 export interface LoanOptions {
-  /** The number by which the workers know this listener. */
+  /**
+   * The number that identifies this listening socket in messages between the main process and its workers.
+   */
   readonly listener: number;
   readonly port: PortName;
   readonly server: Server;
@@ -46,11 +49,11 @@ const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
  */
 const FLOOD = 50;
 /**
- * How far the workers' connection counts may differ while the workers accept connections directly. The actual
- * limit is this number or `DRIFT_RATIO` times the highest count, whichever is larger.
+ * The tolerated difference in connection count between the busiest and the least busy worker. It grows to
+ * `DRIFT_RATIO` times the busiest worker's count, if that is more.
  *
- * Above the limit, the main process distributes new connections itself. Below half of it, the workers may
- * accept directly again.
+ * Beyond the tolerance, workers stop accepting connections directly, and the main process distributes them
+ * evenly. Workers may accept again once the difference is below half the tolerance.
  */
 const DRIFT = 200;
 const DRIFT_RATIO = 0.15;
@@ -85,8 +88,8 @@ export class Loan {
   }
 
   /**
-   * Resumes accepting connections in the main process, on a listening socket that a worker has sent back.
-   * Every worker sends back its own handle to that socket, so only the first is kept.
+   * Resumes accepting connections in the main process, on a listening socket that it had lent to the workers.
+   * Each worker returns a duplicate of that socket. The first to arrive is used, and later ones are closed.
    */
   returned(received: Server): void {
     // Listen again with our own backlog, because Node.js reset it to the default when it received the socket.
@@ -161,9 +164,9 @@ export class Loan {
   }
 
   /**
-   * Tries to reopen the port in the main process when the workers have not returned its listening socket.
-   * They may have exited, or never received it. Binding fails while a worker still has the socket open, and
-   * the next periodic check then retries.
+   * Binds the port again in the main process, when the workers fail to return the listening socket that was
+   * lent to them. That happens if they have exited or never received it. Binding fails while any worker still
+   * has the socket open, and is then retried periodically.
    */
   #listenAgain(): void {
     if (this.#isOpening) return;

@@ -11,8 +11,9 @@ import type { CertificatePair } from "../../services/security/certificate-files.
 import type { PrivateAddress } from "./private-port.js";
 
 /**
- * The TLS configuration sent to a worker. Only the main process reads the TLS files and generates session
- * ticket keys, so that a TLS session can resume on any worker.
+ * The TLS configuration that the main process sends to each worker. Workers do not read the TLS files or
+ * generate session ticket keys themselves. All thus have the same keys, so a client can resume its TLS
+ * session on any worker.
  */
 export interface SentTls {
   readonly pair: Omit<CertificatePair, "chain">;
@@ -33,8 +34,8 @@ export interface WorkerStartParams {
 }
 
 /**
- * A value serialized to a string for IPC. The channel uses JSON, which would lose buffers, maps and
- * `Infinity`.
+ * A value encoded as a string, to be sent to a worker process. Node's IPC channel would convert the plain
+ * value to JSON, which loses buffers, maps and `Infinity`.
  */
 export type Serialized<Value> = string & { readonly of?: Value };
 

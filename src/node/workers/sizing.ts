@@ -9,8 +9,9 @@ const MIB = 1024 * 1024;
 /** The minimum memory per process. `--workers auto` starts only as many workers as leave each this much. */
 const PROCESS_BYTES_MIN = 256 * MIB;
 /**
- * The maximum number of workers for `--workers auto`. Every worker applies every log entry and holds the
- * whole state, so further workers add more work than they take over.
+ * The maximum number of worker processes for `--workers auto`. Each worker must apply every log entry to its
+ * own copy of the state. Beyond this number, that duplicated work outweighs the gain from spreading the
+ * clients further.
  */
 const AUTO_MAX = 16;
 const HEAP_BYTES_MIN = 64 * MIB;

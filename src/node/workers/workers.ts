@@ -48,8 +48,9 @@ export interface WorkersNode {
 const START_POLL_MS = 5;
 const WATCH_MS = 1_000;
 /**
- * The number of consecutive checks for which a worker may be disconnected from the main process before it is
- * killed as frozen. Its connection is closed after a few seconds of silence.
+ * A worker is killed as frozen once this many consecutive checks, a second apart, find it disconnected from
+ * the main process. A frozen worker ends up disconnected because its connection is closed after a few seconds
+ * of silence.
  */
 const DISCONNECTED_CHECKS_MAX = 5;
 /**
@@ -60,8 +61,9 @@ const STEADY_MS = 30_000;
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 30_000;
 /**
- * The delay before stopping a worker that received SIGTERM. A service manager signals all of the node's
- * processes in any order, so the main process may be about to shut down too.
+ * How long the main process waits before it stops a worker that received SIGTERM. A service manager sends
+ * that signal to all of the node's processes, in any order. The wait shows whether the whole node is being
+ * shut down, or only this worker.
  */
 const SAME_SIGNAL_MS = 500;
 
@@ -115,8 +117,9 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
   }
 
   /**
-   * Starts the workers. Resolves when all are serving, or when the cluster cannot admit them for now. Rejects
-   * with `FatalError` `worker_failed` if one fails to start.
+   * Starts the worker processes, and resolves when all are serving clients. It resolves early if a lasting
+   * problem such as a full disk holds them up, and the main process then serves the clients. Rejects with
+   * `FatalError` `worker_failed` if a worker exits during startup.
    */
   async start(node: WorkersNode): Promise<void> {
     const { obstacle } = node;
@@ -219,8 +222,9 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     const slot = this.#slots.get(worker);
     this.#running?.node.end(name);
     if (slot === undefined || slot.cancel !== null || this.#phase === "stopping") return;
-    // Fail startup if a worker exits, unless a termination signal killed it. Ctrl-C also reaches workers that
-    // have no signal handlers yet, and the node is then about to stop anyway.
+    // If a worker exits while the node is starting, fail the startup. Make an exception for termination
+    // signals: Ctrl-C kills a worker that has no signal handlers yet, and that is a normal shutdown rather
+    // than a failure.
     if (this.#phase === "starting" && signal !== "SIGINT" && signal !== "SIGTERM" && signal !== "SIGHUP") {
       this.#failure ??= workerFailed(worker, reason);
       return;

@@ -73,8 +73,9 @@ export function parseBrokerAddress(
       return refuse("the credentials contain a % that does not start an escape; write % as %25");
     }
   });
-  // Normalize the host by parsing it as an HTTP URL. `URL` leaves the host of an unknown scheme unchanged,
-  // and the outbound address check needs the standard form of an IP address such as 0x7f.1.
+  // Convert unusual spellings of an IP address to the standard form, such as 0x7f.1 to 127.0.0.1, so that
+  // forbidden addresses can be recognized. `URL` does that for `http:` but not for `mqtt:`, so parse the host
+  // as an HTTP URL.
   const host = new URL(`http://${url.hostname}`).hostname + (url.port === "" ? "" : `:${url.port}`);
   const rest = url.protocol.startsWith("ws") ? url.pathname + url.search : "";
   const plain = `${url.protocol}//${host}${rest}`;

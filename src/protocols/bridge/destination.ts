@@ -22,8 +22,8 @@ import { checkedAuthorities, checkedPair } from "./pem.js";
 type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 
 /**
- * The defaults of the bridge settings that cluster version 7 added. `maxRate` is split off because it also
- * applies to webhooks.
+ * The defaults of the MQTT bridge settings that were added in cluster version 7. `NO_RATE` is the default
+ * rate limit, a setting that webhooks have too. `LATER_FIELDS` holds those that only bridges have.
  */
 const { maxRate: NO_RATE, ...LATER_FIELDS } = VERSION_7_DEFAULTS;
 
@@ -53,8 +53,9 @@ const UNSET: Fields = {
 const LATER_SETTINGS_SINCE = 7;
 
 /**
- * The maximum number of removed incoming filters that a bridge remembers. Every connection unsubscribes from
- * each of them, so the oldest are dropped beyond this limit.
+ * How many topic filters a bridge remembers after they are removed from its settings, in order to unsubscribe
+ * from them on the remote broker. It repeats that on every reconnect, so the list is kept short by dropping
+ * the oldest.
  */
 const FORMER_MAX = 128;
 
@@ -212,7 +213,8 @@ function checkedTls(to: string, fields: Fields, present: Fields): Pick<Fields, "
       idle,
       "it is a setting of TLS, which the address does not use; begin that with mqtts:// or wss://, or remove the setting",
     );
-  // Accept a private key inside `cert`, because a web server's PEM file may contain both.
+  // Accept a private key inside `cert`, because PEM files for web servers often hold the certificate and its
+  // key together.
   const key = cert.includes("PRIVATE KEY-----") && fields.key === present.key ? cert : fields.key;
   if (cert !== "" && key === "") refuse("cert", "a client certificate needs its `key`");
   if (cert === "" && key !== "")

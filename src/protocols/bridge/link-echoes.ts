@@ -7,8 +7,9 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { LinkMessage } from "../../services/consumers/bridge/link.js";
 
 /**
- * How long the bridge waits for the remote broker to echo a sent message. If the echo never arrives, an
- * identical message from another client would be mistaken for it, so the wait is short.
+ * How long a bridge expects the remote broker to send back a copy of a message that the bridge published. The
+ * bridge discards an identical message that arrives in this time. The time is short, because that message
+ * could also come from another client.
  */
 const ECHO_TIMEOUT_MS = 30_000;
 const EXPECTED_MAX = 65_536;

@@ -48,8 +48,8 @@ export async function openStream(
     const options = { createConnection: () => socket, perMessageDeflate: false };
     const webSocket = new WebSocket(url, "mqtt", options as object).on("error", () => undefined);
     const stream = createWebSocketStream(webSocket).on("error", () => undefined);
-    // Destroy the stream when its input ends. After a reset, it would otherwise wait forever to finish
-    // writing.
+    // Destroy the WebSocket stream when its input ends. If the remote broker has reset the connection, the
+    // stream can never finish writing, and would otherwise stay open forever.
     stream.once("end", () => parts.clock.soon(() => stream.destroy()));
     await once(webSocket, "open", { signal });
     return stream;

@@ -37,8 +37,8 @@ const MESSAGE_FAILURE_CODES: readonly number[] = [0x80, 0x81, 0x82, 0x83, 0x87, 
 const RATE_TOO_HIGH = 0x96;
 const FIRST_FAILURE_CODE = 0x80;
 /**
- * The maximum number of unacknowledged messages if the remote broker announces no Receive Maximum. Packet
- * identifiers must not run out, and MQTT 3.1.1 brokers cannot signal a limit.
+ * The maximum number of unacknowledged messages that a bridge sends if the remote broker announces no Receive
+ * Maximum, as in MQTT 3.1.1. Without a limit, the bridge could run out of packet identifiers.
  */
 const SEND_MAX = 1_024;
 const CLOSE_MS = 1_000;
@@ -58,15 +58,16 @@ interface PendingAck {
   /** Called with the reason code of the PUBACK, SUBACK or UNSUBACK. */
   readonly onResponse: (code: number) => void;
   /**
-   * The hash of the published message, set if the bridge expects the remote broker to send that message back.
-   * If no PUBACK arrives, the bridge stops expecting the copy, because it may never arrive either.
+   * The hash of the published message. It is set if the bridge expects the remote broker to send a copy back,
+   * which must be discarded. If the publish is never acknowledged, it may not have arrived, so this hash is
+   * removed from the expected copies.
    */
   readonly fingerprint?: string | undefined;
 }
 
 export function createDialer(parts: ConnectParts): Dialer {
-  // Remember each bridge's sent messages, to recognize those that the remote broker sends back. This outlives
-  // a connection, because a message may come back after a reconnect.
+  // Remember the messages that each bridge has published, to recognize copies that the remote broker sends
+  // back. They are stored per bridge rather than per connection, because a copy may arrive after a reconnect.
   const echoes = new WeakMap<BridgeSettings, Echoes>();
   return {
     open(settings, url, listener) {
@@ -220,12 +221,11 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Tests whether the remote broker honours No Local, by sending a ping after a published message's PUBACK. A
-   * broker that ignores the option sends the message back before the PINGRESP, or as its next message shortly
-   * afterwards.
+   * Tests whether the remote broker honours No Local. It sends a PINGREQ after one of the bridge's messages
+   * was acknowledged. If that message has not come back by shortly after the PINGRESP, the option works.
    *
-   * The result is needed quickly. Until then, the bridge may discard another client's identical message as a
-   * copy of its own.
+   * Until that is known, the bridge discards incoming messages that equal its own, even if another client
+   * sent them. The test keeps that period short.
    */
   #testNoLocal(): void {
     const echoes = this.#echoes;
@@ -273,9 +273,9 @@ class MqttLink implements BridgeLink {
   /**
    * Connects to the remote broker, trying MQTT versions from newest to oldest.
    *
-   * A broker that simply closes the connection may not support the version, or may still be starting. Falling
-   * back by mistake would lose MQTT 5 message properties. So in that case, the newer versions are tried once
-   * more before an older one is used.
+   * A broker that closes the connection without a CONNACK may lack that version, or may just be starting up.
+   * So if an older version then succeeds, the newer ones are tried once more. Settling for MQTT 3.1.1 by
+   * mistake would lose the messages' MQTT 5 properties.
    */
   async #negotiate(): Promise<void> {
     const dialects = DIALECTS[this.#settings.protocol];
@@ -398,8 +398,9 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Subscribes to the bridge's incoming filters and unsubscribes from removed ones. This also runs for a
-   * resumed session, because the connection that created it may have closed before its SUBSCRIBE.
+   * Subscribes on the remote broker to the topics that the bridge receives, and unsubscribes from those
+   * removed from its settings. It subscribes even if the MQTT session was resumed (`hasSession`), because the
+   * previous connection may have closed before sending its SUBSCRIBE.
    */
   async #subscribe(peer: Peer, hasSession: boolean): Promise<void> {
     // Extend the SUBACK timeout while messages arrive. The SUBACK is queued behind the session's backlog,
@@ -435,8 +436,10 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Publishes the bridge's online notification to the remote broker, if configured. Resolves with an error
-   * description, or "" for none. Waits for the PUBACK only in MQTT 5.0, where the message counts towards the
+   * Publishes a message that tells the remote broker that the bridge is online, if that is configured.
+   * Resolves with an error description, or "" for none.
+   *
+   * With MQTT 5.0 it waits for the PUBACK, because until then the message uses up part of the broker's
    * Receive Maximum.
    */
   #notify({ dialect }: Peer): Promise<string> {
@@ -457,8 +460,8 @@ class MqttLink implements BridgeLink {
     const codes = await Promise.all(
       filters.map((topic) => {
         const qos = topics.dropsIncoming(topic) ? 0 : 1;
-        // Request retained messages on every subscribe, because the remote broker did not queue those
-        // published at QoS 0 during an outage.
+        // Ask for the retained messages on every subscribe (`rh: 0`). The remote broker does not queue QoS 0
+        // messages while the bridge is disconnected, so the bridge may have missed updates to them.
         const options = peer.dialect === "5.0" && { nl: !isShared(topic), rap: true, rh: 0 };
         const subscriptions = [{ topic, qos, ...options } as const];
         return this.#request(peer, (messageId) => ({ cmd: "subscribe", messageId, subscriptions }));

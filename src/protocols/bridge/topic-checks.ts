@@ -25,7 +25,10 @@ export function mappedFilters(mappings: readonly Mapping[], way: "out" | "in"): 
     .map(({ localPrefix, pattern }) => localPrefix + pattern);
 }
 
-/** Returns the local topic filters for all messages that the bridge receives from the remote broker. */
+/**
+ * Returns topic filters that cover all messages that the bridge receives from the remote broker. They use the
+ * topics' names on this broker, which may differ from the remote names.
+ */
 export function incomingFilters(bridge: BridgeSettings): string[] {
   return [...mappedFilters(bridge.mappings, "in"), ...bridge.in];
 }

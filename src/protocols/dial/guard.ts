@@ -82,8 +82,8 @@ function embeddedIn(address: string): readonly string[] {
 }
 
 /**
- * Creates the address check for outbound connections. `allowed` is the value of `--push-networks`: a list of
- * networks and of address classes such as "private".
+ * Creates the function that decides whether a webhook or bridge may connect to an IP address. `allowed` comes
+ * from `--push-networks`, and lists networks such as "10.0.0.0/8" or kinds of address such as "private".
  */
 export function createGuard(allowed: readonly string[]): AddressCheck {
   const isNamed = inNetworks(allowed);

@@ -1,6 +1,6 @@
 /**
- * An HTTP agent whose connections pass the outbound address check. It limits the number of idle connections,
- * and the caller limits the active ones.
+ * A pool of outbound HTTP connections, which connects only to allowed IP addresses. It limits the number of
+ * idle connections. The caller must limit the number of concurrent requests.
  */
 import { Agent, type ClientRequestArgs, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";

@@ -1,7 +1,9 @@
 /**
- * Read consistency. A follower may lag behind writes that another node has acknowledged, so management reads
- * wait until it has caught up, unless `?consistency=local` is given. Streams and history do not wait; they
- * report their position.
+ * Makes HTTP reads linearizable. Before serving a read of the management API, a node waits until it has
+ * caught up with the leader, unless the request has `?consistency=local`.
+ *
+ * Event streams and message history do not wait. Instead, a response header names the newest message that the
+ * node has applied.
  */
 
 import * as z from "zod";
@@ -80,8 +82,9 @@ export function positionHeader({ broker }: Pick<HttpContext, "broker">): Readonl
 }
 
 /**
- * Returns whether an event id resolved to a position before the one that it encodes. This means that the
- * client has seen messages that were lost in a restore or recovery.
+ * Returns whether the message that `eventId` names was lost when the cluster was restored from a backup or
+ * recovered. `position` is the result of looking up that id. For a lost message, it is lower than the
+ * sequence number with which the id begins.
  */
 export function isLost(eventId: string, position: number): boolean {
   return Number.parseInt(eventId, 10) > position;

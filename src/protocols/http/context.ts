@@ -188,8 +188,9 @@ const FORBIDDEN_LOGIN = problemOf(
 const READING: ReadonlySet<string | undefined> = new Set(["GET", "HEAD", "OPTIONS"]);
 
 /**
- * Information about the original request that an edge adds when forwarding it, because the member cannot
- * observe it.
+ * Facts that an edge node attaches when it forwards a client's request to a cluster member, such as whether
+ * the request came from a web page. The member cannot see them itself, because it is connected only to the
+ * edge node.
  */
 export interface ForwardedRequest extends Pick<HttpContext, "listensBeyondLoopback"> {
   readonly hasOrigin: boolean;

@@ -22,9 +22,11 @@ const OUTER_SPACES = /^[ \t]+|(?<![ \t])[ \t]+$/g;
 const BROKEN_OFF = new Error("the node broke the stream off");
 
 /**
- * Stands in for `request.socket` in an HTTP/2 request. Each concurrent stream has its own instance, so
- * delaying or aborting one request does not affect the others. Later streams reuse the instance, so the
- * authentication cached for it lasts as it does on an HTTP/1.1 keep-alive connection.
+ * Stands in for `request.socket` in an HTTP/2 request. Concurrent requests have separate instances, so
+ * delaying or aborting one does not affect the others.
+ *
+ * Later requests on the same connection reuse these instances. Verified credentials are cached per socket
+ * object, so the reuse avoids verifying them for every request.
  */
 export class StreamSocket {
   readonly encrypted = true;
@@ -51,8 +53,8 @@ export class StreamSocket {
   }
 
   /**
-   * Resets the current stream with an error. `stream.close()` would end the body first, so the client would
-   * consider it complete.
+   * Aborts the current HTTP/2 stream with an error. `stream.close()` is unsuitable: it first ends the
+   * response normally, so the client would take a truncated body for a complete one.
    */
   destroy(): void {
     this.destroyed = true;
@@ -61,8 +63,8 @@ export class StreamSocket {
 }
 
 /**
- * Converts HTTP/2 header fields into HTTP/1.1 request headers. Node has already joined multiple `cookie`
- * fields (RFC 9113, 8.2.3).
+ * Converts HTTP/2 header fields into HTTP/1.1 request headers. Repeated `cookie` fields need no handling
+ * here, because Node has already joined them (RFC 9113, 8.2.3).
  */
 function headersOf(fields: Http2Headers, hasBody: boolean): IncomingHttpHeaders {
   const headers: IncomingHttpHeaders = {};
@@ -211,8 +213,9 @@ export class Http2Response extends EventEmitter {
   write(bytes: Uint8Array | string, done?: (error?: Error | null) => void): boolean {
     this.flushHeaders();
     if (this.stream.writable) return this.stream.write(bytes, done);
-    // The HTTP/2 stream is no longer writable, so discard the bytes. This is not always an error: Node ends
-    // the stream itself for a response without a body, as for HEAD.
+    // The HTTP/2 stream is no longer writable, so discard the bytes. Report an error only if the stream has
+    // closed. Otherwise Node has just ended a response that cannot have a body, such as one to a HEAD
+    // request.
     if (done !== undefined) process.nextTick(done, this.#isOpen() ? null : BROKEN_OFF);
     return false;
   }
@@ -232,8 +235,9 @@ export class Http2Response extends EventEmitter {
   }
 
   /**
-   * Emits the response's final events, and aborts the request if it is incomplete. Call it when the HTTP/2
-   * stream has closed.
+   * Called when the HTTP/2 stream has closed. Emits `finish` if the whole response was sent, aborts the
+   * request if it is incomplete, and emits `close`. `isConnected` says whether the underlying connection is
+   * still open.
    */
   closed(isConnected: boolean): void {
     const { req, socket, stream } = this;

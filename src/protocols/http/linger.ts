@@ -15,8 +15,9 @@ import { EVENT_STREAM_TYPE, isEventSource, retryField } from "./stream/stream-fo
 export const LINGER_MS = 1_000;
 
 /**
- * Returns whether to make the client reconnect instead of sending an error response. That applies when the
- * error is temporary and the client accepts only event streams, so it could not read the error.
+ * Returns whether to make a client reconnect instead of sending it an error response. This is done when an
+ * SSE client meets a temporary error. Such a client cannot read the error, and an `EventSource` would stop
+ * retrying after it.
  */
 function shouldReconnect({ headers }: IncomingMessage, { status }: HttpProblem): boolean {
   if (status === 429) return isEventSource(headers);
@@ -69,8 +70,9 @@ export function refuseUnread(
   if (response.headersSent || response.destroyed) return;
   const extra = refusalHeaders(cors, request, problem);
   if (shouldReconnect(request, problem)) {
-    // This node is unavailable, so close the whole connection. Otherwise an HTTP/2 client would retry on it,
-    // and a load balancer could not choose another node.
+    // Unless the client is only rate-limited (429), this node is unavailable, so close the connection. The
+    // retry then needs a new connection, which a load balancer can route to another node. An HTTP/2 client
+    // would otherwise reuse this one.
     if (problem.status !== 429) response.shouldKeepAlive = false;
     makeReconnect(request, response, extra);
     return;

@@ -13,9 +13,9 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReading } from "./context.js";
 
 /**
- * How long the queue pauses between expensive requests by default, as a fraction of the last one's duration.
- * The pause lets Raft commits proceed. A commit takes several event loop turns, and another expensive request
- * could otherwise delay each of them.
+ * The default pause between two expensive requests, as a fraction of the time that the first one took. The
+ * pause leaves the event loop free for Raft. A commit needs several event loop turns, and would be very slow
+ * if an expensive request ran in each of them.
  */
 const PAUSE_RATIO = 0.25;
 const PAUSE_MS_MIN = 5;

@@ -7,14 +7,17 @@ import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
-/** Responses up to this size are exempt from the memory budget. The connection limit bounds their total. */
+/**
+ * Responses up to this size do not count against the memory limit for responses. Their total is bounded
+ * anyway, because the number of connections is limited.
+ */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
 /**
- * The timeout for two things when the memory for responses is full: an unread response may be dropped after
- * it, and a request that waits for memory fails after it.
+ * When the memory for responses is full, a new request waits this long before it fails. A response that its
+ * client has not read may be dropped after the same time.
  *
- * They are equal on purpose. The rest of a burst of requests has thus failed by the time its unread response
- * is dropped, so the freed memory goes to later requests.
+ * The two are equal in case a client sends many requests and reads nothing. Its waiting requests then time
+ * out before its unread response is dropped, so they cannot fill the freed memory again.
  */
 const TIMEOUT_MS = 10_000;
 
@@ -43,8 +46,8 @@ export class ResponseBudget {
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
   /**
-   * Cancels the timer that fires when the oldest unread response may be dropped. The timer runs only while
-   * requests are waiting.
+   * Cancels the timer that retries the requests that are waiting for memory. The timer fires when a client
+   * has left a response unread for so long that it may be dropped to free memory.
    */
   #cancelRetry: Cancel = () => undefined;
 
@@ -59,9 +62,9 @@ export class ResponseBudget {
   }
 
   /**
-   * Reserves `bytes` of memory while `make` builds a response, even if the client disconnects. Call `count`
-   * afterwards with the actual size. Rejects with `overloaded` if the memory does not become available in
-   * time.
+   * Calls `make` to build a response, and keeps its estimated size, `bytes`, reserved until `make` finishes.
+   * A client's disconnect does not release it earlier. Afterwards, call `count` with the actual size. Rejects
+   * with `overloaded` if the memory does not become available in time.
    */
   async make<T>(response: ServerResponse, bytes: number, make: () => Promise<T>): Promise<T> {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
@@ -74,8 +77,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Charges a response to the memory budget until it closes. Throws `overloaded` if it does not fit. A
-   * response of any size fits while the budget is otherwise unused.
+   * Counts `bytes` against the memory limit for responses, until `response` closes. Throws `overloaded` if
+   * that exceeds the limit. A response larger than the whole limit is allowed if no other is being counted.
    */
   count(response: ServerResponse, bytes: number): void {
     // Skip a destroyed response too, because it would never emit the `close` event that releases its bytes.
@@ -160,8 +163,9 @@ export class ResponseBudget {
 
   #free(bytes: number): void {
     this.#bytes -= bytes;
-    // Wake the requests that wait for memory, but not synchronously. A response that has just been built
-    // frees its estimated size here, and must get to reserve its actual size first.
+    // Wake the requests that wait for memory, but not synchronously. Once a response is built, its estimated
+    // size is freed here, and its actual size is reserved right afterwards. The waiting requests must not
+    // take the memory in between.
     if (this.#waiting.size > 0) this.#clock.soon(() => this.#admit());
   }
 }

@@ -8,18 +8,21 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 type Turn = () => void;
 
 /**
- * The wait after which the queue switches from FIFO to LIFO. Typical client connect timeouts are 10 to 30
- * seconds.
+ * Once the oldest queued connection has waited this long, the newest are served first. The time is well below
+ * the 10 to 30 seconds after which clients typically give up connecting.
  */
 const SHORT_WAIT_MS = 3_000;
 
 export class AdaptiveLifo {
   readonly #clock: Clock;
-  /** The waiting callbacks and their arrival times, oldest first. */
+  /**
+   * For each queued connection, the callback that lets it proceed and the time at which it was queued. The
+   * oldest comes first.
+   */
   readonly #waiting = new Map<Turn, number>();
   /**
-   * The waiting callbacks in arrival order, for popping the newest. It may still contain entries that were
-   * removed from `#waiting`.
+   * The callbacks of the queued connections as a stack, so that the newest can be found quickly. Entries that
+   * are no longer in `#waiting` may remain here, and are skipped when popped.
    */
   #stack: Turn[] = [];
 

@@ -8,8 +8,9 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { AdaptiveLifo } from "./adaptive-lifo.js";
 
 /**
- * The connection rate limiter saves up unused allowance for at most this long. That lets it catch up after a
- * timer fires late, instead of falling below the configured rate.
+ * The capacity of the token bucket that limits new connections, as milliseconds' worth of tokens. If a timer
+ * fires late, the tokens saved meanwhile let more connections through, so that the configured rate is still
+ * reached.
  */
 const BURST_MS = 100;
 /** The expected queue wait above which a warning is logged, because some clients time out by then. */

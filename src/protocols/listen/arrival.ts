@@ -1,7 +1,9 @@
 /**
- * Prepares a new connection for its protocol server: reads the PROXY header, waits in the admission queue,
- * and performs the TLS handshake. No TLS state is allocated until the first record is complete and has left
- * the queue, so a silent client costs only a socket and a timer.
+ * Prepares a new connection for the MQTT or HTTP server: reads the PROXY header, waits for the connection
+ * rate limit, and performs the TLS handshake.
+ *
+ * TLS state is allocated only after the client's first TLS record has arrived and the wait is over. A silent
+ * client thus costs only a socket and a timer.
  */
 import type { Socket } from "node:net";
 import { limits } from "../../base/limits/limits.js";
@@ -103,9 +105,9 @@ export class Arrival implements HandshakeListener {
   };
 
   /**
-   * Handles a client that disconnects before its socket is passed to the MQTT or HTTP server. This counts as
-   * a failure only if it was queued for a TLS handshake, because load balancer health checks routinely
-   * connect and close without sending.
+   * Handles a client that disconnects before its socket is passed to the MQTT or HTTP server. Normally this
+   * is not reported, because load balancer health checks routinely connect and close. It is reported as a
+   * failure if the client gave up while queued for its TLS handshake.
    */
   readonly #left = (): void => {
     if (this.#step === "queue" && this.#tls !== null)
@@ -120,8 +122,8 @@ export class Arrival implements HandshakeListener {
   };
 
   /**
-   * Reads the PROXY protocol header. It is optional, because health probes and the CLI may connect from the
-   * same addresses as the load balancer.
+   * Reads the PROXY protocol header from a connection that comes from a load balancer's address. A missing
+   * header is accepted, because health probes and the CLI may connect directly from the same address.
    */
   #readHeader(): void {
     const header = readProxyHeader(this.#bytes);
@@ -147,11 +149,13 @@ export class Arrival implements HandshakeListener {
   }
 
   /**
-   * Returns whether to stop reading from a new connection that is waiting to be served. That is the case once
-   * it has sent too many bytes, or a packet such as PUBLISH that must be processed anyway.
+   * Returns whether to stop reading from a new connection that is waiting to be served.
    *
-   * Until then, reading reveals a client that gives up and reconnects. Its old CONNECT must not be processed:
-   * it would take over the session from the new connection, and trigger a healthy device's will message.
+   * Reading serves to notice a client that gives up and reconnects. Its abandoned CONNECT must be dropped, or
+   * it would disconnect the new connection and trigger its will message.
+   *
+   * Reading stops after too many bytes, or after a packet such as PUBLISH, which must be processed even if
+   * the client has left.
    */
   #hasReadEnough(): boolean {
     const bytes = this.#bytes;
@@ -246,8 +250,9 @@ export class Arrival implements HandshakeListener {
 }
 
 /**
- * The MQTT packet type number of PINGREQ (MQTT 5.0, 2.1.2). It and the higher types (PINGRESP, DISCONNECT,
- * AUTH) need no processing once their client has disconnected.
+ * The MQTT packet type number of PINGREQ (MQTT 5.0, 2.1.2), used as a threshold. Lower types, such as
+ * PUBLISH, must be processed even if their client has already disconnected. This and the higher types
+ * (PINGRESP, DISCONNECT, AUTH) can then be dropped.
  */
 const PINGREQ = 12;
 const LENGTH_BYTES_MAX = 4;

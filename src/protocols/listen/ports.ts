@@ -21,7 +21,9 @@ import { misdirectionOf, type TransportFailure } from "./failures.js";
 import type { BoundAddress, PortName, PortSharing, PortUse } from "./sharing.js";
 import type { TlsService } from "./tls-service.js";
 
-/** The transport settings that each protocol server passes unchanged to its `Ports`. */
+/**
+ * The listening options that the MQTT and HTTP servers have in common, such as TLS and the PROXY protocol.
+ */
 export interface TransportOptions {
   /**
    * The TLS settings. With TLS enabled, the plaintext port listens only on loopback, unless `allowsPlain` is
@@ -62,8 +64,8 @@ interface Accepted {
 }
 
 /**
- * If an accepted socket has waited unread for this long, its MQTT client may have given up and reconnected.
- * The socket is then checked for a close before it is served.
+ * If an accepted socket has waited this long to be served, its MQTT client may have given up and reconnected.
+ * The server then checks that the socket is still open before processing its CONNECT.
  */
 const STALE_AFTER_MS = 1_000;
 
@@ -84,7 +86,8 @@ export class Ports {
     this.#options = options;
     this.#isProxy = proxyProtocolFrom.length === 0 ? null : inNetworks(proxyProtocolFrom);
     this.#log = new RateLimitedLog(options.logger, options.clock);
-    // Always use the system clock, because Node accepts connections in turns of the real event loop.
+    // Use the system clock rather than `options.clock`, which may be simulated. This queue must run in step
+    // with the real event loop, where Node accepts connections.
     this.#intake = new Intake(systemClock, (accepted) => this.#begin(accepted), options.isBusy);
     this.#destination = {
       ...options,
@@ -137,8 +140,9 @@ export class Ports {
   }
 
   /**
-   * Logs a configuration hint if a connection unexpectedly starts with TLS or a PROXY header. The protocol
-   * server still rejects and counts it like any other invalid input.
+   * Logs a configuration hint if a connection's first `bytes` are a TLS handshake or a PROXY header that this
+   * port does not expect. It only logs. Rejecting the connection and counting the error is left to the MQTT
+   * or HTTP server.
    */
   explain(socket: Socket, bytes: Buffer): void {
     const failure = misdirectionOf(bytes);
@@ -192,8 +196,8 @@ export class Ports {
   }
 
   /**
-   * Accepts a socket handed over by another process. The socket has lost the listener's options and is
-   * already reading, so it is reconfigured and paused first.
+   * Accepts a client socket that another process has passed to this one. Such a socket arrives without the
+   * listening server's `allowHalfOpen` and `pauseOnConnect` options, so both are applied here.
    */
   #adopt(socket: Socket, tls: TlsService | null, waitedMs: number): void {
     socket.allowHalfOpen = true;
@@ -261,25 +265,25 @@ function listenError(cause: NodeJS.ErrnoException, name: string, host: string, p
 }
 
 /**
- * The maximum number of new connections started at a time. It bounds the event loop turn that reads their
- * first packets.
+ * The maximum number of accepted connections that begin to be served at once. Their first packets are all
+ * handled in one event loop turn, so a larger batch would block the loop for longer.
  */
 const BATCH = 32;
 /**
- * During a burst of new connections, accepting more has priority over serving those already accepted. After
- * this long, one batch of them is served anyway.
+ * How long serving new connections may be postponed while more keep arriving. During a burst, accepting has
+ * priority, so that the operating system's accept queue does not overflow. After this time, one batch is
+ * served anyway.
  */
 const WAIT_MS_MAX = 100;
 const BUSY_POLL_MS = 1;
 
 /**
- * Holds back accepted connections during a burst, so that the rest can be accepted quickly.
+ * Postpones serving new connections during a burst, until all of them have been accepted. They are then
+ * served in batches, which can share Raft commits.
  *
- * Node accepts one connection per event loop turn, and serving clients makes turns long. The operating
- * system's accept queue would then overflow, and clients would be reset or wait up to a minute for a TCP
- * retry.
- *
- * Once that queue is empty, the connections are served in batches, which can share Raft commits.
+ * Node accepts only one connection per event loop turn. Serving clients meanwhile would lengthen each turn,
+ * and slow down accepting until the operating system's accept queue overflows. Clients would then be reset,
+ * or wait up to a minute for a TCP retry.
  */
 export class Intake<Item> {
   readonly #clock: Clock;
@@ -288,13 +292,15 @@ export class Intake<Item> {
   readonly #queued: Item[] = [];
   #isRunning = false;
   /**
-   * Whether a connection has arrived since the last poll, in which case the operating system may have more
-   * queued.
+   * Whether a connection was accepted since `#poll` last ran. If so, more may be waiting in the operating
+   * system's accept queue, and serving is postponed to accept them first.
    */
   #hasNew = false;
   #waitsSinceMs = 0;
 
-  /** `begin` starts processing a queued item. No items are started while `isBusy` returns true. */
+  /**
+   * `begin` is called to start serving each queued connection. It is not called while `isBusy` returns true.
+   */
   constructor(clock: Clock, begin: (item: Item) => void, isBusy: () => boolean = () => false) {
     this.#clock = clock;
     this.#begin = begin;

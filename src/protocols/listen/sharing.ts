@@ -25,8 +25,8 @@ export interface ConnectionDispatcher {
 }
 
 /**
- * The operations of an MQTT or HTTP port that let several processes share it: serving a connection that
- * another process accepted, and creating a server for a listening socket that another process sent.
+ * Lets a process serve an MQTT or HTTP port that it shares with the node's other processes. It can take over
+ * a connection that another process accepted, or create a server to accept connections itself.
  */
 export interface PortUse {
   /**

@@ -33,7 +33,8 @@ function factsOf(
     by,
     issuer: issuer || undefined,
     from: socket.remoteAddress,
-    // Log `X-Forwarded-For` in addition to the socket's address, because any client can forge the header.
+    // Log `X-Forwarded-For` as a separate field. It must not replace the socket's address, because any client
+    // can forge the header.
     forwardedFor: headers["x-forwarded-for"]?.slice(-FORWARDED_LENGTH_MAX),
   };
 }

@@ -5,8 +5,9 @@ import { type AccessChange, adminGroupOf, LIMIT_NAMES, type User } from "../../.
 import { invalid } from "../../../base/errors.js";
 
 /**
- * Quotes a name if it is empty or could be misread. The regular expression searches for one special
- * character, because matching an entire name of several megabytes overflows the stack.
+ * Quotes a name if it is empty, or contains whitespace, a quote, a comma or an unprintable character. The
+ * regular expression looks for one such character. One that matched the whole name would overflow the stack
+ * on a name of several megabytes.
  */
 function quoteIfNeeded(text: string): string {
   return text === "" || /[\s",\p{C}]/u.test(text) ? JSON.stringify(text) : text;

@@ -14,8 +14,8 @@ import type { Guard } from "./guard.js";
 const DENIALS: ReadonlySet<string> = new Set(["login_failed", "not_authorized", "quota_exceeded"]);
 
 /**
- * The dependencies for recording a denied request. They are optional, because a node that is still starting
- * has no `Guard` and denies nothing.
+ * The services needed to record that a request was denied access. They are absent while the node is starting,
+ * when it does not authenticate requests yet.
  */
 export interface DenialContext {
   readonly clientEvents?: ClientEvents;

@@ -40,9 +40,10 @@ export interface Explanation {
 }
 
 /**
- * Builds the identity that `user` would have after authenticating, so that its permissions can be explained.
- * A user without a password is assumed to use a client certificate. That gives the same permissions as a
- * token, without needing a token issuer.
+ * Builds the identity that `user` would have after logging in, so that its permissions can be explained.
+ *
+ * A user without a password could log in with a token or a client certificate, and has the same permissions
+ * either way. A certificate is assumed, because a token's identity would have to name an issuer.
  */
 function identityOf(rules: AccessRules, { user, groups }: Question): Identity {
   if (user === "") return ANONYMOUS_IDENTITY;

@@ -61,8 +61,8 @@ export class Guard {
   readonly #given = new WeakMap<Request, Identity>();
   readonly #cached = new WeakMap<Socket, CachedAuthentication>();
   /**
-   * The identity that the login service returned for each request. A request is authorized again after
-   * waiting, and that must not need a second call to the service.
+   * The identity that the external authentication service returned for each request. A request's permissions
+   * may be checked several times, and this cache avoids calling the service for each check.
    */
   readonly #serviceIdentities = new WeakMap<Request, Identity>();
 
@@ -80,9 +80,9 @@ export class Guard {
     const header = this.#headerOf(request);
     if (header === "") return ANONYMOUS_IDENTITY;
     const cached = this.#cached.get(request.socket);
-    // Reuse the cached identity only if the same value came in the same header, `Authorization` or `Cookie`.
-    // Otherwise a client could pass off its cookie as a verified password or token, and exchange it for a new
-    // cookie that survives the logout.
+    // Reuse the connection's cached identity only if the credentials are equal and came in the same header.
+    // Otherwise a client could resend its verified cookie in `Authorization`, where it would count as a
+    // password or token. It could then log in again, and get a second cookie that stays valid after logout.
     const isSame =
       cached?.header === header && cached.isAuthorization === Boolean(request.headers.authorization);
     if (isSame && cached.untilMs === null) return cached.identity;
@@ -117,8 +117,8 @@ export class Guard {
   }
 
   /**
-   * Verifies a stream ticket. From then on, `admit` uses the ticket's identity for this request and ignores
-   * its headers. Rejects with `login_failed`.
+   * Authenticates a request by its ticket, a signed token in an event stream's URL. Later permission checks
+   * use the identity in the ticket, and ignore the request's headers. Rejects with `login_failed`.
    */
   takeTicket(request: Request, value: string): Promise<Ticket> {
     const { gate } = this.#context;
@@ -156,8 +156,9 @@ export class Guard {
   }
 
   /**
-   * Returns whether the request carries the local administrator's secret. This check is for a node with
-   * authentication disabled, where `Gate` ignores credentials.
+   * Returns whether the `Authorization` header holds the secret that identifies an administrator on the
+   * node's own machine. Unlike the usual checks, this verifies the header even while authentication is
+   * disabled.
    */
   async hasLocalSecret({ headers, socket }: Request): Promise<boolean> {
     if (headers.authorization === undefined) return false;
@@ -219,8 +220,8 @@ export class Guard {
     const { gate } = this.#context;
     const given = this.#given.get(request);
     if (given !== undefined) {
-      // If the client authenticated with a token on another node, look up the token's signing key. This node
-      // may not have fetched that key from the issuer yet.
+      // This identity may come from a JWT that another node verified. Refresh the token issuer's signing
+      // keys, because a new key that this node has not fetched yet would look as if it were revoked.
       await gate.authenticator.withdrawals?.lookUpKey(given);
       return given;
     }
@@ -229,9 +230,9 @@ export class Guard {
     const { headers, socket } = request;
     const header = this.#headerOf(request);
     const address = socket.remoteAddress ?? "";
-    // Forget the connection's cached credentials before verifying new ones. A proxy shares one connection
-    // among users, so an attacker could otherwise test password guesses against the cached header, bypassing
-    // the limit on failed attempts.
+    // Forget the connection's cached credentials before verifying different ones. Behind a proxy, an attacker
+    // may share this connection with the cached user. A correct password guess would then match the cache and
+    // succeed, even after too many failed attempts.
     this.#cached.delete(socket);
     const isAuthorization = Boolean(headers.authorization);
     const identity = await (isAuthorization
@@ -247,8 +248,9 @@ export class Guard {
   }
 
   /**
-   * Authenticates with the credentials that a browser sends automatically. A cookie takes precedence over a
-   * client certificate, because it represents a password or token.
+   * Authenticates a request by the credentials that browsers send automatically: the login cookie, or else
+   * the TLS client certificate. The cookie comes first, because the user obtained it by logging in explicitly
+   * with a password or token.
    */
   async #authenticateImplicitly(header: string, socket: Socket, address: string): Promise<Identity> {
     const identity = await this.#authenticateByCookie(header, address);
@@ -259,8 +261,9 @@ export class Guard {
   }
 
   /**
-   * Authenticates with the login cookie. A stale cookie is treated as absent, because browsers send it
-   * automatically and public topics must stay readable.
+   * Authenticates a request by its login cookie. An invalid cookie makes the client anonymous instead of
+   * causing an error. Browsers keep sending a stale cookie, so an error would lock them out of public topics
+   * too.
    */
   async #authenticateByCookie(header: string, address: string): Promise<Identity> {
     const { broker } = this.#context;

@@ -38,8 +38,9 @@ function isBrowser(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * Returns the `WWW-Authenticate` header for a 401 response. A browser never gets a Basic challenge, because
- * it would open its own dialog and then add the password to requests from any site's pages.
+ * Returns the `WWW-Authenticate` header for a 401 response. Browsers are never offered Basic authentication.
+ * A browser would show its own password dialog, and then send the password automatically, even with requests
+ * that other sites' pages make to this node.
  */
 export function challengeFor(headers: IncomingHttpHeaders): string {
   if (/^bearer\b/i.test(headers.authorization ?? "")) return 'Bearer realm="jangada", error="invalid_token"';
@@ -77,8 +78,9 @@ function isHttps({ headers, socket }: IncomingMessage): boolean {
 }
 
 /**
- * Returns a `Set-Cookie` header value. `Path` is omitted so that the browser uses the directory of the
- * `/login` URL (RFC 6265, 5.1.4). That includes any proxy's path prefix, even one unknown to the node.
+ * Returns the `Set-Cookie` header value for the login cookie. It has no `Path`, so the browser derives one
+ * from the login URL (RFC 6265, 5.1.4). If a proxy serves `/broker/login`, the cookie thus applies to
+ * `/broker`, without the node having to know that prefix.
  */
 export function setCookie(request: IncomingMessage, name: string, value: string, lifetimeMs: number): string {
   const seconds = Math.max(0, Math.ceil(lifetimeMs / 1_000));

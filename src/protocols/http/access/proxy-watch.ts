@@ -8,8 +8,9 @@ import type { Logger } from "../../../base/runtime/logger.js";
 import type { Gate } from "../../../services/security/gate.js";
 
 /**
- * The warning that is logged when a proxy is detected. An embedded node recognizes it by its first words, and
- * emits it as a process warning if the host program has no logger.
+ * The warning that is logged when a node without authentication seems to be behind a reverse proxy. Do not
+ * change its first words. When the broker runs as a library without a logger, it matches them to emit this as
+ * a Node.js process warning.
  */
 const PROXIED =
   "a proxy seems to pass requests on to this node, which has no users, so each of its visitors is an administrator and reads every topic. " +
@@ -60,17 +61,20 @@ export class ProxyWatch {
 }
 
 /**
- * Returns the reason why a request seems to have come through a proxy, or `undefined` if it does not. The
- * proxies of web frameworks add no header, so they are detected by inconsistent browser headers.
- * `mayBeMapped` means that clients may reach the node through a container's port mapping.
+ * Returns a description of why a request seems to have come through a proxy, or `undefined` if it does not.
+ * It looks for headers such as `Via`. Web frameworks' proxies add none, so it also looks for headers that a
+ * directly connected browser would not send.
+ *
+ * With `mayBeMapped`, a different port in `Host` does not count, because a container's port mapping could
+ * explain it.
  */
 function signOfProxy({ headers, socket }: IncomingMessage, mayBeMapped: boolean): string | undefined {
   const added = PROXY_HEADERS.find((name) => headers[name] !== undefined);
   if (added !== undefined) return `it has the header ${added}`;
   if (!headers["user-agent"]?.startsWith("Mozilla/")) return undefined;
   const { host, referer, "sec-fetch-site": site, "sec-fetch-mode": mode } = headers;
-  // A browser sends both `Sec-Fetch-Site` and `Sec-Fetch-Mode` or neither (Fetch Metadata, 3), whereas a
-  // server-side `fetch` sends only the mode.
+  // The `User-Agent` is a browser's, but browsers never send `Sec-Fetch-Mode` without `Sec-Fetch-Site` (Fetch
+  // Metadata, 3). A server-side `fetch` does, so a server has probably relayed this request.
   if (site === undefined && mode !== undefined) return "a program has sent it in the name of a browser";
   if (host === undefined) return undefined;
   const isOtherPage = site === "same-origin" && referer !== undefined && referer.split("/")[2] !== host;

@@ -48,17 +48,18 @@ export function readableFilters(gate: Gate, identity: Identity, asked: FilterSet
 export function reauthorizeFilters(gate: Gate, identity: Identity, before: FilterSet): FilterSet | null {
   const permissions = gate.permissionsOf(identity);
   if (!permissions.mayReadAll(before.filters.map(({ filter }) => filter))) return null;
-  // Pass the user's new limits to the quota tracker, which is a side effect of `of`. Otherwise it would keep
-  // reporting the old limits for an idle user.
+  // Calling `usage.of` stores the user's new limits in the quota tracker. Without this call, the tracker
+  // would keep reporting the old limits as long as the user is idle.
   gate.usage.of(identity.user, permissions.limits);
   const readable = narrowed(permissions, before);
   return isTooLarge(readable) ? null : readable;
 }
 
 /**
- * Requests enough of the user's node-wide quota for one event stream, then calls `open`. A stream needs one
- * connection, plus one subscription per topic filter. The quota may still be exhausted, so `open` must call
- * `checkStreamQuota`.
+ * Obtains quota for one event stream, then calls `open`. A user's quota is shared by all of the node's
+ * processes, so this process may have to ask for it: one connection, plus one subscription per topic filter.
+ *
+ * `open` is called even if no quota is left, so it must call `checkStreamQuota`.
  */
 export function withStreamQuota<Result>(
   gate: Gate,

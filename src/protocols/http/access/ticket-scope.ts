@@ -17,8 +17,9 @@ function pairs(name: string, values: readonly string[]): string[] {
 }
 
 /**
- * Builds a query string from the ticket's parameters, followed by the client's. Throws `not_authorized` if
- * the client sets a parameter that the ticket determines.
+ * Builds the query string for an event stream that is opened with a ticket (a signed token in the URL). It
+ * combines the parameters stored in the ticket with those that the client added in `asked`. Throws
+ * `not_authorized` if the client tries to override one of the ticket's.
  */
 function queryWithin({ topics, presence, info, grace }: TicketScope, asked: Query): string {
   const fixed = new Map([

@@ -148,7 +148,8 @@ async function set(
   settings: AlarmSettings,
 ): Promise<LastReadings> {
   await submitAsAdmin(context, request, { kind: "set-alarm", name, settings });
-  // Read the rule back, because a concurrent request may have changed it again.
+  // Use the alarm rule as it is now stored, rather than `settings`, because a concurrent request may already
+  // have replaced it.
   const { revision, settings: current } = ruleOf(context, name);
   const found = await collectLastReadings(context, current);
   const { troubleMs } = context.broker.state.alarms;

@@ -19,8 +19,8 @@ export interface LastReadings {
    */
   readonly readings: readonly LastReading[];
   /**
-   * The number of topics that match the alarm rule's wildcard filter, but that it does not monitor yet. Their
-   * last message fails the rule's `where` conditions, which select the messages that count.
+   * The number of topics that match the alarm rule's topic filter, but are not monitored yet. The rule
+   * considers only messages that meet its `where` conditions, and the last message of these topics does not.
    */
   readonly passedOver: number;
 }

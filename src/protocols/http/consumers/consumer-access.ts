@@ -80,8 +80,8 @@ const DUE_TO_LAG: ReadonlySet<string> = new Set([
  */
 export function pulledConsumer(context: Context, identity: Identity, name: string): Consumer {
   const consumer = consumerOfWorker(context, identity, name, "pull from");
-  // Clients may not pull from a consumer that delivers to a webhook or a bridge. The delivering node would
-  // mistake a client's acknowledgement for that of its own delivery.
+  // Clients may not pull from a consumer that pushes its messages to a webhook or a bridge. If a client
+  // acknowledged a message, the pushing node would wrongly conclude that its own delivery had succeeded.
   if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
   return consumer;
 }

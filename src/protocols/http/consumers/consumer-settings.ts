@@ -39,7 +39,8 @@ const RATE_MAX = 1_000_000;
 const PULLED = { order: "none", maxOpen: 1_000 } as const;
 const PUSHED = { order: "topic", maxOpen: 16 } as const;
 /**
- * The defaults for a bridge. It needs no per-topic ordering, because its single connection preserves order.
+ * The default settings of a consumer that forwards messages to another MQTT broker. `order` is "none" because
+ * all messages travel over one connection, which already keeps them in order.
  */
 const BRIDGED = { order: "none", maxOpen: 2_000 } as const;
 const DEFAULTS: ConsumerSettings = {
@@ -222,9 +223,9 @@ export function patchConsumerSettings(
   const settings: ConsumerSettings = {
     filters: [...new Set(filters)],
     user: given.as === undefined ? before.user : (given.as ?? ""),
-    // When a consumer changes between pull and push delivery, a setting that had the old mode's default gets
-    // the new mode's default. Otherwise a webhook would inherit the pull default for `maxOpen`, and receive
-    // 1,000 concurrent requests.
+    // If the consumer switches between pull, webhook and bridge delivery, settings that were at their
+    // defaults get the new mode's defaults. For example, a webhook must not inherit the pull default of 1,000
+    // unacknowledged messages (`maxOpen`), or it would receive 1,000 concurrent requests.
     order: given.order ?? (before.order === was.order || isBridged ? is.order : before.order),
     maxOpen: given.maxOpen ?? (before.maxOpen === was.maxOpen ? is.maxOpen : before.maxOpen),
     ackWaitMs: given.ackWaitSeconds === undefined ? before.ackWaitMs : millisecondsOf(given.ackWaitSeconds),
@@ -249,9 +250,9 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Routing
   const earlier = isBridgeDestination(before.destination) ? readBridge(before.destination) : null;
   const bridge = makeBridge(name, given, earlier);
   const mapped = mappedFilters(bridge.mappings, "out");
-  // A bridge's filter list mixes the filters that the user gave with those generated from its topic mappings.
-  // Identify the generated ones, so that they can be replaced. A request may contain them too, if the client
-  // sends back a list that it has read.
+  // A bridge's `filters` hold both the user's own topic filters and those generated from its topic mappings.
+  // Remove the generated ones here, because the current ones are appended below. Do so for a list in the
+  // request too, since clients may send back the settings that they have read.
   const ofMappings = given.filters === undefined ? mappedFilters(earlier?.mappings ?? [], "out") : mapped;
   const own = (given.filters ?? before.filters).filter((filter) => !ofMappings.includes(filter));
   checkTopics(own, bridge);
@@ -294,8 +295,9 @@ function destinationOf(before: string, given: Given): { destination: string; sec
 }
 
 /**
- * Throws `upgrade_pending` if the request uses a setting that the cluster version does not support yet. A
- * member on an older release would silently push without that setting.
+ * Throws `upgrade_pending` if the request uses a consumer setting that not all cluster members support yet. A
+ * member on an older release would silently ignore that setting when it delivers messages to a webhook or
+ * bridge.
  */
 export function assertSettingsSupported(clusterVersion: number, given: Given): void {
   const asked = {
@@ -311,9 +313,9 @@ export function assertSettingsSupported(clusterVersion: number, given: Given): v
 }
 
 /**
- * Returns a consumer's settings in a form that every cluster member can decode. Below cluster version
- * `SET_ASIDE_SINCE`, this drops `hasOwnRetries`, which records that the user chose the retry settings. Values
- * that differ from the defaults count as chosen even without it.
+ * Returns a consumer's settings in a form that every cluster member can decode. While some run an older
+ * release, it omits `hasOwnRetries`, the flag which says that the user set the retry options explicitly.
+ * Options that differ from their defaults still count as explicit without the flag.
  */
 export function storable(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
   const { hasOwnRetries: _flag, ...older } = settings;

@@ -1,4 +1,7 @@
-/** The JSON representation of a failing job or a dead letter in HTTP responses. */
+/**
+ * The JSON with which HTTP responses describe a message that a consumer has failed to process. The message is
+ * either still being retried, or has become a dead letter.
+ */
 import * as z from "zod";
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { FailedJob } from "../../../services/consumers/failed-jobs.js";

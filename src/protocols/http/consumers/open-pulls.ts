@@ -12,8 +12,8 @@ import type { HttpContext } from "../context.js";
 import { consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
 
 /**
- * The approximate size of one message's JSON in a pull response, excluding its payload and properties. Their
- * size is multiplied by `JSON_GROWTH` and added, to estimate the response's memory.
+ * The approximate bytes of JSON that each message adds to a pull response, besides its payload and
+ * properties. It is used to estimate how much memory the response needs.
  */
 const RECORD_BYTES = 200;
 const JSON_GROWTH = 1.5;
@@ -34,8 +34,9 @@ export class OpenPulls {
     context.gate.onChange((isTouched) => {
       for (const { name, identity, pull } of this.#open) {
         if (!isTouched(identity)) continue;
-        // Pass the user's changed limits to the quota tracker. A newly set connection limit then also counts
-        // the pull requests that are already waiting, in any of the node's processes.
+        // Tell the quota tracker about the user's changed limits. If the user has just been given a
+        // connection limit, the pull requests that are already waiting here must count towards it across the
+        // whole node.
         context.gate.usage.of(identity.user, context.gate.permissionsOf(identity).limits);
         const consumer = context.consumers.byName(name);
         if (consumer !== undefined && !isAuthorizedWorker(context, identity, consumer)) pull.cancel();
@@ -58,9 +59,9 @@ export class OpenPulls {
     const { limits } = gate.permissionsOf(identity);
     if (asked.waitMs === 0 || !gate.usage.mustAsk(limits, "connections"))
       return this.#pull(response, consumer, identity, asked);
-    // A pull request that waits counts against the user's connection quota, and that check is asynchronous.
-    // Look the consumer up again afterwards, because it may have been deleted, or the client's permission
-    // revoked.
+    // A pull request that waits for messages counts as one of the user's connections, so obtain quota for it
+    // first. That is asynchronous, so look the consumer up again afterwards. It may have been deleted
+    // meanwhile, or the client may have lost access to it.
     return gate.usage.withCapacity(identity.user, limits, { connections: 1, subscriptions: 0 }, () =>
       this.#pull(
         response,
@@ -96,8 +97,8 @@ export class OpenPulls {
     try {
       const deliveries = await pull.deliveries;
       try {
-        // Check the permission again, so that a pull cancelled by a revocation fails instead of looking
-        // empty.
+        // Check the client's permission again. Revoking it ends a waiting pull with no messages, and the
+        // client should then get an error rather than an empty result.
         consumerOfWorker(this.#context, identity, consumer.name, "pull from");
       } catch (error) {
         this.#release(consumer, deliveries);

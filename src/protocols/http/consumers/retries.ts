@@ -62,8 +62,9 @@ export const retryFields = {
 export type GivenRetries = z.output<z.ZodObject<typeof retryFields>>;
 
 /**
- * Applies a request's retry fields to the current retry settings. `null` resets a field to its default, and
- * an omitted field keeps its value.
+ * Returns a consumer's retry settings after applying the request fields in `given`. `null` resets a field to
+ * its default, and an omitted field keeps its value from `before`. `way` is how the consumer delivers
+ * messages, which decides the settings that it can have.
  */
 export function retriesOf(
   before: RetrySettings,
@@ -91,9 +92,9 @@ export function retriesOf(
 }
 
 /**
- * Returns whether an update only repeats a consumer's current `maxAttempts` and `backoffSeconds`. A client
- * may read all settings and write them back unchanged. That must not turn default retry settings into ones
- * that count as chosen by the user.
+ * Returns whether an update only repeats a consumer's current `maxAttempts` and `backoffSeconds`, as when a
+ * client writes back the settings that it has read. Such values must not be recorded as explicitly set,
+ * because webhooks count failed attempts differently with explicit retry settings.
  */
 export function isEcho(
   before: RetrySettings | undefined,

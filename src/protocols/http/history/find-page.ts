@@ -39,8 +39,8 @@ export interface FoundPage extends ReadPage {
 }
 
 /**
- * The maximum message bytes in a page that is read backwards. It is a sixth of the limit on the response
- * text, because JSON escapes a control character as six characters.
+ * The maximum total size of the messages in one page, when a client pages backwards through history. JSON
+ * escaping can make a payload six times larger, so a sixth of the response size limit is sure to fit.
  */
 const BACKWARD_BYTES_MAX = limits.historyTextBytesMax / 6;
 
@@ -54,8 +54,8 @@ export function findPage(
     source,
     end: query.end,
     read: (from) => pageOf(context, response, from, query),
-    // An empty page is read again, in case retention deleted its messages during the read. That is
-    // unnecessary with `?after=`, because the response then tells the client about deleted messages.
+    // Retry the read if the page is empty, because retention may have deleted its messages during the read. A
+    // request with `?after=` needs no retry, because its response reports deleted messages explicitly.
     isEmpty: ({ messages, isLast }) =>
       messages.length === 0 && isLast && query.after === 0 && query.history?.last !== 0,
   });
@@ -91,7 +91,8 @@ async function pageOf(
     const trimmedThrough = after < through ? Math.min(page.trimmedThrough, through) : 0;
     return { messages, next: page.next, trimmedThrough, through, isLast: isWhole(page), hasOlder };
   };
-  // Reserve memory before reading a page, because all concurrently read pages are in memory at once.
+  // Reserve memory for each page of messages before reading it, so that many concurrent reads cannot exhaust
+  // the process's memory.
   const withReservedMemory = <Page>(make: () => Promise<Page>): Promise<Page> =>
     context.responseBudget.make(response, source.pageBytes, make);
 

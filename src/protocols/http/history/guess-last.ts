@@ -1,7 +1,9 @@
 /**
- * Reads the last N messages of a topic in about one pass. Searching for the first of them would read them
- * all, and building the page would read them again. Most devices publish at a steady rate, so the start
- * position is instead extrapolated from the newest few messages.
+ * Reads the last N messages of a topic by estimating where they begin. An exact search would read them twice:
+ * backwards to find the oldest, then forwards to return them.
+ *
+ * The estimate is extrapolated from the spacing of the newest few messages, which works because most devices
+ * publish at a steady rate.
  */
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -37,8 +39,9 @@ export async function guessLast(
   const distance = (through - (await search(SAMPLE_MESSAGES, through))) / (SAMPLE_MESSAGES - 1);
   const guess = Math.max(0, Math.floor(through - last * distance));
   const newer = await read(guess, 2 * last, through).catch((error: unknown) => {
-    // Return `null`, so that the caller searches for the exact start position. The estimated start may be too
-    // early, and the read may have failed on corrupt messages that the client did not ask for.
+    // Reading from the estimated start has failed. If the estimate was too early, the cause may be corrupt
+    // messages that the client did not even ask for. Return `null`, so that the caller retries from the exact
+    // start.
     if (error instanceof JangadaError && error.code === "not_ready") return null;
     throw error;
   });

@@ -1,6 +1,7 @@
 /**
- * Gives live traffic priority over history and time series reads. While the publish rate is high, pages are
- * read one at a time, so each turn of the event loop does work for only one reader.
+ * Keeps reads of stored messages from slowing down publishers and subscribers. While the publish rate is
+ * high, history and time series requests queue up and read one page at a time. That limits how much of each
+ * event loop turn they take.
  */
 import type { ServerResponse } from "node:http";
 import { invalid } from "../../../base/errors.js";
@@ -18,8 +19,8 @@ const RATE_WINDOW_MS = 100;
  */
 const TURN_MS_MAX = 100;
 /**
- * The time after which a request for a small page bypasses the queue. Many browsers that each ask for a few
- * messages must be served even under heavy publish load.
+ * How long a read of only a few stored messages waits behind other history reads, before it runs anyway. Web
+ * pages make many such reads, and they must succeed even under heavy publish load.
  */
 const SMALL_PAGE_WAIT_MS = 1_000;
 

@@ -1,9 +1,9 @@
 /**
- * Retries a history read whose messages retention deleted while it ran.
+ * Retries a read of stored messages that came back empty because it raced with retention.
  *
- * A read ignores messages published after it began. Retention may meanwhile delete all the older ones to make
- * space, which is most likely when reading through a lagging edge node. Without a retry, the client would see
- * an empty topic that was never empty.
+ * A read sees only the messages that existed when it began. If retention deletes all of those to make space
+ * for newer ones, the topic looks empty although it never was. This is most likely on an edge node that lags
+ * behind the cluster.
  */
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { RangeEnd } from "./before.js";
@@ -21,9 +21,9 @@ export interface RetryableRead<Result> {
 }
 
 /**
- * Runs a history read, and repeats it if it found nothing although matching messages were published
- * meanwhile. Retention may have deleted the older messages during the read. One retry is enough, because
- * retention runs are seconds apart.
+ * Reads stored messages, and retries if the result is empty but new messages arrived during the read.
+ * Retention may have deleted the old messages to make space for the new ones, which only a second read can
+ * see. One retry is enough, because retention runs are seconds apart.
  */
 export async function readWithRetentionRetry<Result>(
   broker: Pick<NodeBroker, "head" | "dateMs">,

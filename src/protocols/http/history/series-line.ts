@@ -92,8 +92,8 @@ export async function readLine(
       const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
       return inTurn(() => responseBudget.make(response, source.pageBytes, read));
     },
-    // Unlike a page read, a scan of the stored messages is not queued to give live traffic priority, because
-    // it does almost no work on the main thread.
+    // Scan the stored messages right away. Other history reads wait in a queue so that they do not slow down
+    // publishers, but a scan does almost no work on the main thread.
     scan(after, upTo, plan) {
       assertClientConnected(response);
       return broker.messages.scan(

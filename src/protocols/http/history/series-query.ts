@@ -24,7 +24,10 @@ import { beforeParameter } from "./before.js";
 const STEP_RULE = "a duration with a unit, such as 10s, 5m, 1h, 1d or 1mo";
 const CONDITIONS_MAX = 8;
 const MONTHS_MAX = 1_200;
-/** The value of `?time=` that selects the storage time and ignores the `jangada-time` user property. */
+/**
+ * The value of `?time=` that makes a time series use the time at which the broker stored each message. A
+ * timestamp that the publisher gave in the `jangada-time` user property is then ignored.
+ */
 const STORED = "(stored)";
 /**
  * Matches `?time=` values to ignore, because web pages send a timestamp or random number there to bypass
@@ -81,7 +84,8 @@ export interface SeriesRequestOptions {
   readonly kind: SeriesKind;
   /**
    * Whether the time series request uses a parameter that older releases silently ignore. If so, the response
-   * includes a `kind` field, from which the client can tell that the parameter was applied.
+   * gets a `kind` field. Older releases never send that field, so it shows the client that the parameter was
+   * understood.
    */
   readonly isNew: boolean;
   readonly hasSum: boolean;

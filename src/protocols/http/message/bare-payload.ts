@@ -24,12 +24,13 @@ export function payloadHeaders(given: string): Readonly<Record<string, string>> 
 }
 
 /**
- * Returns the headers for a raw payload served by GET. They are stricter than `payloadHeaders`, because a web
- * page can also load the URL as an image or script.
+ * Returns the headers for a GET response whose body is a raw message payload. Any web page could name that
+ * URL in an `<img>` or `<script>` tag, so this adds protection against both to `payloadHeaders`.
  */
 export function loadedPayloadHeaders(contentType: string): Readonly<Record<string, string>> {
   return {
-    // Serve scripts as plain text, because the node's own pages trust every script from their origin.
+    // Serve a JavaScript payload as plain text, so that browsers refuse to run it. The dashboard's Content
+    // Security Policy would not stop it, because that allows every script from this origin.
     ...payloadHeaders(SCRIPT_TYPE.test(contentType) ? "text/plain" : contentType),
     // Block other origins from embedding the payload, because CORS does not restrict image and script loads.
     "Cross-Origin-Resource-Policy": "same-origin",

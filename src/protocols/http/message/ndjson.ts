@@ -50,8 +50,9 @@ export function splitLines(body: Buffer, linesMax: number): Buffer[] | null {
 }
 
 /**
- * Returns the NDJSON line which reports that retention removed messages between two event ids. Messages of
- * other topics in that range may still follow.
+ * Returns the NDJSON line which tells a streaming client that retention deleted messages between the event
+ * ids `after` and `resumedAt`. If the stream covers several topics, messages from that range that were not
+ * deleted may still follow.
  */
 export function gapLine(after: string, resumedAt: string, nothingLeft = false): string {
   return `{"gap":${gapJson(after, resumedAt, nothingLeft)}}\n`;

@@ -236,9 +236,11 @@ function shortened(line: HeaderLine): HeaderLine {
 }
 
 /**
- * Returns a message's properties as response headers. A publish accepts the same headers, unless an MQTT
- * client put control characters in them. Clients limit header sizes, so properties beyond
- * `limits.propertyHeaderBytesMax` are omitted individually: one long property does not displace the rest.
+ * Converts a message's MQTT 5 properties to response headers. A client can publish with the same headers,
+ * unless their values encode control characters.
+ *
+ * HTTP clients reject very large headers, so the total is limited to `limits.propertyHeaderBytesMax`. A
+ * property that does not fit is skipped, and shorter ones are still sent.
  */
 export function propertyHeaders({
   properties,

@@ -60,8 +60,9 @@ export function conditionalWrite(
   patchedBytesMax = 0,
 ): TransactionCommand {
   const { topic, messages, idempotency } = publish;
-  // Reject an empty payload with an expiry: it looks like an attempt to take a lock, but would delete the
-  // retained message. In a batch, only the last message is retained, so only it is checked.
+  // Reject an empty payload that has an expiry. Clients take a lock by conditionally writing an expiring
+  // retained message, but an empty payload deletes the retained message, so no lock would be held. Only a
+  // batch's last message is retained, so check that one.
   if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0) throw invalid(EMPTY_LOCK);
   return {
     kind: "transaction",
@@ -74,11 +75,12 @@ export function conditionalWrite(
 }
 
 /**
- * Detects a mistake in taking a lock, which is a conditional write of an expiring retained message. With an
- * empty payload, that write would delete the retained message instead.
+ * Detects a transaction that tries to take a lock with an empty payload. A lock is an expiring retained
+ * message that is written conditionally. An empty payload deletes the retained message, so no lock would be
+ * held.
  *
- * Throws `invalid_request` if the condition is that no retained message exists. Other conditions only cause a
- * warning, because the JavaScript client's `update` sends such writes on purpose to clear a value.
+ * Throws `invalid_request` if the write requires that no retained message exists. With other conditions it
+ * only warns, because the JavaScript client's `update` clears a value that way.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {
@@ -115,9 +117,9 @@ export function warnOfLostExpiry(
 }
 
 /**
- * Converts the result of a failed write into the error for the client. If a precondition failed, `part` says
- * where it is in the request, and `topic` names the topic that it tested. `topic` is `undefined` if the
- * transaction failed to acknowledge a consumer's job instead.
+ * Converts a failed conditional write or transaction into the error for the client. `part` names the item of
+ * the request that failed, and `topic` is the topic whose retained message it tested. `topic` is `undefined`
+ * if that item acknowledges a pulled message instead.
  */
 export function errorOf(
   broker: Pick<NodeBroker, "eventId">,

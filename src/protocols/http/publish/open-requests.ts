@@ -22,14 +22,15 @@ import { replyHeaders } from "./reply-headers.js";
 import type { RequestTarget } from "./request-target.js";
 
 /**
- * The length of generated MQTT Correlation Data. Some devices accept only this length. The data is text,
- * because many responders decode it for their logs.
+ * The length of the MQTT Correlation Data that the node generates for a request-reply call. Some devices
+ * accept no other length. The bytes are printable, because many responders decode them as text for their
+ * logs.
  */
 const CORRELATION_BYTES = 16;
 
 /**
- * A request that waits for a reply takes one slot for each 4 KiB of its URL and headers, because they stay in
- * memory meanwhile. The node has `waitingRequestsMax` slots in total.
+ * A request that waits for a reply keeps its URL and headers in memory. It therefore counts towards the
+ * node's limit of waiting requests (`waitingRequestsMax`) once for every this many bytes of them.
  */
 const HEAD_BYTES_PER_SLOT = 4_096;
 const HEADER_OVERHEAD_BYTES = 64;
@@ -84,8 +85,10 @@ export class OpenRequests {
   }
 
   /**
-   * Checks the permissions, the quota, and that the target client is connected. These checks may wait, so
-   * they run before the body is read. `key` is the idempotency key in its stored form.
+   * Checks whether a request-reply call may proceed. The caller must have permission and quota, and the MQTT
+   * client named in `?client=` must be connected. Call this before reading the body, so that the body
+   * occupies no memory while the checks wait. `key` is the result of `storedIdempotencyKey`, if the request
+   * has a key.
    */
   async admit(asked: PendingRequest, key: string | undefined): Promise<void> {
     const { broker, cluster, gate, guard } = this.#context;
@@ -102,8 +105,9 @@ export class OpenRequests {
     // The MQTT client named in `?client=` seems to be offline. Catch up with the leader before rejecting the
     // request, because that client may have just connected to another node.
     await cluster.readBarrier();
-    // If the idempotency key shows that this request was already published, accept it even though the
-    // addressed device is offline. The first attempt may have been a command that restarted the device.
+    // Accept a retry of an already published request, recognized by its idempotency key, even if the target
+    // device is offline. The device may be offline because of that request, for example if it was told to
+    // restart.
     if (
       broker.state.sessions.byClientId(client)?.owner ||
       (key !== undefined && broker.state.knowsKey(topic, key))
@@ -167,8 +171,8 @@ export class OpenRequests {
   #reserveSlots({ identity, request, response }: PendingRequest): void {
     const { broker, gate, waitingRequestsMax: max } = this.#context;
     const { user } = identity;
-    // Reserve no quota if the client has already disconnected. The response would never emit the `close`
-    // event that releases it.
+    // Reserve no quota if the client has already disconnected. Quota is released on the response's `close`
+    // event, which will not fire again, so it would leak.
     if (response.destroyed) return;
     const account = gate.usage.of(user, gate.permissionsOf(identity).limits);
     if (!account.hasCapacity("connections", 1))
@@ -197,8 +201,8 @@ export class OpenRequests {
   }
 
   /**
-   * Sends the reply or the failure as the HTTP response. It runs while a log entry is being applied, so it
-   * must not throw.
+   * Sends the HTTP response of a request-reply call: the reply, or an error. It must not throw, because it is
+   * called in the middle of applying a Raft log entry.
    */
   #respond(asked: PendingRequest, outcome: RequestOutcome): void {
     const context = this.#context;

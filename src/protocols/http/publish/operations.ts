@@ -35,8 +35,9 @@ const QUEUED = {
 };
 
 /**
- * The schema of an arbitrary JSON payload. The empty `allOf` allows any value, but makes
- * openapi-python-client generate a class, which it needs to distinguish JSON from bytes.
+ * The schema of a message payload that may be any JSON value. `allOf: [{}]` restricts nothing. It only makes
+ * openapi-python-client generate a class for this type, without which the generated code cannot tell a JSON
+ * body from a binary one.
  */
 const jsonPayload = z.unknown().meta({ id: "JsonPayload", description: "The message payload.", allOf: [{}] });
 

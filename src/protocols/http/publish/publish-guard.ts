@@ -89,9 +89,11 @@ export class PublishGuard {
   }
 
   /**
-   * Queues a publish behind earlier ones on its connection, then checks its permissions and rate limit. Calls
-   * `proceed` on success and `refused` on failure. `proceed` must resolve once it has submitted or dropped
-   * the publish.
+   * Waits for the earlier publishes on the same connection, then checks this one's permissions and rate
+   * limit. Calls `proceed` on success, and `refused` on failure.
+   *
+   * The connection's next publish waits for the promise from `proceed`, which must resolve once this one has
+   * been passed to the broker or dropped.
    */
   admitLater(
     asked: IncomingPublish,
@@ -109,8 +111,11 @@ export class PublishGuard {
   }
 
   /**
-   * Checks the permissions again just before a publish is submitted, because reading its body may have taken
-   * an hour. Throws if access is denied, and otherwise charges the rest of the body to the rate limit.
+   * Checks a publisher's permissions again after the request body has been read, since they may change during
+   * a slow upload. Throws if access is denied.
+   *
+   * `messages` and `bytes` are the body's actual totals. Whatever exceeds the earlier estimate is counted
+   * against the user's rate limit.
    */
   confirm(asked: IncomingPublish, identity: Identity, messages: number, bytes: number): void {
     const { expectedBytes } = asked;

@@ -83,9 +83,9 @@ function isAcknowledged(query: Query): boolean {
 }
 
 /**
- * The query parameters of a publish, as documented in OpenAPI. These schemas do not parse requests:
- * `publishTargetOf` does that by hand, which is faster. Speed matters because many devices can overflow the
- * cache of parsed URLs.
+ * The schemas of a publish's query parameters, for the OpenAPI document. Requests are not parsed with them,
+ * but by the faster, handwritten `publishTargetOf`. Its speed matters when publishers use more distinct URLs
+ * than fit in the cache of parsed URLs.
  */
 export const publishQuery = {
   retain: z
@@ -156,8 +156,8 @@ export class PublishTargets {
   }
 
   /**
-   * Returns whether `url` is a valid URL for `POST /topics/:topic/messages`. A URL that is not in the cache
-   * of parsed URLs is parsed now, because there may be more topics than the cache holds.
+   * Returns whether `url` is a valid URL for `POST /topics/:topic/messages`. It parses the URL unless the
+   * result is already cached.
    */
   isValid(url: string): boolean {
     if (this.#known.has(url)) return true;
@@ -178,7 +178,8 @@ export class PublishTargets {
     const known = this.#known.get(url);
     if (known !== undefined) return known;
     const target = publishTargetOf(url);
-    // Do not cache the URL of a reply. It is used only once, and would evict URLs that are reused.
+    // Do not cache the URL of a topic that was generated to receive one request's reply. Such URLs are used
+    // only once, and would push frequently used ones out of the cache.
     if (url.length <= TARGET_LENGTH_MAX && !target.isReply) {
       if (this.#known.size >= TARGETS_MAX) this.#known.clear();
       this.#known.set(url, target);

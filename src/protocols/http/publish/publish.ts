@@ -45,13 +45,14 @@ import { type RequestTarget, requestTargetOf } from "./request-target.js";
 
 const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
 /**
- * The content type of messages in an NDJSON batch. It is empty, because verifying that each line is JSON
- * would make publishing 50% more expensive.
+ * The content type given to each message of an NDJSON batch: none. Labelling them `application/json` would
+ * require checking that every line is valid JSON, which makes publishing 50% more expensive.
  */
 const LINE_TYPE = "";
 /**
- * The placeholder content type of a batch of records, which is also hashed into the idempotency digest. The
- * line feed ensures that no real header equals it.
+ * An internal content type that identifies a request to `POST /topics/:topic/records`. It contains a line
+ * feed, so no real `Content-Type` can equal it. Do not change it, because it is part of the request hash that
+ * is stored with an idempotency key.
  */
 const RECORDS_TYPE = "\nrecords";
 const RESPONSE_TYPE = "application/json";
@@ -69,11 +70,14 @@ interface Head {
   readonly requested: RequestTarget | null;
 }
 
-/** A publish in progress. */
+/** An HTTP publish request that is being handled, together with its response. */
 interface Exchange extends IncomingPublish {
   readonly response: WholeResponse;
   readonly head: Head;
-  /** Submits the command and responds with its reply. It is set only for request-reply. */
+  /**
+   * Publishes the request message of a request-reply call, and later sends the reply as the HTTP response. It
+   * is absent for an ordinary publish.
+   */
   readonly sendRequest?: (command: PublishCommand, body: Buffer) => void;
 }
 
@@ -124,7 +128,8 @@ function checkedContentType(header: string): string {
 function optionsOf({ target, contentType, properties, conditions, requested }: Head): unknown[] {
   const { name, retain, expiresSeconds, qos } = target;
   const parts: unknown[] = [name, contentType, retain, expiresSeconds, qos];
-  // Add the following options only when they are set, so that digests stored by older releases still match.
+  // Older releases did not hash the following options, so add them only when they are set. A publish that is
+  // retried after an upgrade then has the same hash as before, and is recognized as a duplicate.
   if (properties.length > 0) parts.push(Buffer.from(properties).toString("base64"));
   if (target.delay !== null) parts.push(target.delay);
   if (target.marks !== null) parts.push(target.marks);
@@ -174,8 +179,8 @@ function commandOf(
  * and only the last message gets the flag.
  */
 function marked(messages: readonly OutgoingMessage[], { event, end }: Marks): OutgoingMessage[] {
-  // Maps each original properties buffer to its version with the event name added. Messages that shared one
-  // buffer thus still share one afterwards.
+  // Cache the result of adding the event name to each properties buffer. Messages of a batch often share one
+  // buffer, and this avoids making a copy for each of them.
   const named = new Map<Uint8Array, Uint8Array>();
   return messages.map((message, nth) => {
     const own = message.properties;
@@ -233,7 +238,10 @@ export class PublishRoute {
     this.#requests = new OpenRequests(context);
   }
 
-  /** Returns whether the request is a POST to a cached publish URL, which is therefore already normalized. */
+  /**
+   * Returns whether the request is a POST to a URL in the cache of parsed publish URLs. Only normalized URLs
+   * are cached, so the caller can then skip normalizing it.
+   */
   isKnown({ method, url = "" }: RequestHead): boolean {
     return method === "POST" && this.#targets.has(url);
   }
@@ -253,8 +261,9 @@ export class PublishRoute {
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = exchangeOf(request, response, head, expectedBytes);
-      // Always queue a pipelined publish behind the earlier ones on its connection. If its body is empty, it
-      // could otherwise be published before an earlier request whose body is still unread.
+      // A response has no socket while its request is pipelined behind others. Always queue such a publish,
+      // to preserve the order. One with an empty body could otherwise overtake an earlier publish whose body
+      // is still being read.
       const identity =
         response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
       if (identity === undefined) this.#readLater(exchange);
@@ -390,8 +399,8 @@ export class PublishRoute {
         publisher: 0,
         receipt: null,
       };
-      // Record the publisher's traffic now, because the socket may be closed and have no address by the time
-      // of the commit.
+      // Count this publish in the traffic statistics of its user and IP address. Do not wait for the commit,
+      // because the socket may have closed by then, and a closed socket has no address.
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(identity.user, address).received(messages.length, payloadBytes);
       if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
@@ -459,8 +468,8 @@ export class PublishRoute {
     }
     if (!exchange.head.target.acknowledged) return;
     const text = responseText(this.#context, exchange.head, result);
-    // Respond on the next tick. By then the log has started writing the next batch, so disk I/O overlaps with
-    // sending the responses.
+    // Delay the response until the next tick, so that the Raft log starts writing its next entries first. The
+    // disk then works while the responses are being sent.
     process.nextTick(() => this.#send(exchange, 201, text, result.replayed));
   }
 

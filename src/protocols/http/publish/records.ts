@@ -19,8 +19,9 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Parses one JSON record into a payload, content type and properties. Throws `invalid_request`. */
 export function contentOfRecord(line: Buffer): MessageContent {
   const record = fieldsIn(line);
-  // Reject fields that look like write conditions. Other unknown fields are ignored, because records from
-  // consumer pulls and from later releases have extra fields.
+  // Reject a field whose name suggests a precondition, because it would not be enforced. Ignore other unknown
+  // fields. Clients republish records that they have read, and those from a consumer or a newer release have
+  // extra fields.
   const guard = Object.keys(record).find(isGuardName);
   if (guard === undefined) return contentOfFields(record);
   throw invalid(

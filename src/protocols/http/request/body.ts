@@ -111,7 +111,7 @@ class Pieces {
 interface Upload {
   readonly pieces: Pieces;
   readonly sinceMs: number;
-  /** Refuses the upload to free its memory. */
+  /** Stops reading this request body and rejects the request, in order to free the body's memory. */
   readonly giveUp: () => void;
 }
 
@@ -156,11 +156,13 @@ export class BodyReader {
         ? taken
         : (body: Buffer) => this.#decompress(body, { coding, bytesMax, taken, refused });
     if (length === undefined) {
-      // Start reading without waiting for a first chunk, because an empty chunked body emits no `data` event.
+      // The body is chunked, so start the general reader now. The shortcut below waits for the first `data`
+      // event, which an empty chunked body never emits.
       this.#readOn(request, EMPTY, bytesMax, whole, refused);
       return;
     }
-    // Use a flag instead of `once`, which is slower because it wraps the listener and later removes it.
+    // Handle only the first chunk here. A flag is faster than `request.once`, which wraps the listener and
+    // later removes it.
     let isFirst = true;
     request.on("data", (first: Buffer) => {
       if (!isFirst) return;
@@ -171,15 +173,15 @@ export class BodyReader {
   }
 
   /**
-   * Charges a fully received body to the memory limit until its response closes. Returns false, charging
-   * nothing, if it does not fit.
+   * Counts a fully received request body of size `bytes` against the memory limit for bodies, until
+   * `response` closes. Returns false, counting nothing, if it does not fit.
    */
   reserve(user: string, response: ServerResponse, bytes: number): boolean {
-    // One user's request bodies may total no more than the memory that is still free for bodies. A single
-    // user thus leaves space for others.
+    // Limit the total size of one user's request bodies to the memory that is still free. As that total
+    // grows, the free memory shrinks, so the user is stopped while there is still space for others.
     const freeBytes = limits.httpBodyBytesHeldMax - this.#bytesHeld;
-    // Also fail if the client has already disconnected. The response would never emit the `close` event that
-    // releases the reserved memory.
+    // Also fail if the client has already disconnected. The memory is released on the response's `close`
+    // event, which will not fire again.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
     this.#countHeld(user, bytes);
     response.once("close", () => this.#countHeld(user, -bytes));

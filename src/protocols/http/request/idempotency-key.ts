@@ -44,7 +44,8 @@ export function checkedKey(request: RequestHead | IncomingMessage): string | und
 
 /**
  * Combines an idempotency key with the user's name, so that each user has separate keys. Otherwise a client
- * could reuse another user's key to test a guess at that user's payload.
+ * could send another user's key with a guessed payload, and learn from the response whether the guess was
+ * right.
  *
  * Keys of unauthenticated clients are stored unchanged. All others start with a line feed, which no header
  * can contain, so the two kinds never collide.

@@ -40,9 +40,11 @@ export function entryLimit(max: number, reason: string): EntryLimit {
 const USUAL_ENTRIES = entryLimit(limits.bodyEntriesMax, "more than this route has a use for");
 
 /**
- * Measures JSON text before it is parsed, because parsing `{},{},...` takes twenty times the memory of the
- * text, and nested arrays fifty times. Throws `invalid_request` if the text is nested too deeply, and the
- * limit's error if it has too many entries. The text need not be valid JSON.
+ * Checks that JSON text is safe to parse, and returns its size. Parsing can exhaust the memory: `{},{},...`
+ * takes twenty times the size of the text, and nested arrays fifty times.
+ *
+ * Throws `invalid_request` if the text is nested too deeply, and `entries.refusal()` if it has too many
+ * objects or values. The text need not be valid JSON.
  */
 export function assertParsable(text: string, entries: EntryLimit = USUAL_ENTRIES): JsonSize {
   const valuesMax = entries.max * VALUES_PER_ENTRY;
@@ -90,15 +92,15 @@ function endOfString(text: string, start: number): number {
 }
 
 /**
- * The maximum length of a validation error message. It quotes unknown field names, which may make up most of
- * the body.
+ * The length to which a validation error message is truncated. The message quotes the request's unknown field
+ * names, so it could otherwise be nearly as long as the request body.
  */
 const ERROR_LENGTH_MAX = 300;
 const CHARSET = /;\s*charset="?([\w-]+)/i;
 
 /**
- * The number of JSON values above which arrays are truncated at their first invalid item before validation.
- * Below it, collecting an error for every value is cheap.
+ * In a request body with more JSON values than this, each array is validated only up to its first invalid
+ * item. Zod creates an error object for every invalid item, which is affordable only for a small body.
  */
 const MANY_VALUES = 256;
 
@@ -121,7 +123,10 @@ function assertHeapCapacity(neededBytes: number, spareBytes: number): void {
 
 export interface BodyLimits {
   readonly entries: EntryLimit | undefined;
-  /** Returns the heap bytes available for parsing. It is called only for a large body. */
+  /**
+   * Returns how many bytes of JavaScript heap are free for parsing a JSON request body. It is called only for
+   * a body above the default size limit.
+   */
   readonly spareHeapBytes: (() => number) | undefined;
 }
 
@@ -144,8 +149,8 @@ function jsonOf(
 ): { readonly json: unknown; readonly size: JsonSize } {
   const type = headers["content-type"] ?? "";
   const spareBytes = (isLarge(body) ? spareHeapBytes?.() : undefined) ?? Number.POSITIVE_INFINITY;
-  // Estimate the heap size of the body as a string. Assume two bytes per character unless it is ASCII,
-  // because one character outside Latin-1 makes V8 store the whole string that way.
+  // Estimate how much heap the body takes as a string. Assume two bytes per character unless the body is
+  // ASCII. V8 uses two bytes for every character of a string if any one of them is outside Latin-1.
   const textBytes = isLarge(body) ? (isAscii(body) ? 1 : 2) * body.length : 0;
   assertHeapCapacity(textBytes, spareBytes);
   const text = textOf(body, type);
@@ -175,9 +180,9 @@ export function parseJsonBody<Shape>(
   const { json, size } = jsonOf(request, within);
   const cut = size.values > MANY_VALUES ? upToFirstFault(shape, json) : json;
   let parsed = shape.safeParse(cut);
-  // `cut` is the body with each array shortened at its first seemingly invalid item. If it passes anyway,
-  // validate the whole body. This can happen with a union schema, where one alternative accepts an item that
-  // another rejects.
+  // `cut` is a copy of the body in which each array ends at its first item that looked invalid. If the copy
+  // is valid after all, the omitted items are still unchecked, so validate the whole body. With a union
+  // schema, a valid item can look invalid because it fails one alternative.
   if (parsed.success && cut !== json) parsed = shape.safeParse(json);
   if (parsed.success) return parsed.data;
   const { issues } = parsed.error;

@@ -47,8 +47,8 @@ export class Cors {
   readonly #origins: Patterns;
   readonly #any: boolean;
   /**
-   * The CORS headers for origins that are not explicitly listed. `Vary` stops caches from serving such a
-   * response to a listed origin.
+   * The CORS response headers for origins that are not on the allowlist. They include `Vary: Origin`, so that
+   * a cache does not reuse the response for a listed origin, which needs different headers.
    */
   readonly #unnamed: CorsHeaders;
 
@@ -64,20 +64,23 @@ export class Cors {
   }
 
   /**
-   * Returns whether the request comes from a web page whose origin may not make changes. CORS alone only
-   * hides the response: a page can send a simple POST or open a WebSocket without a preflight.
+   * Returns whether the request comes from a web page whose origin is not allowed. The server must reject
+   * such a page's writes itself, because browsers send simple POSTs and WebSocket handshakes without a CORS
+   * preflight.
    *
-   * Non-browser clients send no `Origin`. Neither does an `<img>`, but `Sec-Fetch-Site` reveals it (Fetch
-   * Metadata). The value "same-origin" is trusted even if a proxy rewrote `Host`, because browsers send it
-   * only over TLS and to loopback, where DNS rebinding is impossible.
+   * - Without `Origin`, the client is not a web page, unless `Sec-Fetch-Site` says so, as it does for an
+   *   `<img>`.
+   * - `Sec-Fetch-Site: same-origin` is trusted even if a proxy changed `Host`. DNS rebinding cannot produce
+   *   it, because browsers send it only over TLS and to loopback.
    */
   isForeignPage(headers: IncomingHttpHeaders): boolean {
     return !this.#any && this.#isUnnamedPage(headers);
   }
 
   /**
-   * Returns whether the request's cookie or client certificate may authenticate it. They are ignored for an
-   * origin that is allowed only by `*`, and for a sandboxed page, which any site can create.
+   * Returns whether a request may authenticate with a cookie or client certificate. Browsers attach those
+   * automatically, so a web page must have the node's own origin or an explicitly listed one. Allowing `*` is
+   * not enough. Neither is listing "null", the origin of every site's sandboxed pages.
    */
   takesCookies(headers: IncomingHttpHeaders): boolean {
     if (headers.origin === "null") return headers["sec-fetch-site"] === "same-origin";
@@ -107,9 +110,11 @@ export class Cors {
   }
 
   /**
-   * Returns the CORS response headers for a request. Any origin may read an event stream that is authorized
-   * by a signed `?ticket=` token in its URL. Such a response also allows credentials, because some libraries
-   * always send them, but the server ignores them.
+   * Returns the CORS response headers for a request. Any origin may read an event stream whose URL has a
+   * signed `?ticket=` token.
+   *
+   * That response includes `Access-Control-Allow-Credentials`, because some client libraries always send
+   * cookies and would fail without it. This is safe, because the server uses only the token.
    */
   headersOf(request: RequestHead): CorsHeaders {
     const { origin } = request.headers;
@@ -184,9 +189,12 @@ function nameIn(host: string): string {
 }
 
 /**
- * The allowlist for the `Host` header, which defends against DNS rebinding. In that attack a browser treats
- * the node as the attacker's server, and only `Host` reveals it. IP addresses, `localhost` and the machine's
- * own name are always allowed, because they cannot be rebound.
+ * The allowlist for the `Host` header, which defends against DNS rebinding. In that attack, the attacker
+ * points their domain at this node, so that browsers let their page call it. Such requests have the
+ * attacker's domain in `Host`.
+ *
+ * IP addresses, `localhost` and the machine's own name are always allowed, because an attacker does not
+ * control them.
  */
 export class HostNames {
   readonly #names: Patterns;

@@ -80,9 +80,11 @@ export class Query {
   }
 
   /**
-   * Parses a boolean query parameter, which defaults to false. `alias` is another name for it, such as
-   * `retained` for `retain`, and is read only if `name` is absent. An invalid value under `alias` counts as
-   * false, because older releases accepted such requests.
+   * Parses the boolean query parameter `name`, which defaults to false. If it is absent, the alternative name
+   * `alias` is read, such as `retained` for `retain`.
+   *
+   * An invalid value throws under `name`, but counts as false under `alias`, so that requests which older
+   * releases accepted keep working.
    */
   flag(name: string, alias?: string): boolean {
     const value = this.one(name);

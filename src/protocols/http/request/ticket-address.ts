@@ -9,33 +9,35 @@ import { pathOf, publicPath } from "./topic-path.js";
 const PATH = "/stream";
 const HAS_TICKET = /[?&]ticket(?:[=&]|$)/;
 /**
- * Matches a `ticket` parameter with Jangada's prefix. Other software uses the same parameter name, and its
- * values must be ignored like any unknown parameter.
+ * Matches a `?ticket=` parameter whose value begins like the signed tokens that this broker issues. Other
+ * software also puts `ticket` parameters in URLs, and those must not be mistaken for credentials.
  */
 const HAS_OUR_TICKET = new RegExp(`[?&]ticket=${TICKET_PREFIX}`);
 const HAS_SUBJECT = /[?&](?:topic|presence)=/;
 /**
- * How an event stream's URL begins once the server has verified and removed its signed `?ticket=` token. The
- * query parameters that the token contained are appended to it.
+ * The prefix to which an event stream's URL is rewritten after its signed `?ticket=` token has been verified.
+ * The token's value is removed, and the parameters stored in it are appended, as in `/stream?ticket&topic=a`.
  */
 export const REDEEMED = `${PATH}?ticket&`;
 const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
 /**
- * Returns whether the request opens a stream with a ticket. Authentication and CORS share this check, so a
- * response that any origin may read is never authorized by a cookie.
+ * Returns whether the request is for an event stream that is authorized by a signed `?ticket=` token. For
+ * such a request, CORS allows every origin and authentication ignores cookies. Both must use this same test,
+ * or another site could read a stream with its visitor's cookie.
  */
 export function isTicketAddress({ method, url = "" }: RequestHead): boolean {
   const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS";
   if (!isRead || !HAS_TICKET.test(url) || pathOf(url) !== PATH) return false;
-  // Other software also uses a parameter named `ticket`. So ignore it if its value lacks `TICKET_PREFIX` and
-  // the URL is a complete stream request without it, having `?topic=` or `?presence=`.
+  // Other software also adds `ticket` parameters to URLs. Ignore one that lacks this broker's token prefix,
+  // provided that `?topic=` or `?presence=` already says what to stream.
   return HAS_OUR_TICKET.test(url) || url.startsWith(REDEEMED) || !HAS_SUBJECT.test(url);
 }
 
 /**
- * Throws `login_failed` if a ticket is sent to a route other than `GET /stream`. If it were ignored, the
- * request would seem to work until authentication is enabled.
+ * Throws `login_failed` if a signed `?ticket=` token is sent to any route but `GET /stream`, the only one
+ * that accepts it. Ignoring the token would hide the mistake: the request would succeed while authentication
+ * is disabled, and fail once it is enabled.
  */
 export function assertNoStrayTicket(request: RequestHead): void {
   if (!HAS_OUR_TICKET.test(request.url ?? "") || isTicketAddress(request)) return;

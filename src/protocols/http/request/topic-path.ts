@@ -16,7 +16,7 @@ import {
 import { type ParameterSchemas, Query, type ValuesOf } from "./query.js";
 
 const TOPICS_PREFIX = "/topics/";
-/** The segments that may follow the topic in a path. */
+/** The URL path segments that may follow the topic name, such as `messages` in `/topics/a/messages`. */
 const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set([
   "messages",
   "records",
@@ -53,8 +53,9 @@ export function publicPath({ headers }: Pick<IncomingMessage, "headers">, path: 
 }
 
 /**
- * Returns the still percent-encoded path after `prefix`. Throws `not_found` if the URL percent-encodes part
- * of the prefix: the router accepts that, but slicing by length would give a wrong name.
+ * Returns the part of the URL's path after `prefix`, without decoding it. Throws `not_found` unless the path
+ * literally starts with `prefix`. The router also accepts encoded spellings such as `/%74opics/`, which would
+ * be cut at the wrong place.
  */
 function pathBelow(prefix: string, url: string): string {
   const path = pathOf(url);
@@ -209,11 +210,11 @@ export function withIdInPath(url: string): string {
 }
 
 /**
- * Repairs a URL that names the topic twice, such as `/topics/a/b/messages?topic=a/b`, where a proxy has
- * decoded `a%2Fb` in the path. Clients send both forms in order to support older nodes too.
+ * Restores a topic name that a proxy has altered in the URL's path, using the copy in `?topic=`. For example,
+ * `/topics/a/b/messages?topic=a/b` gets the path `/topics/a%2Fb/messages`. Clients send the name in both
+ * places because older nodes read only the path.
  *
- * The path is rebuilt from `?topic=`. If no proxy rewrite could explain the difference between them, the URL
- * is left unchanged.
+ * The URL is left unchanged if the two names differ in a way that no proxy would cause.
  */
 function withTopicOfQuery(url: string, path: string): string {
   const [topic, another] = new Query(url).all("topic");

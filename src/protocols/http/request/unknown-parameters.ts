@@ -19,8 +19,8 @@ export const UNKNOWN_PARAMETERS_HEADER = "Jangada-Unknown-Parameters";
 const NAMES_MAX = 8;
 const NAME_LENGTH_MAX = 40;
 /**
- * The maximum number of distinct unknown parameters that get their own log rate limit. Further ones share one
- * limit per route, because any client can invent names.
+ * How many distinct unknown query parameters have their log warnings rate-limited separately. Any further
+ * ones share one rate limit per route. A client could otherwise flood the log by inventing new names.
  */
 const MISTAKES_MAX = 100;
 
@@ -126,8 +126,8 @@ export function undeclaredIn(url: string, route: Described): readonly Undeclared
   if (!suspect.test(url)) return NONE;
   const pairs = url.slice(url.indexOf("?") + 1).split("&");
   return pairs.flatMap((pair, nth) => {
-    // Decode without throwing on a malformed percent escape. A route that reads no query parameters accepts
-    // such a URL, and this check must not make it fail.
+    // Decode without throwing on a malformed percent escape. This code only looks for unknown parameters, and
+    // must not fail a request to a route that never reads its query string.
     const [name = "", value] = pair.split("=", 2).map((piece) => unescaped(piece.replaceAll("+", " ")));
     const isKnown = !suspect.test(`&${encodeURIComponent(name)}=${encodeURIComponent(value ?? "")}`);
     return isKnown || pair === "" ? [] : { name, value, isFirst: nth === 0 };

@@ -22,8 +22,8 @@ export class Warnings {
   }
 
   /**
-   * Returns the callback that collects all warnings for one request. It must be used before the response
-   * headers are sent.
+   * Returns a function that logs a warning about a request and adds it to the `Jangada-Warning` header of
+   * `response`. Call that function only before the headers are sent.
    */
   to(response: Pick<WholeResponse, "req" | "setHeader">): Warn {
     const said = new Set<string>();
@@ -34,7 +34,8 @@ export class Warnings {
       if (said.size === WARNINGS_MAX || said.has(warning)) return;
       response.setHeader(WARNING_HEADER, [...said.add(warning)].join(". "));
       const facts = { warning, from: response.req.socket.remoteAddress };
-      // Strip numbers from the log's rate limit key, because a client could vary them endlessly.
+      // Rate-limit the log line by the warning's text without its numbers. A client could otherwise flood the
+      // log by sending a different number in each request.
       this.#log.warn(
         warning.replace(/[\d.]+/g, ""),
         facts,

@@ -58,8 +58,8 @@ export async function commitAccessChanges(
   changes: readonly AccessChange[],
 ): Promise<{ readonly closed: boolean }> {
   const { audit, broker } = context;
-  // Yield between steps so that heartbeats get through: each step takes tenths of a second for a large
-  // document.
+  // Yield to the event loop between the following steps, so that Raft heartbeats are not held up. With many
+  // changes, each step blocks for tenths of a second.
   await systemScheduler.nextTurn();
   assertValid(changes);
   if (changes.length === 0) return { closed: false };

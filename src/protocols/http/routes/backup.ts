@@ -1,6 +1,7 @@
 /**
- * POST /backup streams a backup. It uses POST because browsers then always send `Origin`, which identifies
- * requests from web pages, and because no link or cache can trigger a POST.
+ * POST /backup streams a backup. Web pages must not obtain one, which is why the method is not GET. Browsers
+ * always send `Origin` with a POST, so a page's request can be recognized and rejected. Links and caches
+ * cannot trigger a POST either.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { FastifyReply } from "fastify";
@@ -65,9 +66,9 @@ async function sendBackup(
   try {
     await context.ofMember().backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
-        // An unauthenticated client must not get a backup that contains secrets. Check that only now, when
-        // the backup's contents are fixed, because the cluster's first user may have been added since the
-        // request arrived.
+        // An unauthenticated client must not get a backup that contains secrets, such as the key that signs
+        // login cookies. Check only now that the backup's contents are fixed. Adding the cluster's first user
+        // creates that key, which may have happened since the request arrived.
         if (isUnauthenticated && broker.state.access.key !== "")
           throw new JangadaError("login_required", NO_UNAUTHENTICATED);
         if (isUnauthenticated && hasExposedSecrets(context, request))
@@ -87,11 +88,10 @@ async function sendBackup(
 }
 
 /**
- * Returns whether a backup could reveal a webhook's or bridge's secrets to another machine: one of them is
- * configured, and the request came through a port that other machines can reach.
+ * Returns whether a backup could reveal the credentials of a webhook or bridge to another machine. That is
+ * the case if one is configured, and the request came through a port that other machines can reach.
  *
- * With authentication disabled, only the local administrator may configure them on such a node, so nobody
- * else may back them up.
+ * Even with authentication disabled, only an administrator on the node's own machine may then take a backup.
  */
 function hasExposedSecrets(context: HttpContext, request: IncomingMessage): boolean {
   return (

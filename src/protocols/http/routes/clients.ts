@@ -93,8 +93,8 @@ async function disconnectMqtt(
   request: IncomingMessage,
   clientId: string,
 ): Promise<boolean> {
-  // `kick` disconnects both MQTT clients and event streams by id. Skip it if this process has an event stream
-  // with this id but no such MQTT client, because the stream must stay open.
+  // `kick` cannot be told whether an id means an MQTT client or an event stream. Do not call it if, in this
+  // process, only an event stream has this id, because it would close that stream by mistake.
   const mayKick =
     !context.streams.has(clientId) ||
     context.monitoring.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
@@ -136,8 +136,8 @@ export const clientRoutes: readonly Route[] = [
       const permissions = await requestPermissionsOf(context, request);
       const processes = nodeClients.processes();
       const asked = processes.size;
-      // List clients that only publish over HTTP only if `?sort=` is given. The default list thus contains
-      // only connections that an operator can disconnect.
+      // HTTP publishers are listed only if the request has `?sort=`. They cannot be disconnected, and the
+      // default list shows only clients that can.
       const { rows, next } =
         sort === undefined || sort === "id"
           ? await pageByKey(nodeClients, query, sort === "id", processes)
@@ -179,8 +179,8 @@ export const clientRoutes: readonly Route[] = [
     response: NO_CONTENT,
     errors: ["not_found", ...WRITE_ERRORS],
     async handle({ params: { id }, query: { edge, node }, request }, context) {
-      // If an event stream and an MQTT client have the same id, disconnect the stream. MQTT clients choose
-      // their own ids, so one could otherwise shield a stream by copying its id.
+      // If an event stream and an MQTT client have the same id, prefer to disconnect the stream. MQTT clients
+      // choose their own ids, so one could otherwise copy a stream's id and be disconnected in its place.
       const isEnded =
         (edge !== "mqtt" && (await disconnectStream(context, id, node))) ||
         (edge !== "sse" && (await disconnectMqtt(context, request, id)));

@@ -12,8 +12,8 @@ import { countSchema, type Route, route, UNLIMITED } from "./route.js";
 
 const MEMBER_ID = /^[1-9][0-9]{0,14}$/;
 /**
- * The maximum length of the tag that identifies a data directory. Real tags are a few hexadecimal digits; the
- * limit keeps long client input out of the log.
+ * The maximum length accepted for the identifier of a member's data directory. Real identifiers are a few
+ * hexadecimal digits. The limit stops a client from getting a long string written to the log.
  */
 const TAG_LENGTH_MAX = 64;
 /** The errors that any membership change can return, because it is committed through the Raft log. */

@@ -1,6 +1,6 @@
 /**
- * The /consumers routes, which list, create, update and delete consumers. The routes for workers are in
- * pull.ts.
+ * The /consumers routes, which list, create, update and delete consumers. The routes with which clients pull
+ * and acknowledge a consumer's messages are in pull.ts.
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -51,9 +51,12 @@ function existing(consumer: Consumer | undefined, name: string): Consumer {
 }
 
 /**
- * Throws unless the client may set the new webhook or bridge destination, and its URLs are allowed. Without
- * this check, any client of a node without authentication could make it call internal addresses, or learn a
- * secret.
+ * Throws unless the client may change a consumer's webhook or bridge destination from `before` to `after`,
+ * and the new URLs are allowed.
+ *
+ * If authentication is disabled and other machines can reach the node, only an administrator on the node's
+ * machine may do so. Anyone could otherwise make the node call internal services, or obtain a destination's
+ * secrets.
  */
 async function assertMaySet(
   context: HttpContext,
@@ -71,9 +74,9 @@ async function assertMaySet(
 }
 
 /**
- * Creates or updates a consumer with optimistic concurrency. `make` computes the new settings from the
- * current consumer, and is called again if another update commits first. This node has already caught up with
- * the leader while authorizing the request.
+ * Creates or updates a consumer. `make` computes the new settings from the current ones, and is called again
+ * if a concurrent update commits first. No read barrier is needed here, because authorizing the request has
+ * already made this node catch up with the leader.
  */
 async function change<Made extends Change>(
   context: HttpContext,

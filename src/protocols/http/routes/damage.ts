@@ -63,8 +63,8 @@ export const damageRoutes: readonly Route[] = [
     errors: ["give_up_refused", "upgrade_pending", "no_leader"],
     handle({ body: { nodeId, path, messages }, request }, { audit, ofMember }) {
       audit.note(request, [`give up ${messages} messages of ${path} at node ${nodeId}`]);
-      // Give up on the corrupt file only if this is the node that the request names. A load balancer may have
-      // sent the request to another node, which has a file of the same name.
+      // Declare the corrupt file's messages lost only if the request names this node. A load balancer may
+      // have routed it to the wrong node, which could have a file of the same name.
       if (nodeId !== ofMember().damage.report().nodeId)
         throw new JangadaError("give_up_refused", "this is another node: use the damaged node's own address");
       return ofMember().damage.giveUp(path, messages);

@@ -26,8 +26,8 @@ import {
 
 type DueOrderKey = Pick<DelayedView, "dueMs" | "number">;
 /**
- * A delayed message with its sort key. The due time is copied, because the original changes if the message is
- * published during the scan.
+ * A delayed message found for a listing, with a copy of its sort key. The message's own `dueMs` changes when
+ * it is published, which would break the order if that happened while the list is being built.
  */
 type Found = DueOrderKey & { readonly waiting: DelayedView };
 
@@ -67,8 +67,8 @@ function parseCursor(cursor: string | undefined): DueOrderKey {
 }
 
 /**
- * Returns the first `limit` delayed messages that sort after `after` by due time, in topics that the client
- * may read or write.
+ * Returns one page of up to `limit` delayed messages, ordered by due time. `after` is the sort key at which
+ * the previous page ended. Only topics that the client may read or write are included.
  */
 async function firstAfter(
   { broker, gate }: RouteContext,

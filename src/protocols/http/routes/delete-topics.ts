@@ -18,8 +18,9 @@ import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 const LISTED_PER_STEP = 1_000;
 const DELETED_PER_STEP = 500;
 /**
- * The pause between batches of a bulk topic deletion. Each time the state is saved to disk, all deletions
- * since the last save are written in one turn of the event loop. The pause limits them to a few thousand.
+ * The pause between batches when topics are deleted in bulk. Each periodic save of the state blocks the event
+ * loop while it writes all deletions since the previous save. The pause keeps that short, by allowing only a
+ * few thousand deletions between saves.
  */
 const STEP_PAUSE_MS = 40;
 const NAMES_SHOWN = 10;
@@ -65,8 +66,9 @@ export const deleteTopicsRoute: Route = route({
     const topics = await topicsWith(broker, prefix);
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
     audit.note(request, [`${preview ? "preview" : "delete"} ${all}`]);
-    // After the existing topics, delete a wildcard name that stands for every topic with this prefix. It
-    // covers topics that no longer exist, but whose payloads may still be stored in consumers' dead letters.
+    // Finish by deleting a wildcard name that matches the whole prefix. Consumers keep copies of failed
+    // messages (dead letters), even from topics that no longer exist. Those topics are not in the list, so
+    // only the wildcard removes their copies.
     const names = [...topics.map(({ name }) => name), prefix + ANY_SUFFIX];
     for (let done = 0; !preview && done < names.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);

@@ -46,8 +46,9 @@ function linkPrefixOf({ asked }: FilterSet): string {
 }
 
 /**
- * Calls `read` with the part of the filters that the client may read, and repeats the call if a permission
- * was revoked meanwhile. Throws the same authorization errors as opening a stream.
+ * Narrows the topic filters in `asked` to the topics that the client may read, and calls `read` with the
+ * result. Starts over if the client loses access to any of them during the read. Throws an authorization
+ * error if a filter matches no readable topic.
  */
 export async function readWithinPermissions<Result>(
   { gate, guard }: HttpContext,
@@ -120,8 +121,8 @@ async function retained(
 const BOTH_ROUTES = {
   method: "GET",
   tag: "messages",
-  // No topic permission is required here, because the handlers restrict the filters to what the client may
-  // read.
+  // Require only that the client may use this node. Read permissions are enforced by the handlers, which
+  // narrow the requested topic filters to what the client may read.
   requires: "admission",
   before: (request: IncomingMessage) => void acceptedType(request),
 } as const;

@@ -113,8 +113,8 @@ function reading(context: HttpContext, { handler }: RouteOptions, requirement: R
 
 /**
  * Wraps a route handler so that an edge node authorizes each request before forwarding it to a cluster
- * member. That member checks again and writes the audit log. Its check alone is not enough, because
- * authentication may be enabled only on the edge node.
+ * member. The member authorizes it too, and writes the audit log. The edge node cannot rely on that, because
+ * the member may have authentication disabled.
  */
 function passing(context: HttpContext, { handler }: RouteOptions, requirement: Requirement): Handler {
   return async function (request, reply) {

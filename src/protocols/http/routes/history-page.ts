@@ -105,7 +105,10 @@ export function pageText(
  */
 const JSON_GROWTH = 1.5;
 
-/** Returns the estimated size of a page in bytes. The actual size is counted when the page is sent. */
+/**
+ * Estimates the response size for a page of up to `limit` stored messages, so that memory can be reserved
+ * before reading them. `storedBytes` is the total size of the topic's messages, if known.
+ */
 export function pageBytes(
   { payloadBytesMax }: HttpContext,
   limit: number,
@@ -115,13 +118,15 @@ export function pageBytes(
 }
 
 /**
- * Returns an object that reads one topic's stored messages. `limit` is the number of messages per page. Look
- * up `topic` in the same turn of the event loop, or it may be unaware of messages that were published since.
+ * Returns an object that reads one topic's stored messages, in pages of `limit` messages.
+ *
+ * The caller must have looked up `topic` in this turn of the event loop. An outdated `topic.newestPosition`
+ * would make the read miss the latest messages.
  */
 export function topicSource(context: HttpContext, topic: TopicView, limit: number): HistorySource {
   const { broker } = context;
-  // An edge node does not know how many bytes a topic has stored, and shows it as having no messages. Treat
-  // the size as unknown then, so that memory for a full page is reserved.
+  // On an edge node, which stores no messages, a topic reports zero messages even if some were published.
+  // Treat its size as unknown in that case, so that enough memory for a full page is reserved.
   const storedBytes = topic.messages === 0 && topic.newestPosition > 0 ? undefined : topic.bytes;
   return {
     filters: new FilterSet([{ filter: topic.name, qos: 0 }]),

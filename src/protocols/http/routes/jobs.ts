@@ -1,4 +1,7 @@
-/** Routes under /consumers/NAME that list failed jobs, and redrive or discard them. */
+/**
+ * Routes under /consumers/NAME that list the messages that a consumer has failed to process, and retry or
+ * discard them.
+ */
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
@@ -23,7 +26,10 @@ import { cursorOfKey, keyOfCursor, nextCursor, type PageRequest, pageQuery } fro
 import { type Call, countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
-/** The maximum number of jobs per page. It is low because one job can take 20 KB as JSON. */
+/**
+ * The maximum number of a consumer's failed messages that one page lists. It is low because each can take 20
+ * KB as JSON.
+ */
 const PAGE_JOBS_MAX = 200;
 const ACT_ERRORS = ["consumer_not_found", "upgrade_pending", ...WRITE_ERRORS] as const;
 
@@ -82,7 +88,8 @@ function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
     tag: "consumers",
     summary,
     requires: "admin",
-    // Limit concurrency, because searching for the job holds a page of dead letters in memory.
+    // Limit concurrent requests to save memory. Each one loads a page of the consumer's dead letters while it
+    // searches for the requested message.
     atOnce: limits.httpReadsAtOnce,
     params: jobParams,
     response: { status: 200, description: "The job as it was before this request.", body: jobSchema },

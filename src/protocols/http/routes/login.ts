@@ -43,9 +43,11 @@ const IDENTITY_RESPONSE = {
 const AUTHENTICATION_ERRORS = ["invalid_request", "login_failed", "rate_limited", "overloaded"] as const;
 
 /**
- * The warning added to the login response when the calling page is on another site, so that the browser will
- * not send the cookie. The login still succeeds, because the page may only want to verify a password. The
- * warning is also sent with authentication disabled, so that developers see it early.
+ * The warning in the login response for a web page on another site. Browsers do not send the login cookie
+ * with such a page's requests.
+ *
+ * The login still succeeds, because the page may only want to verify a password. The warning is sent even
+ * while authentication is disabled, so that developers see it early.
  */
 const CROSS_SITE = {
   warning:
@@ -98,7 +100,8 @@ async function logIn(
 async function logOut(context: HttpContext, { headers }: IncomingMessage): Promise<void> {
   const { access, clusterVersion } = context.broker.state;
   const identity = readCookie(cookieValue(headers.cookie ?? "", cookieName(access.key)) ?? "", access.key);
-  // Skip the revocation if there is no valid cookie, or if older members could not decode the command.
+  // There is nothing to revoke without a valid cookie. Also skip revoking it while some cluster members run a
+  // release that does not know the `log-out` command.
   if (identity?.cookie === undefined || clusterVersion < REVOCATIONS_SINCE) return;
   const { user, cookie, expiresAtMs } = identity;
   if (expiresAtMs <= context.gate.nowMs() || access.logouts.has(identity)) return;
@@ -176,7 +179,8 @@ export const loginRoutes: readonly Route[] = [
     errors: ["invalid_request", ...WRITE_ERRORS],
     before: assertTakesCookies,
     async handle({ request, reply }, context) {
-      // Set the header on the raw response, so that an error response also clears the cookie.
+      // Clear the cookie even if revoking it fails. Set the header on Node's response object for that,
+      // because error responses drop the headers set on Fastify's reply.
       reply.raw.setHeader(
         "Set-Cookie",
         setCookie(request, cookieName(context.broker.state.access.key), "", 0),

@@ -98,7 +98,8 @@ export function addPageRoutes(app: FastifyInstance): Iterable<string> {
   for (const [path, page] of byPath) {
     if (path.startsWith(ASSETS)) continue;
     app.get(path, options(), (request, reply) => send(page, request, reply));
-    // Redirect to the path without a trailing slash, which would break the page's relative URLs.
+    // Redirect `/page/` to `/page`. With the trailing slash, the page's relative URLs would resolve to the
+    // wrong directory.
     if (path !== "/") app.get(`${path}/`, options(), (_request, reply) => reply.redirect(`..${path}`, 308));
   }
   return byPath.keys();

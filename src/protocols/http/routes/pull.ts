@@ -1,4 +1,4 @@
-/** The routes with which workers pull a consumer's messages and acknowledge them. */
+/** The HTTP routes with which clients pull a consumer's messages and acknowledge them. */
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";

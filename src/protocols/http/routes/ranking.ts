@@ -16,7 +16,10 @@ type Measure = (visit: (key: string, value: number) => void) => Promise<void>;
 
 type RankedRow = { readonly key: string; readonly value: number };
 
-/** The keys and sort values of all rows, stored as parallel arrays so that a row takes only 16 bytes. */
+/**
+ * A snapshot for sorting a paginated list: each row's key, and the number by which it is sorted. Using
+ * parallel arrays instead of objects keeps a row to 16 bytes.
+ */
 type SortValues = { readonly keys: string[]; readonly values: number[] };
 
 const CURSOR = /^([\da-f-]{36}) (\d{1,16}) (.*)$/s;
@@ -40,7 +43,8 @@ export const lagFields = {
 };
 
 /**
- * Returns the schema of `?sort=`. `orders` has the list's default order first, then its sortable statistics.
+ * Returns the schema of a list route's `?sort=` parameter. `orders` holds the accepted values: first the
+ * default order, then the statistics by which the list can be sorted.
  */
 export function sortBy<const Order extends string>(orders: readonly Order[]): z.ZodType<Order | undefined> {
   return z

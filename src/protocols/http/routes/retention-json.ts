@@ -37,8 +37,8 @@ export const ruleBody = z
   });
 
 /**
- * Parses a maximum age into milliseconds. An ambiguous duration is rejected, because an age that is too short
- * deletes messages permanently.
+ * Parses a retention rule's maximum message age into milliseconds. It rejects ambiguous values such as `1M`,
+ * because reading a month as a minute would permanently delete messages.
  */
 function ageMsOf(age: string): number {
   if (/^for ?ever$/i.test(age)) return Number.POSITIVE_INFINITY;

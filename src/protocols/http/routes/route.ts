@@ -63,12 +63,14 @@ export interface RouteContext extends HttpContext {
   readonly rankings: Readonly<Record<"topics" | "sessions" | "clients", Ranking>>;
   readonly tree: { readonly selections: Selections; readonly values: LastValues };
   readonly backups: { running: number };
-  /** The queue that limits this route's concurrent requests, or `null` if its `atOnce` is unlimited. */
+  /** The queue that limits this route's concurrent requests, or `null` if the route has no such limit. */
   readonly turns: RequestQueue | null;
   /**
-   * The queues that process large request bodies one at a time. Administrative routes have a separate queue.
-   * A slow import of access rules could otherwise delay consumers' acknowledgements until their messages are
-   * redelivered.
+   * Two queues, each of which handles one request with a large body at a time: one for administrative routes,
+   * and one for all others.
+   *
+   * With a single queue, a slow import of access rules could hold up a batch of acknowledgements for so long
+   * that the messages would be redelivered.
    */
   readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", RequestQueue>>;
   readonly historyReads: HistoryReads;
@@ -93,8 +95,10 @@ export interface RouteResponse<Body extends Content | undefined = Content | unde
 }
 
 /**
- * A route without its handler. A schema with `.meta({ id })` becomes a component of that name in
- * /openapi.json, and a type of that name in generated clients. Every JSON body needs one.
+ * The declaration of an HTTP route, without its handler.
+ *
+ * Give the schema of every JSON body a name with `.meta({ id })`. That name is used for it in /openapi.json
+ * and in generated clients.
  */
 export interface Operation {
   readonly operationId: string;
@@ -121,9 +125,11 @@ export interface Operation {
   readonly params?: ParameterSchemas;
   readonly query?: ParameterSchemas;
   /**
-   * Whether a route that changes state accepts unknown query parameters. Set it for routes that devices and
-   * consumers call routinely, because they may add their own. A parameter whose name suggests a restriction,
-   * a precondition or a dry run is still rejected.
+   * Whether this route tolerates unknown query parameters, which routes that change state normally reject.
+   * Set it for routes that devices and applications call routinely, since those often add parameters of their
+   * own.
+   *
+   * A parameter that seems meant to restrict the change, such as `?dryRun=`, is still rejected.
    */
   readonly isLenient?: boolean;
   /**
@@ -141,8 +147,10 @@ export interface Operation {
 }
 
 /**
- * An operation with its handler. Management routes are built by `route`. Stream routes implement `serve`
- * directly, so their schemas are only documentation and validate nothing.
+ * An HTTP route's declaration together with its handler, `serve`.
+ *
+ * Most are created by `route()`, which validates requests against the declared schemas. Event stream routes
+ * implement `serve` by hand, and their schemas only document the API.
  */
 export interface Route extends Operation {
   readonly atOnce?: number;
@@ -189,8 +197,9 @@ interface Declaration<
   Sent extends Content | undefined,
 > extends Omit<Route, "responses" | "serve"> {
   /**
-   * The maximum number of concurrent requests. Defaults to `limits.httpReadsAtOnce` for a GET that requires
-   * authorization, because its response may grow with the state, and to `UNLIMITED` otherwise.
+   * The maximum number of requests that this route handles concurrently. For a GET that requires
+   * authorization, the default is `limits.httpReadsAtOnce`, because responses such as topic lists can take
+   * much memory. For other routes it is `UNLIMITED`.
    */
   readonly atOnce?: number;
   /** Returns the limit on the number of entries in the JSON body. Defaults to `limits.bodyEntriesMax`. */
@@ -213,8 +222,9 @@ interface Declaration<
 }
 
 /**
- * The `atOnce` value that disables a route's concurrency limit. Use it for a route that mostly waits, and
- * whose response is small or has its memory reserved by `ResponseBudget.make`.
+ * Lets a route handle any number of requests concurrently, when given as its `atOnce`. Use it for a route
+ * that spends most of its time waiting. To keep memory bounded, its responses must be small or built with
+ * `ResponseBudget.make`.
  */
 export const UNLIMITED = Number.POSITIVE_INFINITY;
 
@@ -275,9 +285,11 @@ export function route<
       };
       const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
       if (turns.length === 0) return work();
-      // For a linearizable read, catch up with the leader before taking a concurrency slot, so that this wait
-      // does not block reads that need no leader. Skip this if there is a pagination cursor: the handler
-      // validates the cursor first, and then catches up itself.
+      // For a linearizable read, catch up with the leader before entering the route's queue. Waiting for the
+      // leader inside the queue would hold up local reads too.
+      //
+      // With a pagination cursor, leave the wait to the handler, which can then reject an invalid cursor
+      // first.
       if (!("cursor" in call.query && call.query["cursor"])) await awaitConsistency(context, call.query);
       return inTurn(context, reply, turns, async () => {
         // Check the admin permission again, because it may have been revoked while the request was queued.

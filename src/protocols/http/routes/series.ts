@@ -245,8 +245,8 @@ interface Listed {
 /**
  * Reads one time series for each combination of topic and field, and serializes them as JSON or CSV.
  *
- * All series use the same interval between points. Unless the client chose one, it starts at `leastStepMs`.
- * If a series needs a longer interval, the earlier series are read again with it.
+ * All series must have the same interval between points. Unless the client chose one, `leastStepMs` is tried
+ * first. If that gives a series too many points, all are read again with a longer interval.
  */
 async function listOf(
   call: SeriesCall,
@@ -303,8 +303,8 @@ async function seriesList(
 
 const BOTH_ROUTES = {
   method: "GET",
-  // Disable the per-route concurrency limit. The time series handlers validate a request first, and only then
-  // queue it in `seriesTurns`.
+  // The time series handlers limit their own concurrency with the `seriesTurns` queue. They validate a
+  // request before queueing it, so an invalid one fails without waiting.
   atOnce: UNLIMITED,
   tag: "messages",
 } as const;

@@ -154,8 +154,8 @@ export const sessionRoutes: readonly Route[] = [
       const { rows, next } = await (isByLag ? pageByLag : pageByAge)(context, query);
       const counted = await context.monitoring.overview.lags.ofSessions(rows);
       const sessions = rows.map((session) => sessionJson(counted, session, context.broker.state.calendar));
-      // Sort this page's sessions by lag again. The page was chosen by older, rougher lag values, whose order
-      // may differ from the values just counted for the response.
+      // Sort this page's sessions by their current backlog of messages (`lag`). The sessions were selected by
+      // earlier estimates of it, so the numbers in the response could otherwise appear out of order.
       return { sessions: isByLag ? sessions.sort((one, other) => other.lag - one.lag) : sessions, next };
     },
   }),

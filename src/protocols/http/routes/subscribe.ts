@@ -36,8 +36,8 @@ import type { Route, RouteContext } from "./route.js";
 import { topicNamed } from "./topics.js";
 
 /**
- * Throws `topic_not_found` for a missing topic if auto-creation is off, because the stream could wait
- * forever.
+ * Throws `topic_not_found` if an event stream names a topic that does not exist, unless topics are created
+ * automatically. Publishing would not create the topic, so the client could wait for messages forever.
  */
 async function assertTopicsExist(context: HttpContext, filters: FilterSet): Promise<void> {
   if (context.autoCreate) return;
@@ -49,8 +49,9 @@ async function assertTopicsExist(context: HttpContext, filters: FilterSet): Prom
 }
 
 /**
- * Throws `not_ready` if this node cannot serve reads. A missing leader is no reason to reject a stream,
- * because a browser's `EventSource` never reconnects after an error response.
+ * Throws `not_ready` if this node cannot read messages for an event stream. It does not throw merely because
+ * there is no leader. An error would turn that temporary outage into a permanent one, since a browser's
+ * `EventSource` never reconnects after an error response.
  */
 function assertReadable({ broker }: HttpContext): void {
   const readiness = broker.readiness();
@@ -225,8 +226,9 @@ async function begin(
     admit((identity) => withStreamQuota(gate, identity, asked.filters, () => work(identity)));
   const wanted = asked.presence;
   if (wanted === null) return void (await admitWithinQuota((identity) => openAs(identity, asked, null)));
-  // Choose the stream's start position before announcing that its client is online. Other clients may publish
-  // in response before the stream is open, and it must not miss those messages.
+  // Fix the event stream's start position before announcing that its client is online. Other clients may
+  // react to the announcement by publishing, even before the stream is open. Starting from here ensures that
+  // those messages are delivered.
   const plan = asked.start === "live" ? startingAfter(asked, broker.head) : asked;
   const presence = await admitWithinQuota((identity) => {
     // Reserve the user's connection and subscription quota before announcing that the client is online. A

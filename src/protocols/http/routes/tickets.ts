@@ -1,6 +1,6 @@
 /**
- * POST /tickets exchanges credentials for the signed URL of one stream, which a page on any site can open
- * with `EventSource`.
+ * POST /tickets gives an authenticated client a signed URL for one event stream. A web page on any site can
+ * open that URL with `EventSource`, without needing other credentials.
  */
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
@@ -67,9 +67,11 @@ function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketSc
 }
 
 /**
- * Prepares the cluster for issuing a ticket, by creating the signing key if it has none yet. Throws
- * `upgrade_pending` unless all members support tickets: an older member would reject the URL, and the browser
- * would not retry.
+ * Makes sure that the cluster can issue signed event stream URLs (tickets), by creating the signing key if
+ * there is none yet.
+ *
+ * Throws `upgrade_pending` unless all members support such URLs. An older member would respond with an error,
+ * after which a browser stops reconnecting.
  */
 async function prepareCluster(context: HttpContext): Promise<void> {
   const { broker, guard } = context;

@@ -70,7 +70,8 @@ export const topicRoutes: readonly Route[] = [
     requires: "admin",
     isLenient: true,
     body: z
-      // The handler validates the name, not the schema, because an invalid name has its own error code.
+      // Accept any string as the topic name here. The handler validates it, so that a bad name fails with
+      // `invalid_topic` rather than the generic `invalid_request`.
       .strictObject({ name: z.string().meta({ minLength: 1 }), retention: retentionSchema.optional() })
       .meta({ id: "NewTopic" }),
     response: {

@@ -13,8 +13,11 @@ import { isCacheBuster, nearestParameter, undeclaredIn } from "../request/unknow
 import type { Operation } from "./route.js";
 
 /**
- * Matches conditional and dry-run headers, except `If-Modified-Since` and `If-Range`. RFC 9110 (13.1.3,
- * 13.1.5) requires ignoring those two on a write, and some libraries send the first as a cache buster.
+ * Matches request headers that a write must not silently ignore, because they ask for a precondition (`If-*`)
+ * or a dry run.
+ *
+ * `If-Modified-Since` and `If-Range` do not match, because RFC 9110 (13.1.3, 13.1.5) says to ignore them on a
+ * write. Some libraries also send `If-Modified-Since` just to bypass caches.
  */
 const GUARD_HEADER = /^(?:x-|jangada-)?(?:if(?!-modified-since$|-range$)(?:-|$)|dry-?run$)/;
 
@@ -33,13 +36,15 @@ const IGNORABLE_PARAMETER =
 const CONSENT = /^(?:force|yes|confirm(?:ed)?)=(?:true|yes|1|)$/i;
 
 /**
- * Matches cache-busting parameters that have no value. Other parameters without a value may come from an
- * unescaped `&`, such as the `T` in `?prefix=AT&T`.
+ * Matches the names of query parameters that have no value and clearly only serve to bypass caches, such as
+ * `&1712345678`. They are safe to ignore. Other names without a value are not: the `T` in `?prefix=AT&T`
+ * shows that the prefix was cut short by an unescaped `&`.
  */
 const BARE_BUSTER = /^(?:\d{6,}|0\.\d+)$|cache|bust/i;
 
 /**
- * Matches bodies that count as empty, such as `{}` and `null`, which many clients send with every request.
+ * Matches request bodies that carry no information, such as `{}` and `null`. Routes that take no body accept
+ * these, because many clients send one with every request.
  */
 const NO_BODY = /^\s*(?:\{\s*\}|null|""|)\s*$/;
 
@@ -50,8 +55,9 @@ function refuse(cause: string, remedy: string): never {
 }
 
 /**
- * Throws `invalid_request` if a request that changes state has a header, parameter or body that the route
- * would unsafely ignore. Pass `body` if it has already been read.
+ * Throws `invalid_request` if a write request has a header, parameter or body that its route does not
+ * support, unless that is harmless to ignore. The client may have meant it to restrict the change. Pass
+ * `body` if it has already been read.
  */
 export function assertNoUndeclaredInput(request: RequestHead, operation: Operation, body?: unknown): void {
   if (isReading(operation.method)) return;
@@ -120,8 +126,8 @@ function isWholeBuster(name: string, value: string | undefined, isFirst: boolean
 }
 
 function isGuard({ headers }: RequestHead, operation: Operation, name: string, value = ""): boolean {
-  // Treat `?version=` as a precondition only if its value is a message version. Any other value is probably
-  // the sender's firmware version.
+  // Treat `?version=` as an attempted precondition only if its value looks like a message's ETag. Other
+  // values are harmless, and probably just report a device's firmware version.
   if (name === "version") return versionIn(value) !== null;
   if (name === "topic" || isGuardName(name)) return true;
   // On a conditional write, reject an unknown parameter that probably meant `?expires=`, such as `?ttl=30`.

@@ -163,9 +163,11 @@ export const userRoutes: readonly Route[] = [
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
-      // Throw if the user does not exist, unless the request blocks that user. Users who authenticate with a
-      // token may have no record, so blocking creates one. That is not allowed while authentication is
-      // disabled, because a record for a mistyped name would enable it.
+      // Throw if the user is not stored, unless the request blocks that user. Users who log in with a token
+      // need not be stored, so blocking one adds it.
+      //
+      // Always throw for an unknown user while authentication is disabled. Adding the first user enables
+      // authentication, which a mistyped name must not do.
       if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
       const fields = {
         ...(secret === undefined ? {} : { password: secret.hash }),

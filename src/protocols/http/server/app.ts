@@ -134,8 +134,8 @@ export class RouteTable {
   }
 
   /**
-   * Removes the extra leading and trailing slashes that come from joining URLs. Below /topics/ a trailing
-   * slash stays, because it may end a topic name.
+   * Removes stray slashes from both ends of a URL's path, as in `//metrics/`. Clients produce them by
+   * concatenating URLs. A trailing slash under `/topics/` is kept, because it may be part of the topic name.
    */
   withoutSlashes(url: string): string {
     const tidy = url.startsWith("//") ? url.replace(/^\/+/, "/") : url;
@@ -207,7 +207,8 @@ function createApp(context: HttpContext): FastifyInstance {
       // Disable Fastify's query parser, because the routes use a stricter one.
       querystringParser: () => ({}),
     },
-    // Supply stub compilers, so that Fastify does not load its own and the bundle can omit them.
+    // Replace Fastify's JSON Schema compilers with stubs, since the routes validate with zod. Fastify then
+    // never loads its compiler packages, so the build can leave them out.
     schemaController: {
       compilersFactory: {
         buildValidator: (() => () => () => true) as never,
@@ -368,8 +369,9 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
-    // Under heavy publish load, history pages are normally read one at a time. An edge node may read several,
-    // because it fetches them from a cluster member and mostly waits for the network.
+    // Set how many reads of stored messages may run at once while the publish rate is high. Normally it is
+    // one, to leave CPU time for publishers. An edge node allows more, because its reads mostly wait for a
+    // cluster member to send the messages.
     historyReads: new HistoryReads(
       broker,
       clock,
@@ -424,9 +426,9 @@ function addressProblem(routes: RouteTable, request: RequestHead): HttpProblem |
 }
 
 /**
- * Tries to handle a publish request that bypassed Node's HTTP server, and returns whether it did. Unknown
- * query parameters are logged only if it did. Otherwise the request is routed normally, and they would be
- * logged twice.
+ * Tries to handle a publish request that bypassed Node's HTTP server. Returns false if that server must
+ * handle it after all. Unknown query parameters are not logged in that case, because the normal route will
+ * log them.
  */
 function takePublish(
   { unknownParameters }: HttpContext,

@@ -49,9 +49,11 @@ function problemOfClientError(code: string | undefined): HttpProblem {
 }
 
 /**
- * Returns whether the connection has a pending response, in which case a parser error must not be written to
- * the socket. The error could land in the middle of a stream, or be mistaken for that response, so that a
- * publish that later commits would appear rejected.
+ * Returns whether a connection's latest `response` is still pending. If so, no error about malformed input
+ * may be written to the socket.
+ *
+ * The error could land in the middle of that response, or be mistaken for it. A client could then believe
+ * that a successful publish was rejected.
  */
 function isBusy(response: ServerResponse | undefined): boolean {
   if (response === undefined || response.writableFinished) return false;
@@ -62,8 +64,8 @@ function isBusy(response: ServerResponse | undefined): boolean {
 }
 
 function isUploading(response: ServerResponse): boolean {
-  // A pipelined request that waits behind others does not count as uploading, because Node may not have
-  // started reading its body.
+  // Exempt a pipelined request from the upload timeout while it waits behind earlier requests. Node may not
+  // be reading its body yet, so the lack of progress is not the client's fault.
   const isWaiting = response.socket === null && !response.writableFinished;
   return !response.req.complete && !isWaiting;
 }
@@ -76,7 +78,8 @@ export class Connections {
   readonly #newest = new WeakMap<Duplex, ServerResponse>();
   readonly #refused = new WeakSet<Socket>();
   /**
-   * The responses that `closeIdle` found still being sent. Each one's connection is closed when it finishes.
+   * The responses whose connection will be closed as soon as they are fully sent. `closeIdle` adds them,
+   * instead of cutting them off.
    */
   readonly #last = new WeakSet<ServerResponse>();
 

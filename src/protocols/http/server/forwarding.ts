@@ -37,8 +37,9 @@ interface ForwardedClient extends ForwardedRequest {
   readonly login: Identity;
   readonly address: string | undefined;
   /**
-   * When the edge node forwarded the request, on the cluster's replicated clock. The receiver uses it to drop
-   * writes that arrive too late. Edge nodes at cluster version 6 omit it.
+   * The time at which the edge node forwarded the request, by the cluster's shared clock. The receiving
+   * member drops a write that was delayed too long, because it could undo a newer change. Older edge nodes
+   * (cluster version 6) omit this field.
    */
   readonly passedAtMs?: number;
 }
@@ -93,7 +94,8 @@ export async function forwardToMember(
   };
   const response = reply.hijack().raw;
   response.writeHead(memberResponse.statusCode ?? 502, headers);
-  // On an error, `pipeline` destroys the response, so that a truncated backup does not look complete.
+  // Relay the cluster member's response body to the client. If that fails midway, `pipeline` aborts the
+  // response, so the client cannot mistake a partial body, such as a backup, for a complete one.
   await pipeline(memberResponse, response).catch(() => undefined);
 }
 

@@ -40,7 +40,8 @@ export interface Http2Options extends HttpConnectionOptions, Pick<HttpContext, "
 
 const SESSION_OPTIONS: ServerOptions = {
   maxSessionMemory: limits.http2SessionBytesMax / 2 ** 20,
-  // Allow as many headers as Node does in HTTP/1.1. In HTTP/2, browsers send each cookie as a separate field.
+  // Allow as many headers as Node does in HTTP/1.1. Its lower HTTP/2 default is easily exceeded, because
+  // browsers send each cookie as a separate header there.
   maxHeaderListPairs: 2_000,
   settings: {
     maxConcurrentStreams: limits.http2StreamsMax,
@@ -115,7 +116,8 @@ class Http2Connection {
     this.#isOverLimit = connections.open > shared.connectionsMax;
     this.#creditAtMs = clock.monotonicMs();
     this.#cancelTimer = clock.after(shared.headersTimeoutMs, this.#closeIfIdle);
-    // Close the socket when the client closes its side, because HTTP/2 needs frames in both directions.
+    // Close the socket when the client stops sending. A half-closed connection is useless in HTTP/2, where
+    // the client must send frames even to keep receiving.
     socket.allowHalfOpen = false;
     socket.once("close", () => {
       this.#cancelTimer();
@@ -177,8 +179,8 @@ class Http2Connection {
     metrics.refused("overloaded");
     log.warn("http2-flood", { address: this.#socket.remoteAddress }, FLOODED);
     this.#session.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-    // Destroy the session only after this turn of the real event loop, at the end of which Node writes the
-    // GOAWAY frame.
+    // Node writes the GOAWAY frame at the end of this event loop turn, so destroy the session only after
+    // that. Use `systemClock`, because the injected clock may be simulated.
     systemClock.soon(() => this.#session.destroy());
     this.#destroySoon();
   };
@@ -225,8 +227,9 @@ class Http2Connection {
     uploads.add(response);
     stream.on("finish", () => {
       if (response.req.complete || !response.writableEnded || stream.destroyed) return;
-      // Tell the client to stop sending the body (RFC 9113, 8.1). Wait first, because some clients discard
-      // the response if the reset follows it immediately.
+      // The response is complete, but the request body is still arriving. Reset the stream to stop the upload
+      // (RFC 9113, 8.1). Do so after a delay, because some clients discard a response that is followed
+      // immediately by a reset.
       const cancel = clock.after(LINGER_MS, () => stream.close());
       stream.on("close", cancel);
     });

@@ -40,7 +40,7 @@ export interface HttpListenerOptions extends HttpConnectionOptions, TransportOpt
   readonly waiting?: () => string;
 }
 
-/** Handles the listener's requests. */
+/** The callbacks that serve the requests arriving on the node's HTTP and HTTPS ports. */
 export interface HttpHandler {
   /** Handles a request. `before` is the previous response on the same connection, if any. */
   respond(request: IncomingMessage, response: ServerResponse, before: ServerResponse | undefined): void;
@@ -131,15 +131,18 @@ export class HttpListener {
     });
   }
 
-  /** Listens and returns `host:port`; idempotent. Throws `FatalError` `port_taken` or `listen_failed`. */
+  /**
+   * Opens the HTTP and HTTPS ports, and returns the HTTP port's address as `host:port`. Repeated calls return
+   * the same result. Rejects with the `FatalError` `port_taken` or `listen_failed`.
+   */
   open(): Promise<string> {
     this.#address ??= this.#listen();
     return this.#address;
   }
 
   async #listen(): Promise<string> {
-    // Emit `listening` manually, which makes Node start tracking connections and enforcing the headers
-    // timeout.
+    // Node's HTTP server tracks connections and enforces the headers timeout only after its `listening`
+    // event. This server is handed its sockets and never listens itself, so emit that event by hand.
     this.server.emit("listening");
     try {
       return joinPeer(await this.#ports.open(this.#options.port));

@@ -16,7 +16,10 @@ interface Queue {
    * response to be sent.
    */
   deferred: number;
-  /** Whether the current request and all waiting requests are publishes. */
+  /**
+   * Whether the connection's current request and all those pipelined behind it are publishes. Only then may
+   * they run concurrently.
+   */
   isAllPublishes: boolean;
 }
 
@@ -32,9 +35,11 @@ export class Pipeline {
   #deferred = 0;
 
   /**
-   * Queues a pipelined request. `front` is the previous response on its connection. Calls `begin` immediately
-   * or when the request reaches the front, unless the connection closes first. Returns false, without
-   * queueing, if too many requests are waiting.
+   * Calls `begin` when a pipelined request may start, unless its connection closes first. A publish behind
+   * other publishes starts at once. Any other request waits until the earlier responses are sent.
+   *
+   * `front` is the previous response on the connection. Returns false, without queueing, if too many requests
+   * are waiting.
    */
   enter(response: ServerResponse, front: ServerResponse | undefined, begin: () => void): boolean {
     const { req } = response;

@@ -101,8 +101,9 @@ export class HttpServer implements ProtocolServer {
   }
 
   /**
-   * A description of why a recent request seemed to come through a reverse proxy, or `undefined`. It is set
-   * only while authentication is disabled, when everyone who can reach that proxy is an administrator.
+   * A description of why a recent request seemed to come through a reverse proxy, or `undefined`. This is
+   * tracked only while authentication is disabled. A proxy is dangerous then, because everyone who can reach
+   * it has administrator access.
    */
   get signOfProxy(): string | undefined {
     return this.#proxies.sign;
@@ -150,8 +151,9 @@ export class HttpServer implements ProtocolServer {
   }
 
   /**
-   * Prompts clients to move to another node: calls `endPulls`, and closes the event streams that have
-   * received all of this node's messages.
+   * Prompts HTTP clients to reconnect, so that they can move to another node. It ends waiting pull requests,
+   * sends GOAWAY on HTTP/2 connections, and closes event streams that have no messages left to send. `reason`
+   * is logged.
    */
   sendAway(reason: string): void {
     this.endPulls();

@@ -56,8 +56,9 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   onGathered: GatheringStream["onGathered"] = () => undefined;
   readonly #options: WebSocketStreamOptions;
   /**
-   * The bytes received of the current, incomplete WebSocket message, which `INITIAL_BYTES_MAX` limits. It
-   * stays 0 once the MQTT server has sent its first packet.
+   * The bytes received so far of an incomplete WebSocket message, counted only until the MQTT server first
+   * responds. Reading pauses above `INITIAL_BYTES_MAX`, so that a client cannot send a huge message before
+   * its CONNECT is accepted.
    */
   #initialBytes = 0;
   /**
@@ -78,12 +79,13 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     webSocket.on("message", (data, isBinary) => this.#received(data, isBinary));
     webSocket.on("error", (error) => this.#failed(error));
     webSocket.on("close", () => this.#end());
-    // Add each network chunk to the size of the incomplete message before the `ws` library parses it. If the
-    // chunk completes that message, the size is then reset afterwards.
+    // Count incoming bytes before the `ws` library sees them. The count is reset when `ws` completes a
+    // message, so counting afterwards would attribute that message's last bytes to the next one.
     socket.prependListener("data", this.#count);
     socket.on("data", (chunk: Buffer) => this.onGathered(chunk.length));
-    // Stop counting a ping or pong frame as buffered memory, unless it arrived in the middle of a fragmented
-    // message. There, each fragment keeps its whole network chunk in memory, including such frames.
+    // Remove a handled ping or pong frame from the count of buffered bytes, but only if nothing else is
+    // buffered. A frame that arrives between the fragments of a message stays in memory, because those
+    // fragments point into the same network buffer.
     const control = ({ length }: Buffer): void => {
       if (this.#partialBytes === length + FRAME_HEADER_BYTES.min) this.#completed(length);
     };
@@ -114,8 +116,8 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   /**
-   * Starts the WebSocket closing handshake. Reading may have been paused because the client's first message
-   * was too large, so that limit is lifted to let the client's close frame through.
+   * Starts the WebSocket closing handshake. It first lifts the size limit on the client's first message. That
+   * limit may have paused reading, and the client's close frame would then never be read.
    */
   override _final(done: Done): void {
     const { webSocket, closeCode } = this.#options;
@@ -153,8 +155,9 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   /**
-   * Lowers the estimate of how many bytes the `ws` library is buffering, after it has delivered a message of
-   * `payloadBytes`. At most the rest of the latest network chunk can remain buffered.
+   * Updates the estimate of how much input the `ws` library is buffering, after it has emitted a message of
+   * `payloadBytes`. That message ended within the latest network chunk, so whatever remains is no larger than
+   * that chunk.
    */
   #completed(payloadBytes: number): void {
     const restBytes = this.#partialBytes - payloadBytes - FRAME_HEADER_BYTES.max;
@@ -196,7 +199,10 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     this.#end();
   }
 
-  /** Ends the readable side; the MQTT server then ends the writable side. */
+  /**
+   * Signals to the MQTT server that this WebSocket has no more input. The server responds by closing the
+   * connection.
+   */
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

@@ -40,9 +40,9 @@ const UPGRADE_HEADERS = {
 const TCP_KEEP_ALIVE_MS = 60_000;
 
 /**
- * Returns whether this is the upgrade request with which an edge connects to a member
- * (src/replica/feed/net/proof.ts). Only one path is accepted, so that a proxy's path-based access rules
- * cannot be bypassed.
+ * Returns whether this is the HTTP upgrade request with which an edge node connects to a cluster member
+ * (src/replica/feed/net/proof.ts). The path must be exactly `/cluster/edges`, so that a reverse proxy can
+ * keep such connections out by blocking that path.
  */
 export function isFromEdge({ method, url, headers }: IncomingMessage): boolean {
   return method === "GET" && headers.upgrade === "jangada-edge" && url === "/cluster/edges";
@@ -59,9 +59,11 @@ function isWebSocketUpgrade({ method, url = "", headers, httpVersionMinor }: Inc
 const asking = new WeakSet<IncomingMessage>();
 
 /**
- * An `IncomingMessage` that ignores `Upgrade` headers other than those of WebSockets and edges, as RFC 9110,
- * 7.8 permits. Clients that offer HTTP/2 send that header with every request, and Node would otherwise detach
- * their connections from HTTP and emit `upgrade`.
+ * A request class that makes Node ignore an `Upgrade` header unless it is for a WebSocket or an edge node's
+ * connection (RFC 9110, 7.8).
+ *
+ * Some clients send `Upgrade: h2c` with every request, to offer HTTP/2. Node would otherwise emit `upgrade`
+ * for those requests instead of serving them.
  */
 export class ServerRequest extends IncomingMessage {
   get upgrade(): boolean {

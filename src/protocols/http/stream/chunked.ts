@@ -84,8 +84,8 @@ export interface SharedBytes {
 }
 
 /**
- * Empty stream data. Its `framed` buffer is empty too, because a zero-length HTTP chunk would end the
- * response.
+ * The event stream output for when there is nothing to send. It has no HTTP chunk framing either, because a
+ * chunk of length zero would end the response.
  */
 export const EMPTY_SHARED_BYTES: SharedBytes = Object.freeze({
   framed: Buffer.alloc(0),

@@ -17,11 +17,11 @@ export function withRetainedToCome(id: string): string {
 }
 
 /**
- * Appends `~open` to an SSE event id, meaning that the client's `?until=end` stream is still waiting for a
- * message flagged as final.
+ * Appends `~open` to an SSE event id, to record that a stream with `?until=end` has not yet reached a message
+ * flagged as final.
  *
- * The id itself may belong to an older final message, if the stream started right after one. Without the
- * suffix, a reconnecting client would then be told that its stream has ended.
+ * On a reconnect, the server would otherwise check the flag of the message with that id. If the stream began
+ * right after an earlier final message, it would wrongly seem to have ended.
  */
 export function withEndToCome(id: string): string {
   return `${id}~open`;

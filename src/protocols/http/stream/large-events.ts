@@ -1,5 +1,7 @@
 /**
- * Lets event streams share the encoding of a large message, even if it is retained or their filters differ.
+ * Caches the encoded bytes of large messages, so that event streams do not each hold a copy. Streams with
+ * equal topic filters already share the bytes of live messages. This extends that to different filters and to
+ * retained messages.
  */
 import { limits } from "../../../base/limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
@@ -7,8 +9,8 @@ import type { SharedBytes } from "./chunked.js";
 
 interface Known {
   /**
-   * The sequence number of the message whose encoding is cached. The cache is keyed by payload object, which
-   * different messages can share, so this must match too.
+   * The sequence number of the cached message. The cache is keyed by payload buffer, and two messages can
+   * share one buffer, so a lookup compares this number too.
    */
   readonly position: number;
   readonly block: WeakRef<ArrayBufferLike>;

@@ -70,8 +70,9 @@ export class PresenceWatch {
   }
 
   /**
-   * Monitors an HTTP/2 client with PING frames. It counts timer ticks rather than elapsed time, so that a
-   * pause of this process is not mistaken for an unresponsive client.
+   * Pings an HTTP/2 client periodically, and reports its event stream as lost after too many periods without
+   * an answer. Periods are counted as timer ticks rather than by the clock. If this process freezes for a
+   * while, that counts as only one, so the client is not blamed.
    */
   #byPing(session: Http2Session, stream: WatchedStream): Cancel {
     let unanswered = 0;
@@ -86,8 +87,10 @@ export class PresenceWatch {
   }
 
   /**
-   * Sends a PING unless one is outstanding, and resolves only if it is acknowledged. After GOAWAY Node sends
-   * no PING, so it never resolves, but that connection's streams must reconnect anyway.
+   * Sends an HTTP/2 PING unless one is outstanding, and resolves when the client acknowledges it.
+   *
+   * After GOAWAY, Node sends no PINGs, so the promise never resolves and the client will be treated as
+   * unreachable. That is acceptable, because it has to reconnect anyway.
    */
   #ping(session: Http2Session): Promise<void> {
     const ping =

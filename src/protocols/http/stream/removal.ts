@@ -16,16 +16,17 @@ export type Removal = "none" | "some" | "all";
  * Returns whether retention has deleted none, some or all of the messages that match `filters` and come after
  * position `after`.
  *
- * Only certain losses count. A subscription's `gap` callback is less reliable: once very many topics have
- * been removed, it is also called for a new topic that never had a message.
+ * It reports only deletions that definitely happened. A subscription's `gap` callback, in contrast, can give
+ * false alarms for a new topic once very many topics have been removed.
  */
 export function removalOf(
   broker: Pick<NodeBroker, "topics" | "messages">,
   filters: FilterSet,
   after: number,
 ): Removal {
-  // Find the newest matching position that retention has deleted. Messages lost to disk corruption are left
-  // out, because such a loss does not imply that all older messages are gone.
+  // Find the position of the newest matching message that retention has deleted. Retention deletes oldest
+  // first, so the code below assumes that the topic's earlier messages are gone too. That would be wrong for
+  // messages lost to disk corruption, so those are not counted.
   const through = broker.messages.trimmedThrough(filters, after, after);
   if (through === 0) return "none";
   const { exactTopic } = filters;

@@ -44,19 +44,21 @@ function idField(id: string): string {
 }
 
 /**
- * Returns a `position` event, which updates an `EventSource`'s last event id. Firefox and WebKit ignore an id
- * without data, and a named event does not trigger `onmessage`.
+ * Returns an empty SSE event that only updates a browser's last event id. It needs a `data` field, because
+ * Firefox and WebKit otherwise ignore the id. It is named `position`, so that it does not reach the page's
+ * `onmessage` handler.
  */
 function positionEvent(id: string): string {
   return `event: position\nid: ${id}\ndata:\n\n`;
 }
 
 /**
- * Returns whether the client is an `EventSource`. Other clients may mistake control events for messages.
+ * Returns whether a request comes from a standard `EventSource`. Unlike other SSE clients, that one is sure
+ * not to mistake the server's named control events for messages.
  *
- * An `EventSource` accepts only `text/event-stream` and bypasses caches (WHATWG HTML, 9.2.2), so it sends
- * both `Cache-Control` and `Pragma` (Fetch, 4.6). Unlike `User-Agent`, these must be forwarded by proxies
- * (RFC 9111, 5.2).
+ * It accepts only `text/event-stream`, and sends `no-cache` in both `Cache-Control` and `Pragma` (WHATWG
+ * HTML, 9.2.2; Fetch, 4.6). These headers are more reliable than `User-Agent`, because proxies must forward
+ * them (RFC 9111, 5.2).
  */
 export function isEventSource(headers: IncomingHttpHeaders): boolean {
   const { accept, pragma, "cache-control": cacheControl } = headers;
@@ -68,12 +70,12 @@ export function isEventSource(headers: IncomingHttpHeaders): boolean {
 const FETCH_OR_HTTPX = /^(?:Mozilla\/|node|undici|Bun\/|Deno\/|python-httpx\/)/;
 
 /**
- * Returns whether the SSE client may report an empty message for each blank line, contrary to WHATWG HTML,
- * 9.2.6. `@microsoft/fetch-event-source` and `httpx-sse` do. They send `Accept: text/event-stream` with a
- * `fetch` or httpx user agent.
+ * Returns whether the SSE client may be `@microsoft/fetch-event-source` or `httpx-sse`, judging by `Accept`
+ * and `User-Agent`. Those libraries report an empty message for each blank line, contrary to WHATWG HTML,
+ * 9.2.6.
  *
- * Other libraries and `jangada sub` need blank lines to update their last event id, so they must not match.
- * `jangada sub` and `@jangada/client` are recognized because they also accept `application/problem+json`.
+ * Other clients must not match, because they update their last event id only at a blank line. This project's
+ * own clients have similar user agents, but differ in also accepting `application/problem+json`.
  */
 function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
   const { accept = "", "user-agent": agent = "" } = headers;
@@ -97,9 +99,11 @@ export function sseClientKindOf(headers: IncomingHttpHeaders): SseClientKind {
 }
 
 /**
- * Returns the SSE heartbeat for an idle stream. It sets the client's last event id to `id`, so that a
- * reconnect resumes from there. `place` formats that update. The id is also sent as an SSE comment, because
- * some parsers report comments but ignore an id without data.
+ * Returns the SSE heartbeat for an idle stream, which tells the client to resume after `id` if it reconnects.
+ * `place` returns the SSE lines that set the client's last event id.
+ *
+ * The id is also sent as an SSE comment, for client libraries that expose comments but ignore an event
+ * without data.
  */
 function heartbeat(id: string, place = idOnly): string {
   return `:${id}\n${place(id)}`;
@@ -107,10 +111,10 @@ function heartbeat(id: string, place = idOnly): string {
 
 /**
  * Returns the SSE `gap` event, which tells the client that retention deleted messages between the event ids
- * `after` and `resumedAt`.
+ * `after` and `resumedAt`. `nothingLeft` adds that no later messages are stored either.
  *
- * With `movesOn`, the event also sets the client's last event id to `resumedAt`. Pass false if messages of
- * other topics between those ids may still follow.
+ * `movesOn` sets the client's last event id to `resumedAt`. Pass false for a stream of several topics: some
+ * may still have messages in that range, which a reconnect would skip.
  */
 export function gapEvent(after: string, resumedAt: string, movesOn: boolean, nothingLeft = false): string {
   const id = movesOn ? `id: ${resumedAt}\n` : "";
@@ -154,10 +158,11 @@ function writeLines(writer: BatchBuffer, text: Uint8Array): void {
  * Writes a message's raw payload as an SSE event, with the optional event name `name`. A null `id` leaves the
  * client's last event id unchanged.
  *
- * A payload that is not UTF-8 is sent in base64, always as `event: binary`. A listener for `name` would
- * mistake the base64 for text.
+ * A payload that is not UTF-8 is sent in base64. Its event is named `binary` instead of `name`, so that the
+ * client knows to decode it.
  *
- * SSE cannot carry CR, so the client receives every line break as LF. Only the JSON format preserves CR.
+ * SSE cannot carry a carriage return, so the client receives every line break as LF. Only the JSON format
+ * preserves it.
  */
 export function writePayload(
   writer: BatchBuffer,
@@ -233,8 +238,9 @@ export interface StreamFormat {
   /** The text that is sent at the start of every stream. */
   readonly opening: string;
   /**
-   * The SSE `retry` field that makes the client reconnect immediately, sent before the server forces a
-   * reconnect. The next stream restores the normal delay when it opens. It is empty for NDJSON.
+   * The text to send before the server ends a stream in order to make its client reconnect. For SSE, it is a
+   * `retry` field that shortens the client's reconnect delay, until the next stream resets it. For NDJSON, it
+   * is empty.
    */
   readonly renewal: string;
   /**
@@ -275,9 +281,9 @@ export interface StreamStyle {
 
 export interface StreamFormats {
   /**
-   * Returns the shared object that encodes an event stream with the output options in `style`, such as raw or
-   * JSON. `reader` is the kind of SSE client. It affects only output such as heartbeats, not how messages are
-   * encoded.
+   * Returns the object that formats an event stream with the options in `style`, such as raw payloads or
+   * JSON. `reader` adapts heartbeats and other control output to the quirks of the client's SSE library. It
+   * does not affect how messages are encoded.
    */
   of(style: StreamStyle, reader?: SseClientKind): StreamFormat;
 }
@@ -320,9 +326,9 @@ const lineFrame: Frame = {
 };
 
 /**
- * Adapts an output format for an `?until=end` stream, which runs until a message flagged as final. Event ids
- * that are sent without a message, as in heartbeats, get the suffix `~open`. On a reconnect, it shows that
- * the stream has not ended.
+ * Adapts an output format for a stream with `?until=end`, which runs until a message flagged as final. It
+ * appends `~open` to event ids that are sent without a message, as in heartbeats. When a client reconnects
+ * with such an id, the server knows that the final message is still to come.
  */
 function awaitingEnd(frame: Frame): Frame {
   return {

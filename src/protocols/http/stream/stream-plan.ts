@@ -49,7 +49,7 @@ export interface StreamSubject {
   readonly isBare: boolean;
 }
 
-/** A validated request for a stream. */
+/** The parsed and validated options of a request for an event stream (SSE or NDJSON). */
 export interface StreamPlan {
   readonly filters: FilterSet;
   readonly presence: PresenceRequest | null;
@@ -84,8 +84,8 @@ export interface StreamPlan {
    * Which MQTT retained messages to send when the event stream opens:
    *
    * - "all": every matching one.
-   * - "older": only those up to position `start`, because the stream delivers newer ones anyway. One use is a
-   *   reconnect that interrupted the retained messages.
+   * - "older": only those up to position `start`, because the stream delivers newer ones anyway. This
+   *   applies, for example, if the client was disconnected before it had received them all.
    * - "none": they were not requested, or the client received them before reconnecting.
    */
   readonly retained: "none" | "older" | "all";
@@ -162,8 +162,9 @@ function presenceIn(query: Query): PresenceRequest | null {
 }
 
 /**
- * Parses a stream URL's filters and presence. If `single` is true, the one filter is in the path instead of
- * the query. Throws `JangadaError` for invalid values.
+ * Parses an event stream's URL into the topic filters to read, and the `?presence=` topic on which to show
+ * the client as online. If `single` is true, there is one filter, in the path instead of the query. Throws
+ * `JangadaError` for invalid values.
  */
 export function subjectOf(url: string, single: boolean): StreamSubject {
   const query = new Query(url);

@@ -11,8 +11,9 @@ import { accessError } from "../access/requirement.js";
 
 export class StreamPresence {
   /**
-   * Called when the client loses permission to write the topic that shows it as online. Once the event stream
-   * is open, this is set to a function that closes it.
+   * Called when the client loses permission to write to the topic on which its online status is published. It
+   * does nothing until the client's event stream is open, and is then replaced by a function that closes the
+   * stream.
    */
   onRevoked: () => void = () => undefined;
   readonly #hold: Hold;
@@ -38,8 +39,9 @@ export class StreamPresence {
   }
 
   /**
-   * Waits until the client is registered as online, and rejects if the cluster refuses that. It does not
-   * reject if there is no leader, because an error response would make a browser stop reconnecting.
+   * Waits until the client is registered as online, and rejects if the cluster refuses that. The lack of a
+   * leader does not count as a refusal. It is temporary, whereas a browser stops reconnecting for good after
+   * an error response.
    */
   async accepted(): Promise<void> {
     const code = await this.#hold.refusal;
@@ -58,11 +60,11 @@ export class StreamPresence {
   }
 
   /**
-   * Keeps the client shown as online while the server forces it to reconnect. It gets `limits.renewalGraceMs`
-   * to come back, even if it asked for a shorter grace period.
+   * Keeps the client shown as online for `limits.renewalGraceMs`, so that it does not appear offline when the
+   * server forces it to reconnect. This overrides a shorter `?grace=`.
    *
-   * Resolves to false if the cluster has no capacity for that. The client's next stream would then be
-   * rejected too.
+   * Resolves to false if the cluster refuses for lack of capacity. Do not force a reconnect then, because the
+   * new stream would be refused too.
    */
   async prolong(): Promise<boolean> {
     const hold = this.#holdForRenewal();

@@ -31,8 +31,9 @@ import type { StreamEnd, StreamFormat } from "./stream-formats.js";
 const RETAINED_PAGE_MESSAGES = 256;
 
 /**
- * How many times per keep-alive period (`limits.sseCommentPeriodMs`) each event stream checks whether it is
- * idle and must send a heartbeat. A heartbeat can thus be sent up to a fifth of the period early.
+ * How often the heartbeat timer ticks within `limits.sseCommentPeriodMs`, the longest that an event stream
+ * should be silent. A stream sends a heartbeat after this many ticks without output. The first tick may come
+ * right after a write, so the heartbeat can be up to one tick early.
  */
 export const HEARTBEATS_PER_PERIOD = 5;
 
@@ -47,9 +48,10 @@ export interface EventStreamOptions {
   /** The retained messages to send before any others. The queue is empty if none were requested. */
   readonly retained: RetainedQueue;
   /**
-   * The event id after which the stream starts, or `null` to start at the oldest stored message. With `null`,
-   * the client is normally not told that older messages were deleted. The exception is an `?until=end`
-   * stream, whose final message may be among them.
+   * The event id after which the stream starts, or `null` to start at the oldest stored message.
+   *
+   * With `null`, the client is not told that still older messages were deleted, unless it uses `?until=end`.
+   * Such a client waits for a message flagged as final, and must learn that this message may be gone.
    */
   readonly startId: string | null;
   /**
@@ -96,8 +98,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   #hasSentRetained = false;
   #over = false;
   /**
-   * The first retained message sent on this `?until=end` stream that its publisher flagged as final, if any.
-   * The stream ends once it has delivered all messages up to that one's position.
+   * With `?until=end`, the stream stops at a message flagged as final. This is the first such message among
+   * the retained messages sent when the stream opened, if any. The stream keeps going until it has also
+   * delivered the messages published before that one.
    */
   #retainedEnd: StreamEnd | null = null;
   #isComplete = false;
@@ -184,11 +187,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Called when the subscription has delivered everything up to position `cursor`. Ends an `?until=end`
-   * stream if a retained message flagged as final is at or before that position.
+   * Called when all messages up to position `cursor` have been delivered. Ends a stream with `?until=end` if
+   * it has now reached a final message that was already sent as a retained message.
    *
-   * `deliver` may never see that message, because it can precede the stream's start, or be deleted from the
-   * history.
+   * The stream cannot wait for that message to be delivered again, because it may be older than the stream's
+   * start, or deleted from the topic's history.
    */
   moved(cursor: number): void {
     const end = this.#retainedEnd;
@@ -220,8 +223,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Sends a keep-alive comment with the current cursor if the stream has been quiet for a whole period and
-   * has no unsent output.
+   * Called on each tick of the heartbeat timer. Sends a heartbeat if the stream has written nothing for
+   * `HEARTBEATS_PER_PERIOD` ticks and has no unsent output. In SSE, the heartbeat carries the event id from
+   * which the client should resume.
    */
   heartbeat(): void {
     const { eventId, format } = this.#options;
@@ -253,8 +257,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   /**
    * Ends the event stream because its client is no longer authorized. If there is unsent output, the stream
-   * is aborted. Otherwise the HTTP connection stays open, because the client's connection pool may reuse it
-   * immediately.
+   * is aborted to discard it. Otherwise only the response is ended. Closing the connection too could break
+   * the client's next request, which may reuse it immediately.
    */
   revoke(): void {
     if (this.#over) return;
@@ -280,8 +284,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Closes the stream because the shared buffer limit is exceeded. The subscription is closed on the next
-   * tick, because it may be in the middle of a delivery.
+   * Closes this event stream to free memory, because connections together have exceeded the buffer limit.
+   * Output stops at once. The remaining cleanup waits for the next tick, because this call can come while
+   * messages are being delivered to the stream.
    */
   evict(): void {
     this.#isEvicted = true;
@@ -360,9 +365,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     }
     if (this.#hasSentRetained || this.#over || !retained.isEmpty) return;
     this.#hasSentRetained = true;
-    // If a retained message was flagged as final, the stream may have to end now. Check that before sending
-    // `startId`: a client that reconnects with that id skips the retained messages, so its stream would never
-    // end.
+    // A stream with `?until=end` ends at a message flagged as final, which may have been among the retained
+    // messages. Check that before sending `startId`. A client that reconnects with that id is not sent the
+    // retained messages again, so its new stream would never find the final one.
     if (this.#subscription !== null) this.moved(this.#subscription.cursor);
     if (startId !== null && !this.#over) this.#write(chunkOf(format.place(startId)));
   }

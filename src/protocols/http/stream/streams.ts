@@ -66,7 +66,10 @@ export class EventStreams {
   readonly #buffers: BufferBudget;
   readonly #open = new Map<string, EventStream>();
   readonly #log: ConnectionLog;
-  /** The streams whose disconnect has already been logged. They stay open until their last bytes are sent. */
+  /**
+   * The event streams whose reason for ending has been logged. A stream closes only after its last bytes are
+   * sent, and this set keeps it from being logged again then.
+   */
   readonly #ended = new WeakSet<EventStream>();
   readonly #cancelHeartbeat: Cancel;
   readonly #presenceWatch: PresenceWatch;
@@ -86,9 +89,9 @@ export class EventStreams {
   }
 
   /**
-   * Opens an event stream on a response that has not started. The stream releases `presence` when it closes.
-   * Returns false if the client has disconnected. Throws a permission or quota error, or an error from
-   * `Broker.subscribe`.
+   * Opens an event stream on a response whose headers have not been sent. `presence`, if given, shows the
+   * client as online until the stream closes. Returns false if the client has disconnected. Throws a
+   * permission or quota error, or an error from `Broker.subscribe`.
    */
   open(
     request: IncomingMessage,
@@ -133,8 +136,9 @@ export class EventStreams {
         releaseQuota();
         presence?.release();
         if (stream.isComplete) this.#ending(stream, COMPLETE);
-        // Log why the stream closed, unless that is already logged. Every cause of a clean end logs its own
-        // reason, except the deletion of the stream's topic, so assume that one.
+        // Log why the stream closed, unless a reason was already logged. If the response ended normally, its
+        // topic must have been deleted, because that is the only normal ending that does not log its own
+        // reason.
         this.#ending(
           stream,
           response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
@@ -165,8 +169,9 @@ export class EventStreams {
   /**
    * Returns the message position after which an event stream starts, or `null` to send only new messages.
    *
-   * An `?until=end` stream starts at 0 if it asks for past messages and retention has deleted them all. Its
-   * client is then told of the loss, instead of waiting for a final message that may be gone.
+   * A client with `?until=end` waits for a message flagged as final. If it asks for past messages and
+   * retention has deleted them all, that message may be gone. Returning 0 then makes the stream report the
+   * deletion, so that the client does not wait forever.
    */
   #cursorOf({ start, history, end }: StreamPlan, filters: FilterSet, retained: RetainedQueue): number | null {
     if (
@@ -181,9 +186,9 @@ export class EventStreams {
 
   #watched(stream: EventStream, presence: StreamPresence): WatchedStream {
     const { broker } = this.#context;
-    // The server checks that a client is still online by forcing it to reconnect. Skip that if the client has
-    // messages left to read, because it would notice too late. Also skip it if this node would reject the new
-    // request, because a browser would then stop retrying.
+    // The server checks that a client is still online by ending its stream and expecting a prompt reconnect.
+    // Skip that if the client has messages left to read, because it would reconnect only after reading them.
+    // Also skip it if this node would reject the new request, because a browser would then stop retrying.
     const mayRenew = (): boolean =>
       stream.isCaughtUp && broker.memory.lackFor(stream.identity.user) === null && broker.readiness().ready;
     return {
@@ -207,8 +212,9 @@ export class EventStreams {
    * Rechecks the permissions of open event streams after the access rules change. `isTouched` selects the
    * affected clients.
    *
-   * Streams that lost access are closed before others gain topics. Adding topics to a stream flushes pending
-   * messages to all streams with the same filters, which must no longer include unauthorized ones.
+   * Streams that lost access must be closed first. Adding newly permitted topics to a stream delivers pending
+   * messages to every stream with the same filters, which could leak them to a client that has just lost
+   * access.
    */
   #review(isTouched: (identity: Identity) => boolean): void {
     const widened = new Map<EventStream, FilterSet>();

@@ -10,8 +10,9 @@ export function payloadBytesOf(writes: readonly Write[]): number {
 }
 
 /**
- * Submits a transaction and resolves with its result. The caller must have checked the permissions in this
- * turn of the event loop. Each write must have exactly one message.
+ * Commits a transaction through Raft, and resolves with its result. Each of its writes must have exactly one
+ * message. The caller must have checked the client's permissions in this turn of the event loop, so that they
+ * cannot have changed since.
  */
 export function commitTransaction(
   { broker, meters, metrics }: HttpContext,

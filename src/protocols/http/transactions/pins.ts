@@ -1,6 +1,6 @@
 /**
- * The /pins routes, which store the charts that a user has pinned on the dashboard. The pins are the retained
- * message of a topic that only these routes write.
+ * The /pins routes, which save and load the list of charts that a user has pinned to the dashboard. Each
+ * user's list is stored as the retained message of an internal topic, which only these routes write.
  */
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
@@ -47,8 +47,8 @@ export const pinRoutes: readonly Route[] = [
     errors: ["upgrade_pending", "too_many_topics", "retained_full", ...WRITE_ERRORS],
     async handle({ body, request }, context) {
       const identity = await identityOf(context, request);
-      // Reject anonymous clients, because they would all share one set of pins and overwrite each other's
-      // changes.
+      // Reject anonymous clients. Pinned dashboard charts are stored per user name, so all anonymous clients
+      // would overwrite the same list.
       if (identity.user === "" && !context.gate.isOpen) throw accessError(identity, "keep pins on the node");
       if (context.broker.state.clusterVersion < PINS_SINCE) throw new JangadaError("upgrade_pending");
       const payload = Buffer.from(JSON.stringify(body.pins));

@@ -52,8 +52,9 @@ function retainedOf(broker: NodeBroker, topic: string): StoredMessage | undefine
 }
 
 /**
- * Returns whether `If-None-Match` matches the message's event id. Malformed ETags are not an error, because a
- * cache may send an ETag from any source.
+ * Returns whether `If-None-Match` shows that the client already has the message with event id `id`. An ETag
+ * in an unknown format is ignored rather than rejected, because a cache may send one that this broker did not
+ * issue.
  */
 function isKnownTo({ headers }: IncomingMessage, id: string): boolean {
   const current = JSON.stringify(versionIn(id));
@@ -72,8 +73,9 @@ function assertPatch({ payloadBytesMax }: RouteContext, { headers }: IncomingMes
       `a patch is at most ${payloadBytesMax} bytes (--max-payload-bytes)`,
     );
   try {
-    // Accept a non-object patch only with the merge-patch content type. It replaces the whole document, which
-    // must not happen when a client sends a JSON Patch array (RFC 6902) by mistake.
+    // A JSON Merge Patch that is not an object replaces the whole document. Allow that only with the explicit
+    // merge-patch content type. A client that mistakenly sends a JSON Patch array (RFC 6902) would otherwise
+    // overwrite the document with that array.
     if (typeof readPatch(body) !== "string" || headers["content-type"]?.toLowerCase().startsWith(PATCH_TYPE))
       return;
   } catch (error) {

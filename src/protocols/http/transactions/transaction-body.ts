@@ -1,5 +1,6 @@
 /**
- * Defines the body of POST /transactions, and converts it to the conditions, writes and jobs of a command.
+ * Defines and parses the body of POST /transactions: the conditions to check, the messages to publish, and
+ * the pulled messages to acknowledge.
  */
 
 import type { IncomingMessage } from "node:http";
@@ -114,10 +115,10 @@ export interface Parts {
 type Idempotency = PublishCommand["idempotency"];
 
 /**
- * The warning or error text for a message in a transaction that has `expiresAt` but no `expires`.
+ * The warning or error for a message in a transaction that has `expiresAt` but no `expires`.
  *
- * `expiresAt` is ignored on purpose. Clients republish messages that they have read, including that field,
- * and the copy would be lost if it expired with the original.
+ * `expiresAt` appears in the messages that clients read, and is ignored when publishing. Otherwise a client
+ * that republishes such a message would unintentionally make the copy expire with the original.
  */
 const NO_EXPIRY = '"expiresAt" sets no expiry: give "expires" in seconds, or leave it out';
 
@@ -138,8 +139,9 @@ export async function partsOf(
   warn: Warn,
 ): Promise<Parts> {
   const conditions = await each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
-  // Give each message its own idempotency key by appending its index. A delayed message's default key is
-  // derived from it, and must be unique within the transaction but the same on a retry.
+  // Append each message's index to the request's idempotency key. A delayed message without an explicit key
+  // gets one derived from the result. That key is thus different for each message, but the same when the
+  // request is retried.
   const writes = await each("publish", body.publish, (it, nth) =>
     writeOf(
       context,
@@ -166,7 +168,8 @@ async function each<Item extends object, Part>(
   if (items && items.length > limits.transactionPartsMax) throw tooManyParts();
   const parts: Part[] = [];
   for (const [nth, item] of (items ?? []).entries()) {
-    // Yield if necessary, because computing the first occurrence of a cron expression can take a millisecond.
+    // Yield to the event loop if this request has run for too long. Each cron schedule can take a millisecond
+    // to evaluate, and a transaction may have many.
     if ("cron" in item && systemScheduler.isDue()) await systemScheduler.nextTurn("requests");
     try {
       parts.push(read(item, nth));

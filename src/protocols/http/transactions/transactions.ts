@@ -1,4 +1,7 @@
-/** POST /transactions checks conditions, publishes messages and completes jobs in one atomic command. */
+/**
+ * POST /transactions checks conditions, publishes messages, and acknowledges messages that were pulled from
+ * consumers, all in one atomic step.
+ */
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -50,8 +53,8 @@ function assertMaySend({ gate }: HttpContext, identity: Identity, { headers }: I
   if (gate.permissionsOf(identity).write.length > 0) return;
   const bytesMax = limits.managementBodyBytesMax;
   const isSmall = Number(headers["content-length"]) <= bytesMax && headers["content-encoding"] === undefined;
-  // Allow a small transaction even without any write permission. A client that may pull from a consumer needs
-  // none to acknowledge a message and send its reply.
+  // Allow a small transaction even if the client may write to no topic. It may only be acknowledging a pulled
+  // message and sending the reply to it, which needs no write permission.
   if (isSmall && gate.admits(identity)) return;
   const remedy = `that needs a grant to write, or credentials and an uncompressed body with a Content-Length of at most ${bytesMax}`;
   throw accessError(identity, "send this transaction", remedy);
@@ -69,9 +72,9 @@ function commandOf(
 ): TransactionCommand {
   const { gate } = context;
   const heldJob = ({ name, receipt: { tag, consumer, number, lease } }: NamedJob): HeldJob => {
-    // The receipt for a pulled message contains its consumer's number, but the permission is checked for the
-    // consumer that the request names. If the two differ, make the transaction fail by using number 0, which
-    // no consumer has.
+    // The client's permission is checked for the consumer called `name`, so it must not be able to
+    // acknowledge another consumer's message. If the receipt is from another consumer, substitute the number
+    // 0, which no consumer has. The transaction then fails.
     const isOwn = pulledConsumer(context, identity, name).number === consumer;
     return { tag, consumer: isOwn ? consumer : 0, job: number, lease };
   };

@@ -73,7 +73,8 @@ async function messagesOf(read: () => Promise<ReadPage>): Promise<readonly Store
 export class LastValues {
   readonly #broker: Reads;
   /**
-   * Previews cached by message position, so that an idle topic's message is not read from disk every second.
+   * The previews of topics' last messages, keyed by message position. The dashboard asks for them every
+   * second, and would otherwise cause the same messages to be read from disk each time.
    */
   readonly #cache = new Map<number, { readonly preview: Preview; readonly expiresAtMs: number }>();
   readonly #fields = new PreviewFields((...wanted) => messagesOf(() => this.#readEarlier(...wanted)));

@@ -1,6 +1,6 @@
 /**
- * Flattens a partly expanded topic tree into rows, numbered from top to bottom. Only expanded branches are
- * visited, so a page from the middle of a long branch is as cheap as the first page.
+ * Turns a partly expanded topic tree into numbered rows, so that it can be displayed page by page. Finding a
+ * row visits only the expanded branches, not every row above it, so a later page is as cheap as the first.
  */
 import { firstIndex } from "../../../../common/search.js";
 import type { TopicSelection, TopicTreeEntry } from "./selection.js";
@@ -142,8 +142,9 @@ function isDiscovery({ topics }: TopicSelection, entry: TopicTreeEntry): boolean
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
-  // Normally at least 90% of a branch's topics must be device discovery topics. Do not require that under
-  // `homeassistant/`, where some devices also publish their states.
+  // A branch normally counts as device discovery data only if 90% of its topics look like it. Waive that
+  // under `homeassistant/`. It is the standard discovery prefix, but some devices also publish their states
+  // there, which lowers the percentage.
   const isUsualPrefix = `${entry.name}/`.startsWith("homeassistant/");
   return length >= DISCOVERY.topicsMin && (isUsualPrefix || length >= DISCOVERY.share * sizeOf(entry));
 }
@@ -171,8 +172,9 @@ export async function outlineOf(
     // looking for.
     const isOffered = folding.unfold > 0 && !(prefix === "" && child.name.startsWith("$"));
     const isWhole = isOffered && size <= remaining && !isDiscovery(selection, child);
-    // Deduct this branch's topics from the number that may be shown automatically, even if the user has
-    // collapsed it. Otherwise collapsing one branch would make another expand.
+    // `remaining` is how many more topics may be revealed by expanding branches automatically. Subtract this
+    // branch's topics even if the user has collapsed it. Otherwise collapsing it would free up room, and
+    // another branch would unexpectedly expand.
     if (isWhole) remaining -= size;
     const stem = `${child.name}/`;
     const isWanted = wanted.some((name) => `${name}/`.startsWith(stem));

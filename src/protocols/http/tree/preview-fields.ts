@@ -14,8 +14,9 @@ const FIELDS_MAX = 6;
 const PATH_CHARACTERS_MAX = 80;
 const VALUE_START = /^.{0,40}/su;
 /**
- * The number of earlier messages that are read to find changing fields when a topic is first previewed. After
- * that, each message is compared with the previously previewed one.
+ * The preview of a JSON payload shows first the fields whose values change. To find them, a topic's first
+ * preview reads this many earlier messages. Later previews compare only with the message that was previewed
+ * last.
  */
 const EARLIER_MESSAGES = 8;
 /**

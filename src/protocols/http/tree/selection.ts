@@ -85,8 +85,9 @@ export class TopicSelection {
         children.push(at);
         last = child;
       } else if (child !== last) {
-        // Sorted topic names do not always yield sorted children. The topic "a/x" comes after "a-b", but its
-        // first level, "a", comes before "a-b". Insert such a child at the right index.
+        // This child is out of order, so insert it at its sorted place unless it is already listed. For
+        // example, the topics "a-b" and "a/x" are sorted, but yield the children "a-b" and "a", which are
+        // not.
         const { place, isThere } = this.placeOf(children, prefix, child);
         if (!isThere) children.splice(place, 0, at);
       }
@@ -119,8 +120,9 @@ export class TopicSelection {
   }
 
   /**
-   * Returns the tree entry directly under `prefix` that is, or contains, `topics[at]`. Levels without a topic
-   * or a fork are joined: if the only topics are "a/b/x" and "a/b/y", the root's child is "a/b".
+   * Returns the child of `prefix` in the topic tree that is, or contains, `topics[at]`. A level that has only
+   * one child and is not itself a topic is merged with that child. If the only topics are "a/b/x" and
+   * "a/b/y", the root's child is thus "a/b" rather than "a".
    */
   childAt(at: number, prefix: string): TopicTreeEntry {
     const child = this.entry(throughLevel(this.#nameAt(at), prefix.length));
@@ -130,8 +132,9 @@ export class TopicSelection {
     let { name } = child;
     while (name !== first && last.startsWith(`${throughLevel(first, name.length + 1)}/`)) {
       const longer = throughLevel(first, name.length + 1);
-      // Tree levels are joined into one entry only while there is a single child. Comparing the first and
-      // last topic can miss a second child, because "a-b" sorts between "a" and "a/x". Stop in that case.
+      // Stop merging levels if this one has a second child. The loop compares only the first and last topic,
+      // which can miss that: in the sorted list "p/a", "p/a-b", "p/a/x", both belong to "p/a", but "p/a-b"
+      // does not.
       if (longer === first && this.entry(longer).beneath.start !== child.beneath.start + 1) break;
       name = longer;
     }

@@ -21,9 +21,9 @@ const CACHE_MS = 15_000;
  */
 const CHEAP_STEPS = 10_000;
 /**
- * Sets how long the result of an expensive topic search may be reused although topics have changed: 1 ms for
- * every 50 names examined. A search of 200,000 names is thus reused for 4 s, which limits repeated searches
- * to about 1% of a CPU core.
+ * The more names a topic search examined, the longer its cached result may be used after topics have changed.
+ * Every this many names add 1 ms, so a search of 200,000 names is reused for 4 s. Repeating a search thus
+ * takes at most about 1% of a CPU core.
  */
 const STEPS_PER_STALE_MS = 50;
 
@@ -113,8 +113,8 @@ export class Selections {
   #store(key: string, cached: CachedSelection): void {
     this.#cache.delete(key);
     if (this.#cache.size === CACHED_MAX) {
-      // Prefer to evict a search result that is cheap to recompute. Otherwise many clients that can each read
-      // a few topics would push out the result of a search over very many.
+      // Prefer to evict a search result that is cheap to recompute. Otherwise many small searches, such as
+      // those of clients with few readable topics, would push an expensive result out of the cache.
       const cheap = [...this.#cache].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
       const [oldest = ""] = this.#cache.keys();
       this.#cache.delete(cheap?.[0] ?? oldest);
