@@ -9,7 +9,7 @@ import type { MeteredSubscriber } from "../services/overview/lags.js";
 export interface ClientView {
   readonly id: string;
   readonly edge: "mqtt" | "sse";
-  /** The client's MQTT version, or its HTTP version for an event stream. */
+  /** The protocol version: the MQTT version of an MQTT client, or the HTTP version of an SSE client. */
   readonly protocol?: "3.1" | "3.1.1" | "5.0" | "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
   /** The user name, or "" for an unauthenticated client. */
   readonly user: string;

@@ -66,12 +66,11 @@ export function timeMsOf(since: ReplayWindow["since"], nowMs: number): number {
 }
 
 /**
- * Finds where to start replaying for a client that asked for the `last` N messages, or for those `since` a
- * time. Resolves with the stream position just before the first one. Messages after the position `through`
- * are ignored, and the search stops if the client disconnects.
+ * Finds the start of the past messages that a client asked for: the `last` N, or those `since` a time.
+ * Resolves with the stream position just before the first one. Only messages up to the position `through`
+ * count. The search stops once `response.destroyed` shows that the client is gone.
  *
- * `filters` must match only topics that the client may read, or unreadable messages would count toward
- * `last`.
+ * `filters` must match only topics that the client may read, or it would get fewer than `last` messages.
  */
 export function findReplayStart(
   { broker }: { readonly broker: NodeBroker },

@@ -11,7 +11,10 @@ import type { NodeBroker } from "../replica/broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
 
-/** The topics whose retained messages are to be sent to a client for one group of new subscriptions. */
+/**
+ * The topics that had a retained message matching a client's filters when it subscribed. Their messages are
+ * still to be sent.
+ */
 interface Matched {
   readonly topics: readonly string[];
   /**
@@ -20,8 +23,8 @@ interface Matched {
    */
   readonly asOf: number;
   /**
-   * The position of the newest published message when this list of topics was built. It is later than the
-   * subscription's start, `asOf`, if the client asked for past messages.
+   * The stream position of the newest published message when the client subscribed. If it asked for past
+   * messages, it receives those between `asOf` and this position.
    */
   readonly head: number;
   readonly release: () => void;
@@ -45,8 +48,9 @@ export class RetainedQueue {
   }
 
   /**
-   * Queues the retained messages that currently match `filters`. Messages after position `asOf` are left for
-   * the subscription to deliver. Throws `memory_full`.
+   * Queues the retained messages that match a new subscription's `filters`. The subscription itself delivers
+   * everything published after the stream position `asOf`, so such messages are not sent from this queue.
+   * Throws `memory_full` if the node has no memory for the list.
    */
   add(filters: readonly Filter[], asOf: number): void {
     const topics = this.#matching(filters);
@@ -61,9 +65,10 @@ export class RetainedQueue {
   }
 
   /**
-   * Dequeues the next retained messages that still match `filters`, up to `messagesMax` topics or one page of
-   * bytes. The result may be empty even if the queue is not. A large message is returned alone, so that
-   * streams can share its encoding.
+   * Takes the next batch of retained messages from the queue, looking at up to `messagesMax` topics and
+   * stopping at a size limit. Messages that were deleted or no longer match `filters` are skipped, so the
+   * batch may be empty while more are queued. A large message gets a batch of its own, so that it can be
+   * encoded once for all clients.
    */
   next(messagesMax: number, filters: FilterSet): readonly StoredMessage[] {
     const messages: StoredMessage[] = [];
@@ -91,9 +96,9 @@ export class RetainedQueue {
   }
 
   /**
-   * Returns whether the client will receive this retained message as an ordinary message anyway, so that it
-   * need not be sent twice. That is so if it was published after the subscription's start position, unless
-   * retention has removed it from the history being replayed.
+   * Returns whether the client gets this retained message through its subscription anyway, so that sending it
+   * from this queue would duplicate it. The subscription delivers every message after the stream position
+   * `asOf`, except past ones that retention has deleted.
    */
   #isDeliveredBySubscription({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
     if (position <= asOf || position > head) return position > asOf;
@@ -135,8 +140,8 @@ export class RetainedQueue {
       for (const topic of index === 0 ? matched.topics.slice(this.#at) : matched.topics) topics.add(topic);
     }
     this.clear();
-    // Reserve memory for the merged list of topics. Continue even if that fails, because the list is no
-    // longer than those that it replaces.
+    // Reserve memory for the deduplicated list of topics. A refusal can be ignored, because `clear` has just
+    // freed at least as much.
     const release = this.#broker.memory.reserveList(topics.size) ?? (() => undefined);
     this.#waiting = [{ topics: [...topics], asOf, head: this.#broker.head, release }];
   }

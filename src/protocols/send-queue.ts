@@ -1,7 +1,7 @@
 /**
- * Queues one connection's unsent output, and charges it to the `BufferBudget`. Large buffers are written to
- * the stream in pieces, because TLS copies everything written to it, whereas queued buffers stay shared with
- * other connections.
+ * Queues one connection's unsent output, and counts it towards the node's limit on buffer memory. A queued
+ * buffer can be shared by many connections, but TLS copies whatever is written to it. Large buffers are
+ * therefore written a piece at a time, to keep those copies small.
  */
 import type { Writable } from "node:stream";
 import type { BufferAccount, BufferBudget } from "./buffer-budget.js";
@@ -14,19 +14,19 @@ const PIECE_BYTES = {
   /** The default write size, which fits a whole batch of small messages. */
   usual: 512 * KIB,
   /**
-   * The write size for large buffers over TLS, which keeps as much memory allocated as its largest write
-   * needed.
+   * The maximum size of one write to a TLS socket. It is small because a TLS socket holds on to as much
+   * memory as its largest write needed.
    */
   encrypted: 64 * KIB,
   /**
-   * The write size while buffer memory is scarce. It is one TLS record, which is small enough to observe a
-   * slow client's progress.
+   * The maximum size of one write while the node is short of buffer memory: one TLS record. Small writes
+   * complete often, which shows whether a slow client is still reading.
    */
   tight: 16 * KIB,
 } as const;
 /**
- * A write up to this size to a stream with no backlog is not charged to the buffer budget, which keeps
- * typical deliveries cheap.
+ * A write up to this size to an idle socket is not counted towards the node's limit on buffer memory. Most
+ * messages thus avoid the cost of that accounting.
  */
 const UNCOUNTED_BYTES_MAX = 4 * KIB;
 /** The estimated heap overhead of one pending write. */
@@ -49,8 +49,8 @@ export class SendQueue {
   #waitingBytes = 0;
   #piecesInStream = 0;
   /**
-   * Whether `onDrain` must be called because output was queued here. The stream may never emit `drain`
-   * itself, because small writes do not fill its buffer.
+   * Whether this queue must call `onDrain` itself once it is empty. It cannot rely on the stream's `drain`
+   * event, which never fires if the writes were too small to fill the stream's buffer.
    */
   #isDrainDue = false;
   #onFlushed: (() => void) | null = null;
@@ -151,8 +151,9 @@ export class SendQueue {
       this.#piecesInStream -= 1;
       if (!error) this.#continue();
     });
-    // If the operating system accepted the write immediately, stop counting its bytes as buffered now. The
-    // write callback would do so only after the message has been written to all other subscribers.
+    // If the operating system took the bytes immediately, stop counting them as buffered now. The write
+    // callback runs only after the message was written to all subscribers, so waiting for it would overstate
+    // memory use.
     if (stream.writableLength === 0) release();
   }
 

@@ -76,9 +76,11 @@ function checkedTrace(parent: string, state: string): Pairs {
 }
 
 /**
- * Adds the request's trace headers, as user properties, to the messages that have no trace context. If that
- * would exceed a limit, `tracestate` or both are omitted. The result must not be hashed into an idempotency
- * digest, because a retry has a new `traceparent`.
+ * Copies an HTTP request's `traceparent` and `tracestate` headers into the user properties of its messages,
+ * unless a message has its own. A header that does not fit is left out, `tracestate` first.
+ *
+ * To recognize a retried request, hash the original messages rather than the result: each retry has a new
+ * `traceparent`.
  */
 export function withTrace(
   { headers }: Pick<IncomingMessage, "headers">,
@@ -103,8 +105,9 @@ export function withTrace(
 }
 
 /**
- * Appends as many of the encoded trace properties as fit within the limits, unless `own` already has a trace
- * context.
+ * Returns a message's encoded properties, `own`, with the W3C trace properties in `additions` appended as far
+ * as they fit. At most `availableBytes` are added. A message that already has trace properties is left as it
+ * is.
  */
 function extended(own: Uint8Array, additions: readonly Uint8Array[], availableBytes: number): Uint8Array {
   const { userProperties } = readMessageProperties(own);

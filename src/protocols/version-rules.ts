@@ -10,8 +10,8 @@ import type { RetainedVersion, VersionCondition } from "../state-machine/command
 const VERSION = /^(?:W\/)?("?)([1-9]\d{0,14})-0-([a-z0-9]{4})(?:-(?:gzip|br|zstd|deflate))?\1$/;
 
 /**
- * Parses a retained message's version, or returns `null` if it is malformed. A version from another cluster
- * parses, but matches no message.
+ * Parses the version of a retained message, such as `17-0-k3x9`, or returns `null` if it is malformed. It
+ * does not check that the version comes from this cluster.
  */
 export function versionIn(text: string): RetainedVersion | null {
   const [, , digits, tag] = VERSION.exec(text.trim()) ?? [];
@@ -42,8 +42,9 @@ export function parseMessageVersion(text: string, field: string): RetainedVersio
 }
 
 /**
- * The error message for a conditional write that has an expiry but no payload. Without an expiry the write is
- * allowed, because existing clients clear a topic that way.
+ * The error for trying to take or renew a lock with an empty payload. A lock is a retained message that is
+ * written conditionally and has an expiry. An empty conditional write without an expiry stays allowed,
+ * because existing clients use it to clear a topic.
  */
 export const EMPTY_LOCK =
   "an empty retained message clears the topic, so it can neither take a lock nor renew one: send a payload, such as the holder's name. To release a lock, give its version and no expiry";
@@ -73,8 +74,9 @@ export function ownNameOf(property: string): string | undefined {
 }
 
 /**
- * Returns whether other systems use this option name to restrict a write, make it conditional, or request a
- * dry run. Ignoring such an option would change more than the client intended.
+ * Returns whether an option name looks like a safeguard from another system, such as `if-absent`, `cas` or
+ * `dry-run`. Unknown options like these must be rejected. Ignoring one would make a change that the client
+ * meant to prevent.
  */
 export function isGuardName(name: string): boolean {
   return isDryRunName(name) || GUARD.test(plain(name));

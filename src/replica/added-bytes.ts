@@ -6,8 +6,8 @@
 import { type Applied, bodyBytes } from "../state-machine/effects.js";
 
 /**
- * The storage overhead counted for each message in addition to its body, so that empty messages have a cost
- * too.
+ * The bytes added to each message's size to account for storage overhead, so that empty messages are not
+ * free.
  */
 export const RECORD_BYTES = 24;
 

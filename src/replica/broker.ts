@@ -51,7 +51,7 @@ export interface EdgeView {
   readonly http: string;
   readonly clients: number;
   readonly appliedIndex: number;
-  /** The number of log entries that the edge's member has applied but the edge has not. */
+  /** How many log entries this edge server is behind the Raft member from which it replicates. */
   readonly lag: number;
   /** The time at which the edge connected to its current member. */
   readonly sinceMs: number;
@@ -76,8 +76,9 @@ export interface DiskNotice {
   /** The bytes in use on disk, grouped by the reason why they are kept. */
   readonly heldBytes: Readonly<Record<string, number>>;
   /**
-   * The number of messages deleted since startup before their retention settings required it. `node` counts
-   * those under the node's settings, and `topic` those under a topic's own.
+   * How many messages were deleted since startup to free disk space, although retention would have kept them.
+   * `topic` counts those in topics with their own retention settings, and `node` those under the node's
+   * defaults.
    */
   readonly removedEarly: { readonly node: number; readonly topic: number };
 }
@@ -92,7 +93,10 @@ export type Readiness =
 
 /** Receives the effects of committed entries on sessions that are connected to this process. */
 export interface SessionListener {
-  /** Called when a connection, identified by its session and epoch, has lost its session. */
+  /**
+   * Called when the cluster has detached a client's connection from its session, for example because another
+   * connection took it over.
+   */
   displaced(effect: Extract<Effect, { kind: "session-displaced" }>): void;
   /** Called when messages of a shared subscription are assigned to a client connected to this process. */
   assigned(effect: Extract<Effect, { kind: "shared-assigned" }>): void;
@@ -128,8 +132,9 @@ export interface NodeBroker {
    */
   readonly saturated: boolean;
   /**
-   * Returns whether a different user owns most of the pending commands. If so, `user` must not be made to
-   * wait for the queue to drain, because a flood over HTTP may keep it full indefinitely.
+   * Returns whether most of the uncommitted commands come from a single user other than `user`. If so, do not
+   * pause `user` until the queue drains. The other user could keep it full indefinitely, for example over
+   * HTTP.
    */
   isFloodedByOther?(user: string): boolean;
   /** Calls `listener` once, when backpressure ends (`saturated` becomes false). */
@@ -186,9 +191,9 @@ export interface NodeBroker {
   /** Returns the wall-clock timestamp that a message published now would get. */
   dateMs(): number;
   /**
-   * Returns the earliest time at which a request being read now may have arrived, on the cluster's replicated
-   * clock. It is earlier than `nowMs` if the process has just been stalled, leaving requests unread in their
-   * sockets.
+   * Returns the earliest time at which the request now being read may have arrived, on the cluster's
+   * replicated clock. That is normally now. If the process has just been frozen, it is earlier, since the
+   * request may have waited in its socket.
    */
   arrivalMs(): number;
 }

@@ -11,8 +11,8 @@ import { approximateBytes } from "../config/units.js";
 
 const ASK_MS = 500;
 /**
- * How often an up-to-date node asks the leader whether it has fallen behind. The node switches to this slow
- * rate after being up to date for the same length of time.
+ * Once a node has been up to date for this long, it asks the leader whether it has fallen behind only at this
+ * interval.
  */
 const IDLE_POLL_MS = 5_000;
 /**
@@ -34,8 +34,8 @@ export class CatchUpWatch {
   readonly #logger: Pick<Logger, "info">;
   #current: MemberCatchUp | undefined;
   /**
-   * How many times the leader has told this node how much it has left to catch up, since the node fell
-   * behind.
+   * How many progress responses this node has received from the leader during its current catch-up. It is
+   * used to log only some of them.
    */
   #responses = 0;
   /** The number of consecutive responses from the current leader that showed this node as up to date. */
@@ -57,7 +57,10 @@ export class CatchUpWatch {
     this.#timer?.stop();
   }
 
-  /** Resumes fast polling. Call this when the node may have fallen behind. */
+  /**
+   * Goes back to asking the leader frequently how far behind this node is. Call this when it may have fallen
+   * behind.
+   */
   wake(): void {
     this.#upToDateResponses = 0;
     this.#timer?.wake();

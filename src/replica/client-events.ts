@@ -60,8 +60,9 @@ export class SessionEvents {
   }
 
   /**
-   * Called after a snapshot has replaced the state `before`. Reports the effects that the skipped log entries
-   * had on this process's connections.
+   * Called after a snapshot has replaced the state `before` with `now`. Compares the two, and tells the
+   * listener which of this process's clients lost their session or were assigned shared-subscription
+   * messages.
    */
   restored(before: PreSnapshotState, now: Machine): void {
     for (const effect of skippedEffects(before, now, this.owner)) this.#tell(effect);
@@ -115,13 +116,13 @@ function reasonOf({ number, clientId, epoch }: Session, now: Machine): Displaced
 
 export interface WatchedState {
   /**
-   * Identifies this process. The sessions of its clients are remembered before a snapshot is installed, to
-   * find out afterwards what changed for them.
+   * Identifies this process, in order to select the sessions of its clients. They are compared before and
+   * after a snapshot is installed.
    */
   readonly owner: SessionOwner;
   /**
-   * The topics to remember before a snapshot is installed, to find out afterwards what changed. They are
-   * those that some subscriber has as its only filter.
+   * The names of the topics to compare before and after a snapshot is installed, for example to notice a
+   * deletion. A topic is listed if some client subscribes to it alone.
    */
   readonly topics: Iterable<string>;
 }

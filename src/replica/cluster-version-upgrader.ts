@@ -23,8 +23,8 @@ export interface ClusterVersionUpgraderOptions {
    */
   readonly common: () => Promise<number | null>;
   /**
-   * Resolves with the edges that are not known to support a cluster version, or `null` if more edges may
-   * still connect. See `EdgeClusterVersions.lacking`.
+   * Resolves with the names of the edge servers whose release may be too old for `clusterVersion`. Resolves
+   * with `null` if it is too early to tell, because some may still be reconnecting.
    */
   readonly edgesLacking: (clusterVersion: number) => Promise<readonly string[] | null>;
   readonly periodMs: number;
@@ -55,8 +55,8 @@ export class ClusterVersionUpgrader {
         "the cluster is already above --max-cluster-version, so it cannot be rolled back to that version",
       );
     this.#cancel = this.#options.clock.every(this.#options.periodMs, () => void this.#check());
-    // Check immediately, so that a single node has the newest cluster version before its first client
-    // connects.
+    // Do not wait for the timer. A single-node cluster then upgrades to the newest cluster version before its
+    // first client connects.
     void this.#check();
   }
 
@@ -97,8 +97,8 @@ export class ClusterVersionUpgrader {
 
   #adopt(clusterVersion: number): Promise<void> {
     const { submit, logger } = this.#options;
-    // Log the step from the first version at debug level only: every new cluster takes it right away, so it
-    // is of no interest to the operator.
+    // Every new cluster starts at the first cluster version and upgrades at once. That upgrade is of no
+    // interest to the operator, so log it at debug level.
     const level = this.#options.clusterVersion() === FIRST_CLUSTER_VERSION ? "debug" : "info";
     return new Promise((resolve) => {
       submit({ kind: "adopt-behaviour", clusterVersion }, (result) => {

@@ -20,8 +20,8 @@ export interface ContactWatchOptions {
     cutOffIs(isCutOff: boolean): void;
   };
   /**
-   * The heartbeat interval (`FeedLimits.beatMs`), which scales with the election timeout. Contact with the
-   * cluster is checked every `BEATS_PER_PERIOD` of these intervals.
+   * The heartbeat interval between Raft members and edge servers, which scales with the election timeout.
+   * This process checks that it can reach the cluster once every `BEATS_PER_PERIOD` such intervals.
    */
   readonly beatMs: number;
   readonly clock: Clock;
@@ -31,24 +31,26 @@ export interface ContactWatchOptions {
 
 const BEATS_PER_PERIOD = 2;
 /**
- * After this many periodic ReadIndex checks without success, the node also tests its contact with the cluster
- * by submitting a `tick` command. ReadIndex needs fast round trips, whereas a command can still commit on a
- * slow network.
+ * A node periodically checks with ReadIndex that it can reach the cluster. After this many checks without
+ * success, it also tries to commit a `tick` command. On a slow network, ReadIndex can time out while commands
+ * still commit.
  */
 const TICK_PERIODS = 2;
 /**
- * After this many periodic checks without reaching the cluster, a node warns the edge servers that replicate
- * from it. They then have time to switch to another node before the leader declares them down.
+ * After this many failed connectivity checks in a row, a node warns its edge servers that it may be cut off.
+ * They reach the cluster only through this node, and must switch to another before the leader declares them
+ * down.
  */
 const DOUBT_PERIODS = 3;
 /**
- * After this many periodic checks without reaching the cluster, the node considers itself cut off. That is
- * long enough for several elections, and for a command submitted as a test to time out.
+ * After this many failed connectivity checks in a row, a node considers itself cut off from the cluster, and
+ * disconnects its clients. That allows time for several elections, and for an attempted commit to succeed or
+ * time out.
  */
 const CUT_OFF_PERIODS = 15;
 /**
- * A node that is cut off from the cluster disconnects its clients again after every this many connectivity
- * checks. Once is not enough, because clients can still open new SSE streams.
+ * A node that is cut off from the cluster disconnects its clients, but new SSE clients can still connect. So
+ * it repeats the disconnect at this interval, counted in connectivity checks.
  */
 const REPEAT_PERIODS = 5;
 const IDLE_PERIOD_MS = 10_000;
@@ -56,8 +58,8 @@ const IDLE_PERIOD_MS = 10_000;
 export class ContactWatch {
   readonly #options: ContactWatchOptions;
   /**
-   * The number of periodic connectivity checks since this process last reached the cluster. Counting checks
-   * instead of elapsed time gives a process that was frozen the chance to catch up.
+   * The number of periodic connectivity checks since this process last reached the cluster. If elapsed time
+   * were used instead, a process that was frozen would consider itself cut off as soon as it woke up.
    */
   #unconfirmedPeriods = 0;
   #isTicking = false;
@@ -99,8 +101,8 @@ export class ContactWatch {
 
   #check(): void {
     const { barrier, isAlone, lifecycle, logger } = this.#options;
-    // Skip the check on a single node, and on a member paused by a full disk. A paused member has already
-    // disconnected its clients, with a more specific reason.
+    // The check exists to disconnect clients so that they move to another node. Skip it if there is no other
+    // node, or if this one has already disconnected them because its disk is full.
     if (isAlone() || lifecycle.isPaused) {
       this.#reset();
       return;

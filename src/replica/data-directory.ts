@@ -49,8 +49,8 @@ export const NAMES = {
   /** The file that identifies the backup from which the data was restored. */
   restored: "restored",
   /**
-   * The file that tracks the 24-hour delay before stricter retention settings or a clock jump may delete many
-   * messages. See grace-period.ts.
+   * If stricter retention settings or a clock jump would delete many messages, the node first waits 24 hours
+   * in case it is a mistake. This file keeps track of that wait across restarts. See grace-period.ts.
    */
   retention: "retention.json",
 } as const;
@@ -78,12 +78,13 @@ export interface DataDirectory {
    */
   inheritedRetention?(): JoinTicket["retention"];
   /**
-   * The identifier of the restored backup if the node has yet to bootstrap a cluster from it, otherwise "".
+   * The id of the backup that was restored into this directory. It is "" if there is none, or if the node has
+   * already started a new cluster from it.
    */
   readonly restoredFrom: string;
   /**
-   * Whether the data directory was copied from elsewhere, and so may lack writes that this node acknowledged.
-   * The flag survives restarts until startup has dealt with the copy and cleared it with `keepSettled`.
+   * Whether the data directory is a copy. A copy lacks any writes that the node acknowledged after it was
+   * made. The flag is stored on disk, and stays set until `keepSettled` is called.
    */
   readonly isCopy: boolean;
   /** One warning for each feature that the directory's file system lacks. */
@@ -119,7 +120,8 @@ export async function openDataDirectory(
   const groupDir = join(root, NAMES.groups, String(group));
   assertFinished(root);
   try {
-    // Each new directory entry is synced, or a power cut could lose the synced files below it.
+    // Sync the new directories to disk. Otherwise a power cut could lose a directory with all its files, even
+    // if the files themselves were synced.
     await nodeDisk.makeDirectory(groupDir);
     await nodeDisk.syncDirectory(dirname(groupDir));
   } catch (error) {
@@ -209,8 +211,8 @@ async function claim(path: string, nodeId: string, nowMs: number): Promise<NodeI
       `the data directory belongs to node ${known.nodeId}; start with --node-id ${known.nodeId} or another --data-dir`,
     );
   }
-  // `incarnation` identifies this run of the node in its Raft proposals, so save it before proposing
-  // anything. It must increase at every startup, even if the clock was set back.
+  // Raft proposals carry `incarnation`, to tell this run of the node from earlier ones. It must therefore
+  // increase at every startup, even if the clock was set back, and be on disk before the first proposal.
   const incarnation = Math.max(nowMs, known.incarnation + 1);
   const isCopy = known.isCopy || (known.place !== "" && known.place !== (await fileIdOf(path)));
   const identity = { ...known, version: IDENTITY_VERSION, tag: known.tag || newTag(), incarnation, isCopy };
@@ -232,7 +234,9 @@ function newTag(): string {
 async function saveIdentity(path: string, identity: NodeIdentity): Promise<void> {
   try {
     const place = await writeDurably(path, (there) => encodeIdentity({ ...identity, place: there }));
-    // Disable copy detection if this file system changes a file's inode number or birth time on rename.
+    // A copied data directory is recognized by a change in this file's inode number or birth time. Some file
+    // systems change them on a mere rename. Store none in that case, or the directory would always look
+    // copied.
     if (place !== (await fileIdOf(path)))
       await writeDurably(path, () => encodeIdentity({ ...identity, place: "" }));
   } catch (error) {
@@ -256,8 +260,8 @@ function unwritable(path: string, error: NodeJS.ErrnoException): FatalError {
 }
 
 /**
- * Replaces a file atomically and syncs it. `textAt` builds the contents from the new file's inode number and
- * birth time (see `fileIdOf`), and that value is also returned.
+ * Replaces a file atomically and syncs it. Returns the new file's id, made of its inode number and birth
+ * time. `textAt` receives that id and returns the contents, so that a file can record its own id.
  */
 async function writeDurably(path: string, textAt: (place: string) => string): Promise<string> {
   const aside = `${path}.tmp`;

@@ -7,8 +7,8 @@ export interface DiskFreeSpace {
   /** The bytes that can still be written before the member's disk counts as full. */
   readonly spareBytes: number;
   /**
-   * The free disk space that is kept for light users. A user that writes a lot is rejected once only this
-   * much is left. See `DiskBounds.shared`.
+   * The last bytes of free disk space, which are reserved for users that write little. A user that writes a
+   * lot is rejected once only this much is left.
    */
   readonly sharedBytes: number;
   /**
@@ -49,8 +49,8 @@ export class DiskQuotas {
   }
 
   /**
-   * Returns how many bytes of commands the user may have in flight at this process without exceeding its disk
-   * quota.
+   * Returns how many more bytes the user may submit through this process without exceeding its disk quota.
+   * Each user must leave some disk space free, and `marginRatio` scales that amount.
    */
   freeSpaceOf(user: string, marginRatio = 1): number {
     const { freeSpace } = this;

@@ -30,8 +30,8 @@ const REST_MS_MAX = 5_000;
 /** The disk is also measured whenever the node has written this fraction of the free space. */
 const WRITTEN_RATIO = 1 / 32;
 /**
- * With more free disk space than this, the node waits a minute before it writes the placeholder file that
- * reserves space for emergencies. A short-lived node thus avoids the cost.
+ * The node reserves disk space for emergencies by writing a placeholder file. With more than this much free,
+ * it waits a minute before doing so, so that a node that runs only briefly never writes the file.
  */
 const AMPLE_BYTES = 2 * 1024 ** 3;
 const AMPLE_PERIODS = 120;
@@ -83,8 +83,8 @@ export class DiskWatch {
   }
 
   /**
-   * The measured free space minus what this node has written since. It is a lower bound, unless other
-   * programs write to the disk.
+   * The estimated free disk space: the last measurement, minus what this node has written since. At least
+   * this much is really free, unless other programs have written to the disk.
    */
   get freeBytes(): number {
     return (this.#space?.freeBytes ?? Number.POSITIVE_INFINITY) - this.#writtenBytes;
@@ -172,8 +172,8 @@ export class DiskWatch {
     const dueBytes =
       this.freeBytes > AMPLE_BYTES ? (this.#periods - AMPLE_PERIODS) * AMPLE_STEP_BYTES : reserveBytes;
     if (dueBytes <= reserve.bytes) return;
-    // Grow the placeholder file that reserves emergency space, but not so far that it makes the disk count as
-    // full.
+    // Grow the placeholder file that reserves disk space for emergencies. Leave enough free that the node
+    // keeps accepting writes.
     await reserve.fill(Math.min(reserveBytes, dueBytes, reserve.bytes + this.bytesAbove("resume")));
     await this.look();
   }

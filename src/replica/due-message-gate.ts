@@ -32,8 +32,9 @@ export interface DueMessageGateOptions {
 export class DueMessageGate {
   readonly #options: DueMessageGateOptions;
   /**
-   * The number of log entries, appended but not yet applied, that the leader has allowed to publish delayed
-   * and will messages. Disk space is set aside for each, as if it published the maximum.
+   * How many log entries the leader has appended without the "no disk space" flag, but not yet applied.
+   * Applying any of them may publish delayed and will messages that have become due, so disk space is kept
+   * free for each.
    */
   #unmarked = 0;
   #appliedIndex = 0;
@@ -67,8 +68,9 @@ export class DueMessageGate {
     const isDue = (dueMs !== 0 && dueMs <= nowMs()) || machine().schedules.holdsDelays();
     const isHeld = isDue && isLeader() && !this.#hasFreeSpaceFor(1);
     const otherMs = isHeld ? machine().nextDueMs(false) : dueMs;
-    // Log whether timed messages are waiting for disk space. Skip this if the earliest due timer needs no
-    // space, such as a session expiry, because it hides whether any message is waiting behind it.
+    // Log when delayed or will messages start or stop waiting for disk space. Only the earliest timer is
+    // visible here. If that one needs no space, as with a session expiry, it is unknown whether messages are
+    // waiting, so log nothing.
     if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#logWaiting(isHeld);
     return otherMs;
   }
@@ -79,9 +81,10 @@ export class DueMessageGate {
     // Set aside disk space for all pending delayed and will messages. Unlike a client's publish, they cannot
     // be rejected when their time comes.
     const reservedBytes = delays.bytes + sessions.willBytes;
-    // Estimate how many bytes `entries` log entries could publish. `diskAcceptsGrowth` at least doubles its
-    // argument, which here covers each entry's delayed messages plus its will messages. `reservedBytes`
-    // already includes both kinds, so it is halved.
+    // Estimate how much `entries` log entries could publish. Each may publish up to the maximum twice: once
+    // in delayed messages and once in will messages. The total cannot exceed what is pending,
+    // `reservedBytes`. Both bounds are halved here, because `diskAcceptsGrowth` at least doubles its
+    // argument.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, reservedBytes / 2);
     return clusterVersion < ADMISSION_SINCE || diskAcceptsGrowth(disk(), pendingBytes);
   }

@@ -1,6 +1,6 @@
 /**
- * Removes auto-created topics that have been empty for a while. The leader proposes the topics in which no
- * member has messages, and the state machine verifies that they have no other state left
+ * Removes auto-created topics that have been empty for a while. The leader proposes a topic's removal once no
+ * member stores messages for it. The state machine then removes it only if nothing else is stored for it
  * (state-machine/topics/rules/topic-commands.ts).
  */
 

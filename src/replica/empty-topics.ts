@@ -18,11 +18,17 @@ export interface EmptyTopicsOptions {
    */
   readonly machine: () => Pick<Machine, "topics">;
   readonly store: Pick<MessageStore, "stats">;
-  /** Returns false while corrupt files or a pending snapshot could make a topic look empty. */
+  /**
+   * Returns whether this node's message counts can be trusted. They cannot while it has corrupt files or is
+   * waiting for a snapshot, because a topic could then wrongly look empty.
+   */
   readonly hasReliableCounts: () => boolean;
 }
 
-/** The request schema. Each topic is given as its id and the position of its newest message. */
+/**
+ * The schema of the RPC that asks a member whether some topics are empty. Each topic is a pair of its id and
+ * the stream position of its newest message.
+ */
 const request = z.object({ topics: z.array(z.tuple([z.number(), z.number()])) });
 const response = z.object({ isEmpty: z.array(z.boolean()) });
 

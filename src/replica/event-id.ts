@@ -14,12 +14,16 @@ export class EventIds {
   readonly #stream: Pick<Machine, "streamTag" | "formerTags">;
   readonly #suffix: string;
   /**
-   * The position of the last message whose event id has an earlier suffix, or -1 if there is no earlier
-   * suffix. The random suffix changes when data is restored from a copy.
+   * Event ids end in a random tag, which changes when data is restored from a copy. Messages up to this
+   * stream position predate the latest change, and keep their old tag. It is -1 if the tag has never changed.
    */
   readonly #formerThrough: number;
 
-  /** Creates the event id formatter and parser for a stream. Its tags must be four characters of [a-z0-9]. */
+  /**
+   * Creates the formatter and parser of event ids for the Raft group `group`. `stream` supplies the random
+   * tags in which ids end: the current one, and those used before restores. Each must be four characters of
+   * [a-z0-9].
+   */
   constructor(group: number, stream: Pick<Machine, "streamTag" | "formerTags">) {
     this.#group = group;
     this.#stream = { streamTag: stream.streamTag, formerTags: stream.formerTags };
@@ -56,9 +60,9 @@ export class EventIds {
   }
 
   /**
-   * Returns the highest stream position that an event id ending in `tag` can refer to, or `undefined` for an
-   * unknown tag. For the current tag, that is `head`. For a tag from before a restore, it is the last
-   * position restored.
+   * Event ids end in a random tag, which changes when data is restored from a copy. Returns the stream
+   * position of the last existing message with `tag`, or `undefined` if the tag is unknown. For the current
+   * tag, that is the newest position, `head`.
    */
   #endOf(tag: string, head: number): number | undefined {
     const { streamTag, formerTags } = this.#stream;

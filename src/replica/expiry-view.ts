@@ -1,7 +1,9 @@
 /**
- * Wraps the message store to correct expiry times on reading. The cluster's replicated clock can miss time
- * during which the whole cluster was down, so messages stored before then must expire that much earlier.
- * Reads on behalf of edge servers bypass this wrapper, because they make the same correction themselves.
+ * Wraps the message store so that reads return corrected expiry times. Expiry is measured on the cluster's
+ * replicated clock, which may not count time when the whole cluster was down. That downtime is subtracted
+ * from the expiry times of older messages, or they would live too long.
+ *
+ * Edge servers are sent uncorrected messages, and apply the correction themselves.
  */
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore, ReadPage } from "../store/message-store.js";
@@ -45,9 +47,9 @@ export function expiryView(store: ReadStore, replica: Holder): ReadStore {
 }
 
 /**
- * Detects when the expiry times of stored messages shift, which happens when the cluster records downtime
- * that its clock had missed. Call the returned function after each log entry or snapshot; it calls `onChange`
- * after such a shift.
+ * Returns a function to call after each log entry or snapshot. It calls `onChange` if the expiry times of
+ * stored messages have moved. They move earlier when the cluster finds that its clock did not count a period
+ * of downtime.
  */
 export function watchExpiries(replica: Holder, onChange: () => void): () => void {
   let seenMs = 0;

@@ -40,8 +40,9 @@ export class TlsService {
   onRenewed: () => void = () => undefined;
   #material: ReturnType<ServedCertificate["material"]> = {};
   /**
-   * The TLS server for handshakes without ALPN selection. It is separate from `#httpServer`, because with an
-   * ALPN list Node rejects clients that offer only other protocols. Neither server listens on a port.
+   * Performs the TLS handshakes of clients that offer no HTTP version through ALPN, such as MQTT clients.
+   * `#httpServer` performs the others. Two are needed because a Node.js server with an ALPN list rejects
+   * clients that offer only other protocols. Neither listens on a port.
    */
   readonly #server: Server;
   readonly #httpServer: Server;
@@ -60,8 +61,8 @@ export class TlsService {
     const options = { ...this.#context(), requestCert, rejectUnauthorized: false };
     this.#server = this.#createServer(options);
     this.#httpServer = this.#createServer({ ...options, ALPNProtocols: HTTP_PROTOCOLS });
-    // Each new context has new ticket keys, so a TLS session cannot be resumed after the CAs that verified it
-    // have changed.
+    // Reload the TLS settings with new session ticket keys. Old tickets then stop working, so a client cannot
+    // resume a TLS session that was verified by a CA that is no longer trusted.
     const renew = (): void => {
       const context = this.#context();
       for (const server of [this.#server, this.#httpServer]) server.setSecureContext(context);
@@ -133,8 +134,8 @@ export class TlsService {
     this.#material = { ticketKeys: randomBytes(TICKET_KEYS_BYTES), ...this.certificate.material() };
     return {
       ...this.#material,
-      // Use a fixed session id context. Node's default is derived from the command line, which differs
-      // between a node's processes.
+      // A TLS session can be resumed only under the same session id context, so give all processes the same
+      // one. By default, Node.js derives it from the command line, which differs between them.
       sessionIdContext: "jangada",
       minVersion: "TLSv1.2",
       sessionTimeout: limits.tlsSessionMs / 1_000,
@@ -179,8 +180,8 @@ export class HandshakeQueue {
   add(protocol: string, begin: () => void): Cancel {
     const queue = this.#queues.get(protocol) ?? new AdaptiveLifo(this.#clock);
     this.#queues.set(protocol, queue);
-    // Start the handshake from a promise callback. Node processes the ClientHello one tick after the
-    // handshake starts, and with a promise the scheduler waits for that tick before it runs more work.
+    // Node.js does the expensive work on a ClientHello one tick after the handshake starts. Use the
+    // scheduler's promise API, which waits for that tick before it starts the next task.
     void this.#clock.scheduler.nextTurn(`TLS ${protocol}`).then(() => queue.take()?.());
     return queue.add(begin);
   }
@@ -213,9 +214,9 @@ class SilentConnections {
   }
 
   /**
-   * Returns whether more than `limits.tlsSilentMax` connections have sent nothing since their TLS handshake.
-   * The result then stays true for `limits.tlsHandshakeMs`, so that the last connections of a burst are
-   * closed too.
+   * Returns whether too many connections have sent nothing since their TLS handshake, in which case the
+   * caller closes them. Closing them lowers the count, so the result stays true for another
+   * `limits.tlsHandshakeMs`. Otherwise the last connections of a burst would stay open.
    */
   #areTooMany(): boolean {
     const nowMs = this.#clock.monotonicMs();

@@ -96,15 +96,16 @@ export function decodeClientPublish(
     if (packet.fault?.code === "properties_too_large") problem = `it has ${packet.fault.detail}`;
   } catch (error) {
     if (!(error instanceof PacketRefused)) throw error;
-    // The PUBLISH could not be decoded, so try again as MQTT 3.1.1, which has no properties, and return the
-    // error in `problem`. Closing the connection instead would make the remote broker redeliver the same
-    // message forever.
+    // Decoding failed, perhaps because of malformed MQTT 5 properties. Decode the packet as MQTT 3.1.1, which
+    // has none, to get at least its topic and packet identifier. The caller can then acknowledge it.
+    // Otherwise the remote broker would redeliver it forever.
     packet = readPublish(4, first, bytes, start, end);
     problem = `its properties are malformed: ${error.message}`;
   }
   const { payload, qos, retain, contentType, properties, packetId } = packet;
   const topic = bytes.toString("utf8", packet.topicStart, packet.topicEnd);
-  // Round a received interval of 0, which means "about to expire", up to 1, because 0 means "never" here.
+  // In the packet, a Message Expiry Interval of 0 means "about to expire". In our `expirySeconds`, 0 means
+  // "never expires". So turn a received 0 into one second.
   const expirySeconds = packet.expirySeconds === null ? 0 : Math.max(1, packet.expirySeconds);
   return { topic, payload, qos, retain, contentType, properties, expirySeconds, packetId, problem };
 }

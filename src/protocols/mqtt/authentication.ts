@@ -58,12 +58,13 @@ export function authenticateConnect(
 }
 
 /**
- * Returns the credentials with which to authenticate a CONNECT, or `null` for an anonymous client.
+ * Chooses the credentials with which to authenticate a CONNECT, or returns `null` for an anonymous client.
+ * Many devices send placeholders when no login is configured. As in mosquitto, these are ignored:
  *
- * Many devices send empty fields or firmware placeholders when nothing is configured. As in mosquitto, a
- * password without a user name is therefore ignored, as are a user name and password sent with a client
- * certificate. They are used only if they could authenticate the client: for example, an external
- * authentication service may accept a password without a name.
+ * - A password without a user name, unless an external authentication service could check it.
+ * - A password next to a client certificate, unless the named user really has a password.
+ *
+ * A password that looks like a JWT or the local administrator's secret is always used.
  */
 function credentialsOf(
   { broker, gate }: ServerContext,
@@ -165,7 +166,8 @@ function persistentSubscriptionCount(broker: NodeBroker, clientId: string): numb
 
 /**
  * Checks that an authenticated client may connect and is within its user's quotas. Throws `PacketRefused`
- * otherwise. The state machine later checks the identity again, as well as the session's owner.
+ * otherwise. Whether its client id belongs to another user is checked later, by the state machine, which also
+ * checks the identity again.
  */
 export function admit(
   context: AuthenticationContext,
@@ -184,8 +186,9 @@ export function admit(
     const account = gate.usage.of(identity.user, permissions.limits);
     assertQuota(account, "connections", 1);
     if (expirySeconds > 0) assertSessionQuota(broker, account, clientId);
-    // Check the resumed session's subscriptions against the quota only if the user already has others. A
-    // user's only session can then still connect after the quota was lowered.
+    // Count the subscriptions that come back with a resumed session, to check them against the user's quota.
+    // Skip this if the user has no other subscriptions. Otherwise, lowering the quota could lock out the
+    // user's only session.
     const resumedCount =
       cleanStart || account.used("subscriptions") === 0 ? 0 : persistentSubscriptionCount(broker, clientId);
     if (resumedCount > 0) assertQuota(account, "subscriptions", resumedCount);
@@ -267,8 +270,8 @@ export class ClientAccess {
   }
 
   /**
-   * Holds the client's presence, a retained message that lasts as long as the connection, until `end` is
-   * called.
+   * Announces that the client is online, with a retained message on the topic in `request`. The announcement
+   * is withdrawn when `end` is called.
    */
   hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
     const ended = (): void =>

@@ -152,9 +152,9 @@ export class Client
   }
 
   /**
-   * Starts message delivery for a persistent session that had nothing to deliver when it connected. Call this
-   * before submitting a SUBSCRIBE. If delivery started after the commit, it would mistake the new
-   * subscriptions for those of an earlier connection.
+   * Starts delivering messages to a persistent session, if that was put off because the session was empty at
+   * CONNECT. Call this before submitting a SUBSCRIBE. At its start, delivery treats all stored subscriptions
+   * as left over from an earlier connection, so the new ones must not be stored yet.
    */
   beforeSubscribe(): void {
     const session = this.context.broker.state.sessions.byNumber(this.session.number);
@@ -364,8 +364,8 @@ export class Client
     const { gate, clock } = this.context;
     const before = access.permissions;
     access.permissions = gate.permissionsOf(access.identity, this.id);
-    // Suppress the will message if the key that signed the client's token was withdrawn. The state machine
-    // does not know the issuer's keys, so it would publish the will.
+    // If the key that signed the client's token was withdrawn, its will message must not be published. This
+    // has to be decided here, because the state machine does not know which signing keys are valid.
     if (gate.authenticator.withdrawals?.isWithdrawn(access.identity)) this.#withWill = false;
     if (
       !gate.admits(access.identity) ||
@@ -374,8 +374,8 @@ export class Client
       this.connection.refuse(...DISPLACED.revoked);
       return;
     }
-    // The user's rate limits may have been raised, so resume any throttled publishes that need not wait now.
-    // The getter `access.account` applies the new limits as a side effect.
+    // The user's rate limits may have been raised. Reading `access.account` loads the new limits. If they
+    // allow it, resume the client's throttled publishes now.
     if (access.account.waitMs === 0 && this.hasUnhandled) clock.soon(() => this.#pacer?.resume());
     subscriptions.narrow(access.permissions);
     subscriptions.applyChanges();

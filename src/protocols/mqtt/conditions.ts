@@ -13,8 +13,8 @@ import { PacketRefused } from "./packets/refusal.js";
 import { named, ownProperties } from "./user-properties.js";
 
 /**
- * A quick test for encoded properties that may contain a publish condition. It avoids decoding the properties
- * of most messages, including those that have only `jangada-event` or `jangada-end`.
+ * Matches raw MQTT properties that may contain a condition such as `jangada-if-match`. Properties that do not
+ * match need not be decoded. `jangada-event` and `jangada-end` are excluded because they are not conditions.
  */
 const SUSPECT = /jangada(?!-event|-end)/i;
 const NAMES = ["if-match", "if-none-match"];
@@ -73,8 +73,9 @@ export function conditionalIn(
 }
 
 /**
- * Throws `invalid_request` for an unknown user property that looks like a condition or a lock expiry. The
- * property would otherwise be forwarded without the effect that the publisher intended.
+ * Throws `invalid_request` if the user property `key` looks like a misnamed publish condition, such as
+ * `jangada-if-version`. In a conditional publish, a misnamed expiry such as `jangada-ttl` throws too.
+ * Otherwise the message would be published without the safeguard that the client intended.
  */
 function assertNoUnknownCondition(key: string, isConditional: boolean): void {
   const name = ownNameOf(key) ?? "";

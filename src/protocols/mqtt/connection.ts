@@ -61,8 +61,8 @@ export const Pause = {
   /** Reading is paused because the queue of rate-limited publishes is full. */
   Rate: 128,
   /**
-   * Reading is paused while the node's other processes report the user's subscription count, or while a
-   * packet waits for capacity in `PendingFilters`.
+   * Reading is paused because a SUBSCRIBE or UNSUBSCRIBE has to wait. Either the server is already handling
+   * too many topic filters, or it is checking the user's subscription quota with the node's other processes.
    */
   Capacity: 256,
   /**
@@ -167,9 +167,9 @@ export class Connection {
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     this.#output.open();
     if (stream.onGathered !== undefined) stream.onGathered = (chunkBytes) => this.#countInput(chunkBytes);
-    // Handle a socket error, such as a TCP reset, like a normal disconnect; a "close" event follows it.
-    // Disconnects go through the scheduler, because thousands in one event loop turn would delay a Raft
-    // leader's heartbeats.
+    // Treat a socket error, such as a TCP reset, as a normal disconnect. The scheduler spreads disconnects
+    // over several event loop turns. Handling thousands at once would block the process, and delay its Raft
+    // heartbeats.
     const end = (): void => context.clock.scheduler.run(() => this.#endInput(), "departures");
     stream.on("error", end).on("end", end).on("close", end);
   }
@@ -229,8 +229,8 @@ export class Connection {
   }
 
   /**
-   * Destroys the connection to free its buffers (see `BufferOwner`). The packet handler is notified on the
-   * next tick, because it may be running now.
+   * Destroys the connection because the node is out of buffer memory. This can be triggered while one of the
+   * connection's own packets is being handled, so its handler is told only on the next tick.
    */
   evict(): void {
     process.nextTick(() => this.refuse(BUFFERS_FULL.code, BUFFERS_FULL.detail));
@@ -320,7 +320,8 @@ export class Connection {
   }
 
   /**
-   * Completes a pending `closeWhenIdle`. The packet handler calls this when its last command has completed.
+   * Called when none of the client's packets awaits a response any more. Closes the connection if
+   * `closeWhenIdle` was waiting for that.
    */
   idle(): void {
     if (this.isPausedBy(Pause.Stopping)) this.stop();
@@ -345,9 +346,8 @@ export class Connection {
   }
 
   /**
-   * Runs `task`, which handles a packet that had to wait after it was read. If `task` throws, the connection
-   * is closed. Otherwise the handler's `afterRead` hook runs, as it does for packets that are handled on
-   * arrival.
+   * Handles a packet whose processing was postponed, by running `task`. Then calls the handler's `afterRead`
+   * hook, as for any other packet. Closes the connection if either throws.
    */
   finishPacket(task: () => void): void {
     this.attempt(() => {
@@ -369,8 +369,8 @@ export class Connection {
   }
 
   /**
-   * Releases the connection once `close` has been called and the stream has closed. Both are required,
-   * because buffered packets may outlive the stream.
+   * Tells the server that this connection is gone, once the socket has closed and `close` has been called. A
+   * closed socket alone is not enough, because packets read from it may still be waiting to be handled.
    */
   #leave(): void {
     if (this.#isGone || !this.#isClosing || !this.#stream.closed) return;

@@ -92,8 +92,7 @@ export class Handshake implements PacketHandler {
   }
 
   header(first: number, remainingLength: number, lengthBytes: number): number {
-    // Require CONNECT, because only the first packet reaches this method. After it, the connection is closed,
-    // or paused until a `Client` takes over.
+    // This method sees only the first packet of a connection, which must be CONNECT.
     if (packetType(first) !== PacketType.Connect) {
       const detail = "the first packet is not CONNECT (MQTT-3.1.0-1)";
       throw new PacketRefused("protocol_violation", detail, null);
@@ -181,8 +180,8 @@ export class Handshake implements PacketHandler {
     this.#presence = presenceIn(connect);
     assertUnconditionalWill(connect);
     const arrivedMs = context.broker.arrivalMs();
-    // Cancel the CONNECT timeout, because the external authentication service has its own. The CONNECT
-    // timeout would be too short when many clients reconnect at once.
+    // An external authentication service can be slow when many clients reconnect at once. Cancel the timeout
+    // for receiving CONNECT, which could expire meanwhile. The call to the service has its own timeout.
     if (context.gate.hasLoginService) this.#deadline.cancel();
     // While an external service authenticates the client, the whole network buffer that held its CONNECT can
     // stay in memory. Count all of it towards the memory limit for pending connections.
@@ -216,8 +215,9 @@ export class Handshake implements PacketHandler {
     const { cleanStart } = connect;
     const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
-    // Leave the client's identity out of the `open-session` command before cluster version 4. Earlier
-    // versions have no users, and only the local administrator can authenticate.
+    // Include the client's identity in the `open-session` command only from cluster version 4 on, which
+    // introduced users. Before that, only the local administrator can log in, so there are no users to tell
+    // apart.
     const proved =
       identity.by === "open" || context.broker.state.clusterVersion < ACCESS_SINCE ? {} : { identity };
     const arrival = context.broker.state.clusterVersion < DEADLINES_SINCE ? {} : { arrivedMs };
@@ -287,8 +287,8 @@ interface Accepted {
 }
 
 /**
- * Sends CONNACK and starts message delivery. Must run after the log entry that opened the session, and before
- * the next entry is applied.
+ * Sends CONNACK and starts sending messages to the client. Call this right after the Raft log entry that
+ * opened the session is applied, before another entry can change the session.
  */
 function accept(accepted: Accepted): void {
   const { context, connection, connect, clientId: id, session, access } = accepted;

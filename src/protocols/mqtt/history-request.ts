@@ -62,9 +62,9 @@ export class SubscribeHistoryRequest {
   }
 
   /**
-   * Finds the position at which the requested history starts, and stores it in `after`. `filters` must
-   * already be restricted to the client's permissions. Messages published during the search have later
-   * positions, so none is missed.
+   * Finds the stream position at which the past messages that a SUBSCRIBE asked for begin, and stores it in
+   * `this.after`. `filters` must match only topics that the client may read. Delivery continues from that
+   * position, so it includes anything published during the search.
    */
   async search(
     { context, connection, access }: SubscribingClient,
@@ -112,9 +112,9 @@ export class SubscribeHistoryRequest {
 }
 
 /**
- * Changes a subscription with history so that retained messages are sent only if the subscription is new.
- * Client libraries repeat their SUBSCRIBE after each reconnect. That does not replay the history again, so it
- * must not resend the retained messages either.
+ * For a SUBSCRIBE that asks for past messages, changes Retain Handling from "always send" to "send only if
+ * the subscription is new". Client libraries repeat their SUBSCRIBE after each reconnect. Past messages are
+ * not sent again then, and retained messages should behave the same way.
  */
 export function withRetainedOnce(asked: SubscriptionOptions | null): SubscriptionOptions | null {
   return asked?.retainHandling === 0 && !isSysFilter(asked) ? { ...asked, retainHandling: 1 } : asked;

@@ -1,6 +1,6 @@
 /**
- * Limits each user's concurrent searches for the last N messages (`jangada-last`), because a search reads
- * every message that it counts. A connection has at most one search, which bounds the queue.
+ * Limits how many searches for "the last N messages" each user may run at once. They are expensive, because
+ * they read all N messages. Further searches wait in a queue, which holds at most one per connection.
  */
 import { FairQueue } from "../../../common/fair-queue.js";
 
@@ -15,8 +15,9 @@ export class HistorySearches {
   readonly #long = new FairQueue(Number.POSITIVE_INFINITY, 1);
 
   /**
-   * Runs `search` when the user's concurrency limit allows. `last` is the number of messages requested, or
-   * Infinity for a search by time alone, which reads no messages.
+   * Runs `search`, which finds where a client's requested past messages begin, once `user` has few enough
+   * searches running. `last` is the number of messages requested. Infinity means that only a start time was
+   * given, which is a cheap search.
    */
   run(user: string, last: number, search: () => Promise<number>): Promise<number> {
     return (Number.isFinite(last) && last > SHORT_MESSAGES_MAX ? this.#long : this.#short).run(user, search);

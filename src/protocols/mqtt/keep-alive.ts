@@ -19,8 +19,8 @@ export class KeepAlive {
   readonly #client: KeepAliveClient;
   readonly #allowedMs: number;
   /**
-   * The monotonic time of the client's last activity. It is initialized with a number so that V8 updates it
-   * in place. Otherwise, each packet would leave garbage in the old generation.
+   * The monotonic time of the client's last activity. Keep the initializer: V8 can overwrite a field in place
+   * only if it has always held a number. Otherwise every update would allocate.
    */
   #lastActivityMs = 0;
   #cancel: Cancel | null = null;

@@ -1,7 +1,7 @@
 /**
- * Throttles one connection's publishes to its user's rate limits. Publishes are queued here while later pings
- * and acknowledgements are still handled. If reading stopped entirely, the client would time out and lose its
- * QoS 0 messages.
+ * Throttles one connection's publishes to its user's rate limits, by queueing them. The socket is still read,
+ * so pings and acknowledgements are handled. If pings went unanswered, the client would disconnect and lose
+ * its unsent QoS 0 messages.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -50,8 +50,9 @@ export class Pacer {
   }
 
   /**
-   * Queues a copy of a packet, and handles it immediately if the rate limit allows. Errors from the packet's
-   * handler propagate.
+   * Handles a client's PUBLISH or DISCONNECT now if its rate limit allows, and otherwise queues a copy.
+   * `first` is the packet's first byte, and `skipped` counts the bytes discarded from an oversized packet.
+   * Throws if handling a packet throws.
    */
   take(first: number, body: Buffer, skipped: number): void {
     const copy = Buffer.from(body);

@@ -1,7 +1,7 @@
 /**
- * Limits the total number of decoded filters in SUBSCRIBE and UNSUBSCRIBE packets that await a response. A
- * three-byte filter takes a few hundred bytes of heap until then, so the limit on uncommitted bytes does not
- * bound their memory. Further packets wait without being decoded.
+ * Limits the total number of topic filters in the SUBSCRIBE and UNSUBSCRIBE packets that the server is
+ * handling. Further packets wait without being decoded. Limiting packet bytes would not be enough, because a
+ * three-byte filter takes a few hundred bytes of memory once decoded.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";

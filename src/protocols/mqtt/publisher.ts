@@ -89,8 +89,9 @@ export class MqttPublisher {
    */
   #receipts: Set<number> | null = null;
   /**
-   * An error with which to close the connection once the other pending messages are acknowledged. Closing
-   * earlier would cause those messages to be resent and stored again on each reconnect.
+   * The error of a failed publish, for which the connection is about to be closed. Closing waits until the
+   * client's other publishes are acknowledged. Otherwise the client would resend those too, and they would be
+   * stored twice.
    */
   #ending: MessageFault | null = null;
 
@@ -144,9 +145,11 @@ export class MqttPublisher {
   }
 
   /**
-   * Handles a PUBREL (MQTT-4.3.3-10 to 4.3.3-12). In a persistent session, PUBCOMP waits until the cluster
-   * has freed the packet identifier. An unknown identifier also succeeds, because the client may repeat
-   * PUBREL after a crash, and libraries treat reason code 0x92 as a failed publish (3.7.2.1).
+   * Responds to a PUBREL with PUBCOMP (MQTT-4.3.3-10 to 4.3.3-12). A persistent session first waits for the
+   * cluster to free the packet identifier.
+   *
+   * An unknown identifier also gets a success, because a client may repeat PUBREL after a crash. Client
+   * libraries would treat "Packet Identifier not found" (0x92, 3.7.2.1) as a failed publish.
    */
   release(bytes: Buffer, start: number, end: number): void {
     const { level, session, connection, context } = this.#client;
@@ -235,8 +238,9 @@ export class MqttPublisher {
   }
 
   /**
-   * Records the packet identifier of a QoS 2 message, and returns whether to submit the message. A duplicate
-   * (MQTT 5.0, 4.3.3) is submitted only for a persistent session, where the state machine detects it.
+   * Records the packet identifier of an incoming QoS 2 message. Returns false for a duplicate that must not
+   * be submitted to the cluster (MQTT 5.0, 4.3.3). For a persistent session it always returns true, because
+   * the state machine filters out its duplicates.
    */
   #addReceipt(packetId: number): boolean {
     this.#receipts ??= new Set();
@@ -281,8 +285,9 @@ export class MqttPublisher {
   }
 
   /**
-   * Adds the version of the topic's retained message to an acknowledgement, if the client wants properties
-   * (MQTT-3.1.2-29) and accepts their size. `position` is that message's position, or 0 if there is none.
+   * Adds the current version of the topic's retained message to the acknowledgement of a compare-and-swap
+   * publish. The version is derived from that message's stream `position`, which is 0 if there is none. It is
+   * left out if the client declined such properties (MQTT-3.1.2-29) or accepts only small packets.
    */
   #withVersion({ reason, reasonString }: PublishAck, position: number): PublishAck {
     const { context, connect } = this.#client;
@@ -396,10 +401,11 @@ export class MqttPublisher {
   }
 
   /**
-   * Returns whether to leave a failed message unacknowledged, so that the client resends it. Any
-   * acknowledgement is final, so a message that may succeed soon gets none. The exception is a session at its
-   * limit of unreleased QoS 2 messages: only the client's PUBREL frees capacity, so reconnecting would not
-   * help.
+   * Returns whether to leave a failed publish unacknowledged, so that the client resends it after
+   * reconnecting. This is done for temporary errors, because a client never resends an acknowledged message.
+   *
+   * The exception is an MQTT 5 client with too many QoS 2 messages awaiting its PUBREL. Resending would fail
+   * again until it releases some.
    */
   #shouldResend(type: AckType, code: MqttRefusalCode): boolean {
     if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || isRecoverable(code);
@@ -408,8 +414,9 @@ export class MqttPublisher {
   }
 
   /**
-   * Returns whether a message is a retransmission of a committed QoS 2 message. It must then not be rejected,
-   * because the client would reuse a packet identifier that the session still holds (MQTT-4.3.3-9).
+   * Returns whether a PUBLISH repeats a QoS 2 message that the cluster has already committed. Such a repeat
+   * must not be rejected. The client would reuse its packet identifier (MQTT-4.3.3-9), and the cluster would
+   * mistake that new message for a duplicate.
    */
   #isCommitted({ type, packetId }: ReceivedMessage): boolean {
     return type === PacketType.Pubrec && this.#committedReceipts?.has(packetId) === true;
@@ -437,8 +444,8 @@ function messageOf(
 }
 
 /**
- * Parses a well-formed name that is not an ordinary topic. Returns a reply topic, a delayed topic or an
- * error.
+ * Parses a PUBLISH topic name that is not an ordinary topic. Accepts `$reply/...`, for the response to a
+ * request, and `$delayed/...`, for a message to publish later. Returns an error for anything else.
  */
 function specialTargetOf(name: string, client: PublishingClient): Target {
   return isReplyTopic(name) ? name : delayedTopicOf(name, clientWarningLogger(client));

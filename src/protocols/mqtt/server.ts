@@ -110,14 +110,14 @@ export class MqttServer implements ProtocolServer, SessionListener {
       ...this.#context,
       name: "MQTT",
       admissions: admissionsOf(this.#context),
-      // Delay new connections while too many sessions are being opened, but only if the node is ready.
-      // Without a leader, each CONNECT waits for seconds, so further clients should be rejected at once
-      // instead of queued.
+      // Make new connections wait while too many CONNECTs are awaiting their commit. Do not do so while the
+      // node is not ready, as without a leader. Each CONNECT then hangs for seconds and the queue would
+      // barely move, so a prompt rejection is better.
       isBusy: () => clients.opening >= limits.sessionsOpeningMax && options.broker.readiness().ready,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
-      // Send nothing to a plaintext client on the TLS port. No CONNACK code means "TLS required", and any
-      // other code would mislead.
+      // Send no response to a client that connects to the TLS port without TLS. MQTT has no CONNACK code for
+      // "TLS required", and any other code would mislead.
       plainResponse: "",
       accept: (socket) => this.#accept(socket),
     });

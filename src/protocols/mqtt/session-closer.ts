@@ -1,6 +1,7 @@
 /**
- * Submits `close-session` for closed connections, and retries until it is committed or another connection
- * owns the session. The will message and the session's expiry depend on that command.
+ * Tells the cluster that a client has disconnected, with a `close-session` command. That command triggers the
+ * will message and starts the session's expiry. It is therefore retried until it commits or another
+ * connection takes the session over.
  */
 
 import type { ErrorCode } from "../../base/errors.js";
@@ -11,8 +12,10 @@ import type { CommandResult } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 
 /**
- * The errors after which `close-session` is not retried. A session takeover has already handled the will
- * message, and after a shutdown the cluster detects that the node is down.
+ * The errors after which the node stops trying to tell the cluster that a client has disconnected:
+ *
+ * - Another connection took over the session, which already dealt with the old will message.
+ * - This node is shutting down. The cluster will notice, and mark its clients as disconnected.
  */
 const FINAL: ReadonlySet<ErrorCode> = new Set(["session_displaced", "shutting_down"]);
 const RETRY_MS = 250;
@@ -103,9 +106,9 @@ export interface TimedOutOpensOptions {
 }
 
 /**
- * Tracks clients that were rejected because their `open-session` command timed out. The command may still
- * commit and leave a session that is marked as connected. Such sessions are looked up and closed once a later
- * command has been applied.
+ * Cleans up after CONNECTs that timed out waiting for their Raft commit. The client is rejected, but its
+ * command may still commit later, leaving a session that is marked as connected. This class finds such
+ * sessions and closes them.
  */
 export class TimedOutOpens {
   readonly #options: TimedOutOpensOptions;

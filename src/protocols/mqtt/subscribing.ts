@@ -105,8 +105,8 @@ function filtersToSearch(
     const narrowed = access.permissions.narrow(asked);
     filters.push(narrowed);
     bytes += narrowedBytes([narrowed]);
-    // Restricting a wildcard filter to what the client may read can expand it into one filter per permission.
-    // Stop once the expanded filters exceed the size limit for one client.
+    // A wildcard filter is replaced by the parts that the client may read, so `#` can become one filter per
+    // permission. Stop once these exceed the size limit for one client.
     if (bytes > limits.narrowedBytesMax) return filters;
   }
   const known = new Set(subscriptions.isIdle ? subscriptions.all().map(fullFilterOf) : []);
@@ -169,9 +169,10 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
 }
 
 /**
- * Sends SUBACK. MQTT 3.1 has no failure code, so an unauthorized filter is acknowledged as granted, as that
- * version prescribes. Any other failure closes an MQTT 3.1 connection, because the client would otherwise
- * wait forever for messages that it is allowed to read.
+ * Sends SUBACK. In MQTT 3.1, SUBACK cannot report a failure, which leaves two cases:
+ *
+ * - An unauthorized filter is reported as granted, as that version prescribes.
+ * - Any other failure closes the connection, so that the client does not wait for messages that never come.
  */
 function acknowledge(
   client: SubscribingClient,
@@ -208,9 +209,9 @@ class SysPart {
 }
 
 /**
- * Tracks how many more subscriptions a client may add. Replacing an existing filter uses no quota. The
- * replicated filters are indexed only if a limit may be reached, so that subscribing to one filter at a time
- * does not process all earlier filters each time.
+ * Tracks how many more subscriptions a client may add during one SUBSCRIBE. Repeating an existing filter is
+ * free. Recognizing a repeat needs a set of all the session's filters, which is slow to build, so it is built
+ * only if a limit could be reached.
  */
 class Quota {
   readonly #replicated: Set<string> | null = null;

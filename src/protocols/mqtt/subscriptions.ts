@@ -61,15 +61,15 @@ export function wantsRetained(
 }
 
 /**
- * The duration above which a change of filters counts as slow. Reading then pauses for `COOLDOWN_FACTOR`
- * times as long as the change took.
+ * If updating a client's subscriptions takes longer than this, the server stops reading from that client for
+ * `COOLDOWN_FACTOR` times as long as the update took. This leaves CPU time for other clients.
  */
 const CHANGE_MS = 10;
 const COOLDOWN_FACTOR = 4;
 /**
- * The largest SUBSCRIBE or UNSUBSCRIBE that is handled even when the server has too many filters awaiting a
- * response. The client must have no other such packet pending. This keeps a simple device from waiting behind
- * gateways with many filters.
+ * SUBSCRIBE and UNSUBSCRIBE packets normally queue while the server is handling too many topic filters. A
+ * packet up to this size skips the queue, if its client has no other one pending. A simple device thus does
+ * not wait behind clients with many filters.
  */
 const SMALL_PACKET_BYTES = 256;
 
@@ -116,8 +116,8 @@ export class Subscriptions {
 
   /**
    * Adds a subscription that is not replicated and ends with the connection. It replaces any with the same
-   * filter (MQTT-3.8.4-3). Set `hasHistory` if the SUBSCRIBE asked for past messages; its retained messages
-   * are then sent along with those.
+   * filter (MQTT-3.8.4-3). Set `hasHistory` if the SUBSCRIBE asked for past messages. Their replay includes
+   * the retained messages, so those are not queued here.
    */
   add(options: SubscriptionOptions, hasHistory: boolean): void {
     const { filter } = options;
@@ -185,8 +185,8 @@ export class Subscriptions {
     this.#cancelWait = context.pendingFilters.wait(() => {
       this.#cancelWait = null;
       connection.release(body);
-      // Unpausing the socket before the queued packet is handled cannot reorder packets. Reading resumes only
-      // on the next tick, and not at all if `handle` pauses it again.
+      // It is safe to unpause before handling the queued packet. The socket is not read until the next tick,
+      // so no later packet can overtake it.
       client.unpause(Pause.Capacity);
       connection.finishPacket(() => handle(client, body, 0, body.length));
     });
@@ -294,8 +294,8 @@ function unsubscribe(
       result.kind === "failed" &&
       (level === LEVEL_3_1_1 || result === LATE || isUnanswerable(result.code))
     ) {
-      // Close the connection, because UNSUBACK cannot report this failure. In MQTT 3.1.1, it cannot report
-      // any.
+      // Close the connection, because UNSUBACK has no reason code for this failure. In MQTT 3.1.1, UNSUBACK
+      // has no reason codes at all.
       client.fail(result.code, "UNSUBSCRIBE could not be done");
       return;
     }

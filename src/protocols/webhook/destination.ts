@@ -85,9 +85,9 @@ export function masked({ protocol, username, password, host, pathname, search }:
 }
 
 /**
- * Returns the webhook URL to store for an update. The API shows URLs with their secrets masked, so a client
- * may send that form back. A masked `url` stands for the stored URL, `present`, and throws if it does not
- * match it. Any other URL is returned unchanged.
+ * Returns the URL to store when a webhook is updated. The API masks the secrets in URLs, and a client may
+ * send such a URL back unchanged. If `url` is the masked form of the stored URL, `present`, the stored one is
+ * kept. Any other masked URL throws.
  */
 function unmasked(url: URL, present: string | undefined): string {
   const isMasked = url.username === MASK || url.pathname.endsWith(`/${MASK}`) || url.search === `?${MASK}`;
@@ -140,9 +140,9 @@ export function readDestination(destination: string): WebhookDestination {
 }
 
 /**
- * Builds the stored JSON for a webhook destination, keeping the signing secrets of the previous JSON,
- * `before`. If that is "", generates a secret and returns it. Throws `invalid_request` for an invalid URL or
- * header.
+ * Builds the JSON that stores a webhook's settings. `before` is its current JSON, or "" for a new webhook. An
+ * existing webhook keeps its signing secrets. A new one gets a generated secret, which is also returned.
+ * Throws `invalid_request` for an invalid URL or header.
  */
 export function makeDestination(
   given: GivenDestination,

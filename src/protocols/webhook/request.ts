@@ -25,9 +25,9 @@ const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\x20-\x7e]+$/;
 const encoded = (text: string): string => encodeURIComponent(text.toWellFormed()).replaceAll("%2F", "/");
 
 /**
- * Returns the `webhook-id`, which is the same for every attempt and on every node. It differs between
- * consumers, so that a service called by two of them does not discard one call as a duplicate. The consumer
- * name is hashed, because the id must not contain a dot.
+ * Returns the `webhook-id` header, by which receivers discard duplicates. It is the same for every retry of a
+ * message. It includes the webhook's name, `consumer`, so that two webhooks can send one message to the same
+ * service. The name is hashed because the id must not contain a dot.
  */
 function webhookId({ id, consumer }: Push): string {
   return `msg_${id}_${createHash("sha256").update(consumer).digest("hex").slice(0, 12)}`;

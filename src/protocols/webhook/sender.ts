@@ -16,8 +16,8 @@ export interface SenderParts extends ConnectParts {
 }
 
 /**
- * The maximum connect timeout. Connecting is also limited to half of the delivery timeout, so that a slow
- * network is not mistaken for a slow endpoint.
+ * The longest wait for a connection to a webhook endpoint. The wait is also capped at half of the request's
+ * total timeout. That leaves the endpoint time to respond, so it is not blamed for a slow network.
  */
 const CONNECT_MS_MAX = 10_000;
 /**
@@ -153,8 +153,8 @@ class Call {
   }
 
   /**
-   * Drains the response body, and only then reports the outcome, so that the limit on concurrent deliveries
-   * also limits open connections.
+   * Reads and discards a webhook's response body, and only then reports the result. Reporting lets the next
+   * request start, so doing it earlier would let open connections pile up.
    */
   #read(asked: ClientRequest, response: IncomingMessage): void {
     if (this.#isOver) return;
@@ -173,8 +173,8 @@ class Call {
       bytes += chunk.length;
       if (bytes > BODY_BYTES_MAX) cutOff();
     });
-    // `close` fires once the request is written and the response is read. The connection is then idle or
-    // closed.
+    // Report the result on the request's `close` event. By then the request is fully sent and the response
+    // fully read, so the connection is no longer busy.
     asked.on("error", cutOff).once("close", () => {
       if (this.#isOver) return;
       this.#stop();

@@ -15,8 +15,8 @@ import { checkClientMemory, checkStateMemory } from "./memory-checks.js";
 import { checkAvailability, checkClusterVersion, checkQueue, checkStall } from "./process-checks.js";
 
 /**
- * The admission checks, in the order in which they run. The first failure determines the error code, so
- * clients can observe this order.
+ * The checks that a command must pass before it is proposed to Raft, in order. The client gets the error of
+ * the first one that fails, so reordering them changes the errors that clients see.
  */
 const CHECKS: readonly Check[] = [
   checkTopicLimit,
@@ -71,8 +71,8 @@ export class AdmissionControl {
   }
 
   /**
-   * Returns whether there is capacity to create an optional topic, such as the one that announces a client's
-   * connection.
+   * Returns whether memory, the topic limit and the user's quotas leave room to create `topic`. It is for
+   * topics that the node can do without, such as one that announces that a client has connected.
    */
   allowsTopic(topic: string, identity: Identity | undefined): boolean {
     const { memory } = this.#resources;
@@ -87,8 +87,8 @@ export class AdmissionControl {
   }
 
   /**
-   * Returns whether a user other than `user` submitted most of the commands that await their commit. See
-   * `NodeBroker.isFloodedByOther`.
+   * Returns whether most of the commands awaiting a Raft commit come from a single user other than `user`. If
+   * so, `user` is exempt from backpressure.
    */
   isFloodedByOther(user: string): boolean {
     return this.#resources.ledger.isFloodedByOther(user);

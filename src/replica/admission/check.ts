@@ -21,7 +21,7 @@ export interface DiskStatus {
    * Whether the member has stopped accepting log entries. Even commands that free space are then rejected.
    */
   readonly isPaused: boolean;
-  /** The disk space available to commands that this process has submitted but not yet applied. */
+  /** How many bytes of free disk space this process's uncommitted commands may take in total. */
   readonly spareBytes: number;
 }
 
@@ -68,7 +68,7 @@ export interface Candidate {
 }
 
 /**
- * An admission check. It returns the failure, or `null` if the command passes. Checks never change the ledger
- * of reserved resources, so a rejection needs no rollback.
+ * Checks whether a command may be proposed to Raft. Returns the failure, or `null` if it passes. A check must
+ * not change `resources`, so that nothing needs undoing if a later check fails.
  */
 export type Check = (candidate: Candidate, resources: Resources) => Failed | null;

@@ -32,8 +32,9 @@ const REFUSALS: Readonly<Record<ResourcePool, readonly [code: ErrorCode, subject
   };
 
 /**
- * Enforces `--max-topics`. The state machine cannot do this, because an operator may lower the limit, and
- * replaying the log must still give the results that were acknowledged.
+ * Rejects a command that would create more topics than `--max-topics` allows. This is checked before the Raft
+ * log, not in the state machine. Otherwise, replaying the log after the limit was lowered would reject
+ * commands that had already succeeded.
  */
 export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Resources): Failed | null {
   const { topics, delays } = machine();
@@ -41,8 +42,8 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
   if (topics.size + topics.expectedCount + writes.length <= topicsMax) return null;
   const creating = writes.filter(({ topic, autoCreate }) => autoCreate && topics.byName(topic) === undefined);
   const added = new Set(creating.map(({ topic }) => topic)).size;
-  // Also count the topics that pending delayed messages will create, because their creation cannot be
-  // rejected once they are due.
+  // A delayed message creates its topic when it is published, and by then it is too late to reject it. So
+  // count those future topics now.
   const awaited = Math.min(delays.topics, topics.expectedCount);
   const isExceeded = creating.some(({ topic, delay }) => {
     const pool = topicPoolOf(topic);
@@ -87,8 +88,8 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
 }
 
 /**
- * Filters a command's resource requirements down to those that add something, such as a new topic or session.
- * A new topic counts only once, even if several writes or uncommitted commands would create it.
+ * Returns those of a command's `demands` that use up quota, such as a new topic or session. A topic is listed
+ * only once, and not at all if an uncommitted command in `ledger` already creates it.
  */
 function newDemands(demands: readonly Demand[], ledger: Ledger): readonly Demand[] {
   const adding = demands.filter(

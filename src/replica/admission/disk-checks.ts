@@ -31,8 +31,9 @@ export function checkDiskQuota(candidate: Candidate, { diskQuotas, ledger }: Res
   if (bytes > freeBytes) return isShared && (diskQuotas.freeSpace?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
   const inFlightBytes = isShared ? (ledger.queueOf(user)?.bytes ?? 0) : ledger.causedBytes;
   if (inFlightBytes <= smallCommandBytes) return null;
-  // A command's data is stored on disk several times, for example in the Raft log and the message store.
-  // Assume that the other uncommitted commands need as many copies as this one.
+  // Estimate the disk space that this command and the uncommitted ones need. Data is stored several times,
+  // for example in the Raft log and the message store. For simplicity, use this command's number of copies
+  // for all of them.
   const copies = COPIES + (isShared ? reservedCopiesOf(needs) : 0);
   return copies * (inFlightBytes + bytes) > COPIES * freeBytes ? BUSY : null;
 }

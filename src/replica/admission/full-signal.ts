@@ -1,7 +1,7 @@
 /**
  * Tracks whether this process is rejecting writes because the disk is full or a user has reached its disk
- * quota. Logs, metrics and the status overview all use this one signal. So do the alarms that fire when a
- * topic receives no messages.
+ * quota. Logs, metrics and the status overview report this. Meanwhile, it also holds off "no messages on this
+ * topic" alarms, since the devices are in fact still sending.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -22,7 +22,7 @@ export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | 
   readonly submit: (command: RestartSilencesCommand) => void;
 }
 
-/** The most recent write that was rejected with `disk_full` for one user. */
+/** Records the latest `disk_full` error that one user got for a write. */
 interface Refusal {
   atMs: number;
   bytes: number;
@@ -32,9 +32,9 @@ interface Refusal {
    */
   isQuota: boolean;
   /**
-   * The users whose "topic has gone silent" alarms must not fire because of this rejected write. They are the
-   * writer and the creators of the topics that it wrote to, since such an alarm is tracked under the topic's
-   * creator.
+   * The user whose write was rejected, and the creators of the topics that it wrote to. The rejection makes
+   * those topics look silent. So "no messages on this topic" alarms are held off for the topics that these
+   * users created.
    */
   readonly owners: Set<string>;
 }
@@ -108,9 +108,8 @@ export class FullSignal {
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
     const ended = [...this.#refusals].filter(([user, refusal]) => this.#hasEnded(user, refusal, nowMs));
-    // Restart the timers of the alarms that detect silent topics. Do this periodically while writes are
-    // rejected, and once more when a user can write again, to give its devices time to send their next
-    // message.
+    // Rejected writes make topics look silent, so keep restarting the timers of "no messages on this topic"
+    // alarms. Restart them once more when a user can write again, to give its devices time to send.
     if (ended.length > 0 || nowMs >= this.#nextRestartMs) this.#restartSilences(nowMs);
     for (const [user, { isQuota }] of ended) {
       this.#refusals.delete(user);
@@ -120,8 +119,8 @@ export class FullSignal {
   }
 
   /**
-   * Returns whether a user that got a `disk_full` error should no longer be treated as out of disk space.
-   * That is so once its rejected write would fit, or it has stopped retrying.
+   * Returns whether to stop reporting `user` as out of disk space. That is the case once its last rejected
+   * write, of `bytes` at `atMs`, would fit or is long past.
    */
   #hasEnded(user: string, { atMs, bytes }: Refusal, nowMs: number): boolean {
     const { disk, diskQuotas } = this.#options;
@@ -132,8 +131,9 @@ export class FullSignal {
   }
 
   /**
-   * Restarts the timers of the alarms that fire when a topic receives no messages, for users whose writes
-   * fail with `disk_full`. Their devices are still sending, but only this process knows that.
+   * Prevents false "no messages on this topic" alarms while writes fail with `disk_full`. Rejected writes
+   * never reach the state machine, so it would conclude that the devices had stopped. This submits a command
+   * that restarts the alarms' timers for the affected users.
    */
   #restartSilences(nowMs: number): void {
     const { alarms, clusterVersion } = this.#options.machine();

@@ -10,8 +10,8 @@ import { THRESHOLDS } from "./thresholds.js";
 const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
 
 /**
- * The memory, disk space and quota set aside for one command until it is applied. The limit checks fill it
- * in, and it is added to the totals in `Ledger` when the command is submitted.
+ * The memory, disk space and quota set aside for one command while it awaits its Raft commit. Later commands
+ * are checked against what remains, so that a burst cannot exceed a limit.
  */
 export class Reservation {
   readonly kind = "reserved";
@@ -23,15 +23,15 @@ export class Reservation {
   /** The encoded size of the command. */
   bytes = 0;
   /**
-   * The bytes that the command writes to disk beyond its own size, such as the result of a patch. See
-   * `Needs.causedBytes`.
+   * The extra bytes that applying the command writes to disk. For example, a small patch to a retained JSON
+   * document stores the whole new document.
    */
   causedBytes = 0;
   /** An upper bound on the memory that the command adds to the replicated state. */
   memoryBytes = 0;
   /**
-   * The memory that was available to all commands in flight when this command was admitted, or `null` if it
-   * needs no memory.
+   * How much memory all of this process's uncommitted commands could reserve when this command was accepted.
+   * Backpressure starts at a fraction of it. It is `null` if the command needs no memory.
    */
   memoryCapacityBytes: number | null = null;
   demands: readonly Demand[] = NO_DEMANDS;
@@ -51,8 +51,9 @@ interface QueueUse {
 }
 
 /**
- * Sums the resources reserved by commands in flight. For each reservation, call `add`, and later both
- * `releaseGrowth` and `dequeue` in either order.
+ * Adds up the resources reserved by this process's uncommitted commands. Call `add` when a command is
+ * submitted. Later, in either order, call `releaseGrowth` to free its memory and quotas, and `dequeue` to
+ * free its place in the queue.
  */
 export class Ledger {
   #commands = 0;
@@ -60,11 +61,15 @@ export class Ledger {
   #causedBytes = 0;
   #memoryBytes = 0;
   /**
-   * The level of reserved memory at which backpressure ends, or `null` while memory causes no backpressure.
+   * Set while reading from publishers is paused because uncommitted commands have reserved too much memory.
+   * Reading resumes once they hold no more than this many bytes.
    */
   #resumeAtBytes: number | null = null;
   readonly #queueByUser = new Map<string, QueueUse>();
-  /** The user with the largest part of the command queue, as of the last added command. */
+  /**
+   * The user with the most uncommitted commands, weighted by size. It is updated only when a command is
+   * added.
+   */
   #heaviestUser = "";
   readonly #demands = new Holdings();
   readonly #newTopics = new Set<string>();
@@ -106,8 +111,8 @@ export class Ledger {
   }
 
   /**
-   * Returns whether a user other than `user` submitted most of the commands that await their commit. See
-   * `NodeBroker.isFloodedByOther`.
+   * Returns whether most of the commands awaiting a Raft commit come from a single user other than `user`. If
+   * so, `user` is exempt from backpressure.
    */
   isFloodedByOther(user: string): boolean {
     const total = weightOf({ bytes: this.#bytes + this.#causedBytes, commands: this.#commands });
@@ -127,8 +132,8 @@ export class Ledger {
   }
 
   /**
-   * Releases a command's reserved memory and quotas. Called when the command's caller gets its result, which
-   * may be a timeout.
+   * Releases the memory and quotas reserved for a command. Called when the command succeeds, fails or times
+   * out.
    */
   releaseGrowth(reservation: Reservation): void {
     this.#countGrowth(reservation, -1);
@@ -136,8 +141,8 @@ export class Ledger {
   }
 
   /**
-   * Stops counting a command towards the limits on commands that await their commit. A command that has timed
-   * out still counts until the batch in which it was proposed is applied.
+   * Subtracts a command from the count and total size of uncommitted commands. Call this when its Raft
+   * proposal is applied. A timeout is not enough, because the proposal is then still pending.
    */
   dequeue(reservation: Reservation): void {
     this.#countQueue(reservation, -1);

@@ -29,9 +29,9 @@ export function checkStateMemory(
   const { kind, bytes, leavesNothing } = needs.memory;
   if (leavesNothing === true && memory.hasFewClients) return null;
 
-  // If the command adds only short-lived state, ignore part of the memory that client connections use.
-  // Otherwise one member with many clients would block shared subscriptions and idempotent publishes in the
-  // whole cluster.
+  // Some commands add only short-lived state ("passing"), such as shared-subscription messages and
+  // idempotency keys. For those, ignore part of the memory that client connections use. The fullest member
+  // decides, so one with many clients would otherwise block these commands everywhere.
   const uses = memory.uses(kind === "passing" ? allowances.session - allowances.passing : 0);
   const fullest = uses.reduce((one, other) => (usedRatioOf(other) > usedRatioOf(one) ? other : one));
   const isFull = usedRatioOf(fullest) >= allowances[kind];
@@ -46,8 +46,8 @@ export function checkStateMemory(
     );
 
   const quotaBytes = leavesNothing ? Number.POSITIVE_INFINITY : memory.quotaLeft(uses, kind, user);
-  // Each cluster member may accept only its share of the user's remaining memory quota, plus a margin.
-  // Otherwise large commands sent to all members at once could fill the memory together.
+  // A user could send large commands to all members at once, and each would see the same unused memory quota.
+  // So this member may accept only its share of that quota, plus a margin.
   const burstBytes = (quotaBytes + quotaBurstRatio * fullest.limitBytes) / uses.length;
   if (bytes > Math.min(quotaBytes, burstBytes)) return memoryFull(memory.quotaDetail(user));
 
@@ -55,11 +55,12 @@ export function checkStateMemory(
     quotaBytes + quotaInFlightRatio * fullest.limitBytes,
     ...uses.map((use) => (allowances[kind] + inFlightRatio) * use.limitBytes - use.usedBytes),
   );
-  // Divide the remaining memory among all processes that accept client commands, since each may have as many
-  // uncommitted commands as this one.
+  // Every member and edge server accepts commands without knowing what the others have accepted. So each may
+  // reserve only an equal share of the remaining memory.
   const capacityBytes = clusterBytes / (uses.length + machine().nodes.edgeCount);
-  // Uncommitted commands have reserved too much memory. Fail with `overloaded` rather than `memory_full`,
-  // because they reserve for the worst case, and a retry may succeed once they are applied.
+  // Uncommitted commands have reserved too much memory. Their reservations are worst-case estimates, so there
+  // may be room once they are applied. Fail with `overloaded`, which invites a retry, rather than
+  // `memory_full`.
   if (ledger.memoryBytes > capacityBytes || ledger.memoryBytes + bytes > burstBytes)
     return { kind: "failed", code: "overloaded" };
   reservation.memoryBytes = bytes;

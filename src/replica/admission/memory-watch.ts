@@ -35,11 +35,11 @@ export interface MemoryWatchOptions {
 
 const { clientsRatioMin, userClientsRatioMin, shortListLength, recoveredRatio } = THRESHOLDS.memory;
 /**
- * The fraction of the memory limit from which usage reports include advice. No warning needs advice below it,
- * and computing advice scans all users.
+ * Once a node uses this fraction of its memory limit, its status includes advice on how to free memory.
+ * Computing the advice scans all users, so it is skipped at lower usage, where no warning would show it.
  */
 const ADVICE_RATIO = 0.5;
-/** The memory counted for each retained message that is queued for delivery to a subscriber. */
+/** The estimated memory for one entry in a subscriber's list of retained messages still to be sent. */
 const LISTED_BYTES = 20;
 
 export class MemoryWatch {
@@ -69,16 +69,16 @@ export class MemoryWatch {
   }
 
   /**
-   * Returns the memory usage of this node, followed by that of each member that has reported. Client memory
-   * counts only where it exceeds the fraction `exemptRatio` of a member's limit.
+   * Returns the memory usage of this node, followed by that of the other members. Usage is the replicated
+   * state plus the memory for connected clients. `exemptRatio` leaves some of the latter out: with 0.1, up to
+   * 10% of the member's memory limit.
    */
   uses(exemptRatio = 0): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
     const { nodeId, peers } = this.#options;
     const own = this.report();
     const useOf = (node: string, member: MemberMemory): MemoryUse => {
-      // Take the size of the replicated state from whichever is newer: this node's own figure or the one that
-      // the member sent. This node may not have applied recent growth yet, and the member's figure may
-      // predate recent deletions.
+      // All members hold the same replicated state, so take its size from whichever of the two nodes has
+      // applied more of the log. The other's figure may miss recent additions or deletions.
       const { stateBytes } = member.appliedIndex > own.appliedIndex ? member : own;
       const clientBytes = Math.max(0, member.clientBytes - exemptRatio * member.limitBytes);
       return { node, usedBytes: stateBytes + clientBytes, limitBytes: member.limitBytes };
@@ -113,9 +113,9 @@ export class MemoryWatch {
   }
 
   /**
-   * Checks whether this node has memory for another SSE stream or non-replicated subscription of `user`.
-   * Returns `null` if so, and otherwise the error text. `filters` is the number of just-accepted topic
-   * filters to add to the user's measured usage.
+   * Returns an error text if this node lacks the memory for another SSE stream or subscription of `user`, and
+   * otherwise `null`. `filters` is the number of topic filters that the user has just added, which its
+   * measured usage does not include yet.
    */
   lackFor(user: string, filters = 0): string | null {
     if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;
@@ -147,17 +147,18 @@ export class MemoryWatch {
   }
 
   /**
-   * Whether clients use less than their guaranteed minimum of memory. The minimum lets an operator connect
-   * even if the state is far over the limit, as it can be if it comes from an earlier release or a larger
-   * node.
+   * Whether connected clients use less than the memory that is always set aside for them. If so, an operator
+   * can connect even when the replicated state alone exceeds the memory limit. That can happen with data from
+   * an earlier release or a larger machine.
    */
   get hasFewClients(): boolean {
     return this.clientBytes() + this.#listBytes < clientsRatioMin * this.#options.limitBytes;
   }
 
   /**
-   * Returns how many more bytes of memory the user may take, on the cluster member where it has the least
-   * left. `uses` lists each member's memory usage, with this node first. `kind` says what the memory is for.
+   * Returns how many bytes are left of the user's memory quota. It is computed for each member in `uses`,
+   * which lists this node first, and the lowest result counts. The quota depends on `kind`, such as
+   * long-lived data or a connection.
    */
   quotaLeft(uses: readonly MemoryUse[], kind: keyof typeof ALLOWANCES, user: string): number {
     const { access, holdings, size } = this.#options.machine();

@@ -27,8 +27,8 @@ export function checkClusterVersion({ command, identity }: Candidate, { machine 
 }
 
 /**
- * Rejects a request that may have exceeded its deadline while it waited in a socket, unread because the
- * process was stalled.
+ * Rejects a request if this process was just frozen for longer than the request timeout. The request may have
+ * been sitting in its socket all that time, and so be past its deadline.
  */
 export function checkStall({ command, identity }: Candidate, { unreadMs }: Resources): Failed | null {
   const isExempt =
@@ -53,9 +53,9 @@ export function checkQueue({ needs, reservation }: Candidate, resources: Resourc
   const { submitBytesMax, submitCommandsMax } = resources.queueLimits;
   const { user } = reservation;
   reservation.causedBytes = Math.min(needs.causedBytes, THRESHOLDS.queue.causedRatioMax * submitBytesMax);
-  // Some commands generate more data than they contain, such as a patch to a large document. Without per-user
-  // quotas, count that extra data only when checking another such command, so that it does not block ordinary
-  // ones.
+  // `causedBytes` is data that commands will generate, such as the full document that results from a patch.
+  // When no per-user quotas apply, it counts only against other commands that generate data. A queue full of
+  // patches then does not block ordinary publishes.
   const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
   const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
   if (user === null) return fullness < 1 ? null : QUEUE_FULL;

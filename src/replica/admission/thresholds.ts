@@ -1,4 +1,7 @@
-/** The thresholds of admission control. The limits that they refer to are in base/limits. */
+/**
+ * The thresholds at which a node rejects commands or slows down publishers. Many are fractions of the limits
+ * in base/limits.
+ */
 import { ALLOWANCES } from "../../base/limits/limits.js";
 
 const KIB = 1024;
@@ -11,13 +14,13 @@ export const THRESHOLDS = {
    */
   memory: {
     /**
-     * The memory usage at which each kind of request is rejected, as a multiple of the memory limit. For
-     * example, new long-lived data is rejected at 1, but new connections only at 1.2.
+     * For each kind of request, the memory usage at which it is rejected, relative to the node's soft memory
+     * limit. New long-lived data is rejected at 1 (100%), but new connections only at 1.2 (120%).
      */
     allowances: ALLOWANCES,
     /**
-     * How far uncommitted commands may push memory usage past the level at which new ones are rejected. It is
-     * a fraction of the memory limit, shared by all processes of the cluster.
+     * Commands that were accepted just before memory filled up are still applied, so usage can overshoot.
+     * This bounds the overshoot for the whole cluster, as a fraction of the memory limit.
      */
     inFlightRatio: 0.05,
     /**
@@ -26,14 +29,15 @@ export const THRESHOLDS = {
      */
     quotaInFlightRatio: 0.02,
     /**
-     * How far a user can overshoot its memory quota by sending a large command to every cluster member at
-     * once, as a fraction of the memory limit. Quotas leave more than this free, so the overshoot cannot fill
-     * the memory.
+     * A user can exceed its memory quota by sending a large command to every member at once, since each
+     * checks separately. This bounds the excess, as a fraction of the memory limit. It is less than the
+     * memory that quotas keep free.
      */
     quotaBurstRatio: 0.08,
     /**
-     * The size above which a command must fit into the remaining memory, since a single SUBSCRIBE can need
-     * more than the whole heap. Smaller commands are admitted while any memory is left.
+     * A command that needs more memory than this is accepted only if that much is really free. One huge
+     * SUBSCRIBE could otherwise exhaust the heap. Smaller commands are accepted as long as memory is not
+     * full.
      */
     largeCommandBytes: 4 * MIB,
     /**
@@ -42,8 +46,8 @@ export const THRESHOLDS = {
      */
     clientsRatioMin: ALLOWANCES.connection - ALLOWANCES.passing,
     /**
-     * The fraction of the node's memory limit that one user's connections and subscriptions may use even
-     * after the user has reached its memory quota.
+     * A user that has used up its memory quota may still connect and subscribe, until its connections and
+     * subscriptions take this fraction of the node's memory limit.
      */
     userClientsRatioMin: 0.025,
     /**
@@ -60,20 +64,20 @@ export const THRESHOLDS = {
 
   disk: {
     /**
-     * Uncommitted data up to this size is ignored when disk quotas are checked. The free space that the node
-     * keeps as a safety margin covers it.
+     * The disk quota check ignores uncommitted commands while they total at most this size. That is safe,
+     * because the node always keeps more than that free.
      */
     smallCommandBytes: 4 * KIB,
     /**
-     * A user's writes are rejected once free disk space falls to an amount computed for that user. Commands
-     * that store nothing yet, such as connecting, are rejected only at this fraction of that amount. A user
-     * at its quota can thus connect to read and delete, but cannot fill the disk with will messages.
+     * A user's writes must leave a certain amount of disk space free. A CONNECT, or another command that
+     * stores nothing yet, must leave only this fraction of that amount. A user at its quota can thus still
+     * connect to read and delete. It is not 0, because will messages could then fill the disk.
      */
     connectMarginRatio: 0.5,
     /**
-     * The disk space to set aside for each retained, delayed or will message, as a multiple of its size. It
-     * covers later writes that cannot be rejected: one copy each in the old and the new snapshot, and one
-     * more when a delayed or will message is published.
+     * How many copies of each retained, delayed or will message to reserve disk space for. Two are for the
+     * old and the new snapshot, which exist side by side. A delayed or will message needs a third when it is
+     * published. None of these later writes can be rejected.
      */
     reservedCopies: { retainedBytes: 2, delayedBytes: 3, willBytes: 3 },
   },
@@ -82,28 +86,28 @@ export const THRESHOLDS = {
     /** How often the node checks whether users that got a `disk_full` error can write again. */
     periodMs: 250,
     /**
-     * The minimum time for which a user is reported as out of disk space after a `disk_full` error. It keeps
-     * a user that hovers at its quota from flooding the log.
+     * After a `disk_full` error, a user is reported as out of disk space for at least this long. Otherwise a
+     * user right at its quota would keep switching state, with a log line each time.
      */
     holdMsMin: 5_000,
     /**
-     * The maximum time for which a user is reported as out of disk space after its last `disk_full` error. It
-     * is longer than the retry backoff of devices, which is up to two minutes.
+     * A user stops being reported as out of disk space this long after its last `disk_full` error. Devices
+     * wait up to two minutes between retries, so by then the user has stopped trying.
      */
     holdMsMax: 300_000,
     /**
-     * While writes fail with `disk_full`, the alarms that detect silent topics have their timers restarted,
-     * so that they do not fire falsely. This is the longest interval between those restarts.
+     * While writes fail with `disk_full`, topics look silent although devices are sending. The timers of "no
+     * messages on this topic" alarms are then restarted at least this often, to prevent false alarms.
      */
     restartPeriodMsMax: 60_000,
     /**
-     * The maximum number of users whose `disk_full` errors are tracked individually. Above it, all users are
-     * assumed to be affected.
+     * How many users with `disk_full` errors the node remembers by name. If there are more, it acts as if
+     * every user's writes were being rejected.
      */
     usersMax: 1_000,
     /**
-     * The maximum number of topics with `disk_full` errors that are remembered per `periodMs`. Their creators
-     * are looked up, so that alarms for silent topics do not fire falsely for those users.
+     * The node remembers the topics whose writes failed with `disk_full`, to prevent false "no messages on
+     * this topic" alarms for them. This is the most that it remembers per `periodMs`.
      */
     topicsPerPeriodMax: 256,
   },
@@ -111,21 +115,22 @@ export const THRESHOLDS = {
   /** Thresholds for the queue of commands that are waiting to be committed. */
   queue: {
     /**
-     * A user within its quota may submit commands until the queue of uncommitted commands reaches this
-     * multiple of its limits. It is above 1 because another user may already have overfilled the queue.
+     * With several users, the queue of uncommitted commands may grow to this multiple of its usual limits.
+     * The extra room lets users within their quota keep writing after another user has filled the queue.
      */
     sharedFactor: 2,
     /**
-     * Data that a command will generate, such as a patched document, counts towards the limit on uncommitted
-     * bytes. One command counts for at most this fraction of that limit, so that it cannot block all users.
+     * A patch is counted against the limit on uncommitted bytes with the size of the whole document that it
+     * produces. Such generated data counts for at most this fraction of the limit per command, so that one
+     * command cannot fill the queue.
      */
     causedRatioMax: 0.5,
     /** The fraction of the queued work above which one user is considered to be flooding the queue. */
     floodRatio: 0.75,
     /**
-     * The bytes added to each uncommitted command's size when finding the user that submits the most, so that
-     * many tiny commands count too. It is roughly the limit on uncommitted bytes divided by the limit on
-     * uncommitted commands.
+     * To find the user that is flooding the command queue, each command is weighed as its size plus this many
+     * bytes. Many tiny commands then count as a flood too. The value is roughly the queue's byte limit
+     * divided by its count limit.
      */
     commandBytes: 320,
   },
@@ -141,18 +146,18 @@ export const THRESHOLDS = {
      */
     startRatio: 0.5,
     /**
-     * If reading from publishers was paused for lack of memory, it resumes when uncommitted commands are down
-     * to this fraction of the memory available to them.
+     * Reading from publishers pauses when uncommitted commands have reserved too much of the available
+     * memory. It resumes when they hold only this fraction of it.
      */
     memoryEndRatio: 0.25,
     /**
-     * The servers stop reading from publishers when the queued commands would take longer than this to apply,
-     * at the recent rate. Commands would otherwise miss their deadlines.
+     * Reading from publishers pauses when the uncommitted commands would take longer than this to commit and
+     * apply, judging by recent throughput. In a longer queue, commands would time out.
      */
     queueMs: 2_000,
     /**
-     * The bytes that may be queued however slowly commands are applied, so that a slow network link stays
-     * busy.
+     * Slow commits pause reading from publishers only once this many bytes of commands are queued. With less
+     * queued, a slow network link would sit idle part of the time.
      */
     queueBytesMin: 2 * MIB,
   },

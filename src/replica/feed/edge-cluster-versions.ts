@@ -15,7 +15,7 @@ export interface EdgeClusterVersionsOptions {
   readonly peers: () => readonly string[];
   /** Returns the members, edges and workers that the replicated state lists as running. */
   readonly nodesUp: () => readonly { readonly node: string }[];
-  /** Returns whether this member is still starting and does not accept edges yet. */
+  /** Returns whether this Raft member is still starting, so that edge servers cannot connect to it yet. */
   readonly isStarting: () => boolean;
   /**
    * How long edge servers need to reconnect after a Raft member has started. Until then, the member's list of
@@ -27,7 +27,10 @@ export interface EdgeClusterVersionsOptions {
 
 type EdgeVersionReport = {
   readonly behaviours: ReturnType<Feeds["clusterVersions"]>;
-  /** Whether the member has been running long enough for all its edges to have reconnected. */
+  /**
+   * Whether the Raft member's list of edge servers is complete, because it has been running long enough for
+   * all of them to reconnect.
+   */
   readonly isComplete: boolean;
 };
 
@@ -45,9 +48,9 @@ export class EdgeClusterVersions {
   }
 
   /**
-   * Resolves with the names of the edge servers that block an upgrade to `clusterVersion`, because their
-   * release is too old or unknown. The release of one that is reconnecting is unknown, so it is listed until
-   * it is back or declared down. Resolves with `null` if none blocks the upgrade but more may still connect.
+   * Resolves with the names of the edge servers that may not support `clusterVersion`, and so block the
+   * upgrade. This includes any that is between connections, since its release is unknown. Resolves with
+   * `null` if none was found, but some may not have reconnected yet.
    */
   async lacking(clusterVersion: number): Promise<readonly string[] | null> {
     const { peers, nodesUp } = this.#options;
@@ -58,9 +61,9 @@ export class EdgeClusterVersions {
     // Skip workers, because they always run the same release as their node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
     const lacking = edges.filter((name) => (known.get(name) ?? 0) < clusterVersion).sort();
-    // Conclude that no edge server is outdated only once every member has run long enough for its edge
-    // servers to reconnect. While a member restarts, the others declare down those that can reach only that
-    // member, which hides them from this check. A single node has no peers to do that.
+    // While a member restarts, its peers may declare its edge servers down, so an outdated one could be
+    // missing from this list. Trust an empty list only once every member has run long enough for them to
+    // reconnect. A single node has no peers, and need not wait.
     const isComplete = ofPeers.length === 0 || responses.every((response) => response.isComplete);
     return lacking.length > 0 || isComplete ? lacking : null;
   }

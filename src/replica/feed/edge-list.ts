@@ -29,8 +29,8 @@ const VALID_BEATS = 3;
 
 export class EdgeList {
   /**
-   * Whether this node is still starting, so that edge servers cannot connect to it yet. They are all assumed
-   * to be alive meanwhile, because the whole cluster may have restarted.
+   * Whether this node is still starting, so that edge servers cannot connect to it yet. Meanwhile, none is
+   * declared down: if the whole cluster has restarted, they have had no node to connect to.
    */
   isStarting = false;
   readonly #options: EdgeListOptions;
@@ -57,8 +57,9 @@ export class EdgeList {
   }
 
   /**
-   * Returns whether the edge server `name` was recently connected to any Raft member. The members are polled
-   * only when this method is called, so a cluster without edge servers has no overhead.
+   * Returns whether the edge server `name` was recently connected to any Raft member. It uses cached
+   * responses from the other members, and refreshes them in the background. Nothing is polled unless this is
+   * called.
    */
   isVouchedFor(name: string): boolean {
     const { feeds, peers, clock, beatMs } = this.#options;
@@ -74,8 +75,8 @@ export class EdgeList {
   }
 
   /**
-   * Requests and records a peer's list of edges. Any error gives an empty list, including the error from a
-   * release that does not support edges.
+   * Asks the Raft member `peer` which edge servers are connected to it, and caches the response. Resolves
+   * with an empty list on any error, for example if its release has no edge servers.
    */
   async #ask(peer: string): Promise<readonly EdgeView[]> {
     const { calls, clock, beatMs } = this.#options;

@@ -99,17 +99,18 @@ export class Feed {
   readonly #source: FeedSource;
   readonly #events: FeedEvents;
   /**
-   * The index of the last log entry that the edge has or was sent, or `null` while it needs the whole state.
+   * The index of the last log entry that the edge server already has or was sent. It is `null` while the edge
+   * server needs a snapshot instead.
    */
   #sentIndex: number | null = null;
   /**
-   * The log index of the state being sent to the edge. It is reset to `null` when the edge reports having
-   * loaded it.
+   * The log index of the snapshot being sent to the edge server. It returns to `null` once the edge server
+   * reports having loaded it.
    */
   #stateIndex: number | null = null;
   /**
-   * The minimum by which the edge server's monotonic clock is ahead of this node's, judging by the timestamps
-   * that it sends. It may be negative, and is `null` if no timestamps are sent.
+   * The edge server's monotonic clock minus this node's, estimated from the timestamps that it sends. Network
+   * delay makes this a lower bound. It is `null` if the edge server sends no timestamps.
    */
   #edgeClockOffsetMs: number | null = null;
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
@@ -138,8 +139,8 @@ export class Feed {
   }
 
   /**
-   * The number of log entries by which the edge server was behind this node at its last heartbeat. If its
-   * heartbeats are overdue, the entries that this node has applied since then are added.
+   * How many log entries the edge server is behind this node, as of its last heartbeat. If its heartbeats
+   * have stopped, it is assumed to have applied nothing since, so the lag keeps growing.
    */
   get lag(): number {
     const { replica, clock, limits } = this.#source;
@@ -165,8 +166,8 @@ export class Feed {
   }
 
   /**
-   * Starts sending the edge everything that it is missing. The work begins in a later microtask, so that it
-   * includes the entries now being applied.
+   * Starts sending the edge server the log entries or snapshot that it lacks. Only applied entries are sent,
+   * and this may be called just before some are applied. The work therefore starts in a later microtask.
    */
   catchUp(): void {
     if (this.#isCatchingUp) return;
@@ -210,8 +211,8 @@ export class Feed {
     const { replica, barrier, clock } = this.#source;
     if (!isEdge(hello.name)) return this.link.close("it gave no valid name");
     this.name = hello.name;
-    // If the connecting edge server has applied more entries than this node, catch up first with a ReadIndex
-    // check. Afterwards this node has every entry that an edge server of the same cluster can have.
+    // An edge server that is ahead of this node has either used a more current member or comes from another
+    // cluster. To tell which, first catch up with the leader through ReadIndex.
     const isCurrent =
       replica.appliedIndex >= hello.index ||
       (await barrier().then(
@@ -297,7 +298,8 @@ export class Feed {
       this.#sentIndex = from + entries.length - 1;
       this.link.write([entriesFrame(entries)]);
     } catch (error) {
-      // If the entries were compacted during the read, the caller's next iteration sends the whole state.
+      // The read failed because the entries were compacted meanwhile. The caller will notice, and send the
+      // edge server a snapshot instead.
       if (from < log.firstIndex()) return;
       logger.warn(
         { name: this.name, reason: asError(error).message },
@@ -355,9 +357,9 @@ export class Feed {
   }
 
   /**
-   * Registers the handlers for an edge server's RPCs, such as reads of stored messages. Each response
-   * includes this node's applied log index. The edge server uses the response only once it has applied that
-   * index too, so both agree on what has been deleted.
+   * Registers the handlers for an edge server's RPCs, such as reads of stored messages. Each response carries
+   * this node's applied log index, and the edge server waits until it has applied that index too. Otherwise
+   * the response could reflect a deletion that it does not know about yet.
    */
   #handleCalls(): void {
     const { replica, store, barrier } = this.#source;
@@ -372,8 +374,8 @@ export class Feed {
     handle("barrier", () => barrier().then(() => undefined));
     handle("admit", () => this.#admit());
     handle("read", async (params) => {
-      // Reject the read while the send queue is full, as it may still hold responses to calls that timed out.
-      // The edge retries.
+      // Reject the read while the connection's send queue is full; the edge server will retry. Otherwise each
+      // read that times out and is retried would add another response to the queue.
       if (!this.link.hasCapacity) throw new JangadaError("not_ready", "the link to this edge is full");
       const query = this.#queryOf<ReadQuery>(params);
       const {
@@ -387,9 +389,9 @@ export class Feed {
     });
     handle("past", async (params) => {
       const query = this.#queryOf<HistoryStartQuery>(params);
-      // `last`, the number of recent messages wanted, arrives as `MAX_SAFE_INTEGER` if it is unlimited,
-      // because JSON has no `Infinity`. Convert it back, or the search would read every message since the
-      // start time to count them.
+      // `last` is the number of recent messages wanted. JSON has no `Infinity`, so "no limit" arrives as
+      // `MAX_SAFE_INTEGER`. Convert it back: with any finite number, the search reads messages in order to
+      // count them.
       const last = query.last < Number.MAX_SAFE_INTEGER ? query.last : Number.POSITIVE_INFINITY;
       return {
         params: { start: await store.startOfHistory({ ...query, last, isWanted: () => this.link.isOpen }) },

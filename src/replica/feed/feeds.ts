@@ -10,7 +10,7 @@ import { Feed, type FeedEvents, type FeedSource } from "./feed.js";
 import type { FeedSocket, LinkResponse } from "./link.js";
 import { entriesFrame, floorsFrame, type MemberStatus } from "./protocol.js";
 
-/** Handles an RPC from the edge named `from`. */
+/** Handles an RPC that the edge server named `from` has sent to this Raft member. */
 export type EdgeCallHandler = (params: CallParams, from: string) => Promise<Partial<LinkResponse>>;
 
 export interface FeedsOptions extends FeedSource {
@@ -24,12 +24,15 @@ export interface FeedsOptions extends FeedSource {
 }
 
 /**
- * The size limit of one frame that tells edge servers how far retention has trimmed each topic. It counts
- * numbers, two per topic, and keeps such frames far below the maximum frame size.
+ * Edge servers are told what retention has deleted as a list of numbers: a topic id and a stream position for
+ * each topic. This is the most numbers in one frame, which keeps it far below the maximum frame size.
  */
 const FLOOR_NUMBERS_MAX = 2 ** 17;
 
-/** The edges are sent a new status when the free disk space falls to this fraction of its previous value. */
+/**
+ * When free disk space falls below this fraction of its recent peak, the edge servers are told at once,
+ * instead of at the next heartbeat.
+ */
 const STALE_FREE_SPACE_RATIO = 0.875;
 
 export class Feeds {
@@ -38,14 +41,14 @@ export class Feeds {
   readonly #byName = new Map<string, Feed>();
   readonly #handlers = new Map<string, EdgeCallHandler>();
   /**
-   * The position up to which retention has trimmed each topic, by topic id, as last sent to the edges. `null`
-   * while no edge is connected.
+   * For each topic id, the stream position of the newest message that retention has deleted, as last sent to
+   * the edge servers. It is `null` while none is connected.
    */
   #floors: Map<number, number> | null = null;
   #refuses: MemberStatus["refuses"] = "nothing";
   /**
-   * The baseline for noticing that the disk is filling up: the most free space seen since the edge servers
-   * were last alerted. They are alerted again when free space falls well below it.
+   * The peak of free disk space since the edge servers were last sent an urgent disk update. They get another
+   * when free space falls below `STALE_FREE_SPACE_RATIO` of this.
    */
   #spareBytes = 0;
   #isStopped = false;
@@ -114,8 +117,8 @@ export class Feeds {
   }
 
   /**
-   * Forwards committed entries to the edges just before this member applies them. See
-   * `ReplicaOptions.onEntries`.
+   * Forwards committed log entries to the connected edge servers. Called just before this Raft member applies
+   * them.
    */
   applying(entries: readonly CommittedEntry[]): void {
     if (this.#byName.size === 0) return;
@@ -170,8 +173,8 @@ export class Feeds {
       for (const [id, floor] of this.#floors) numbers.push(id, floor);
       return framesOf(numbers);
     },
-    // Check the disk after each proposal and notify the edges of changes, because a burst of writes can fill
-    // it between two heartbeats.
+    // Edge servers normally learn this node's free disk space from its heartbeats, but a burst of writes can
+    // fill the disk sooner. So check after each of their proposals, and report a significant change at once.
     onProposal: () => {
       const before = this.#refuses;
       this.#refuses = this.#options.refuses();
@@ -202,8 +205,9 @@ export class Feeds {
     let trimmed = 0;
     for (const { id } of replica.machine.topics.all()) {
       one.ids[0] = id;
-      // Get the newest position that retention has removed from this topic. Messages lost to corruption must
-      // not count, because an edge server hides everything below the position that it is sent.
+      // Get the stream position of the newest message that retention has deleted from this topic. Edge
+      // servers hide all messages up to it. The last argument leaves out messages lost to disk damage, since
+      // intact older ones would be hidden too.
       const floor = store.trimmedThrough(one, 0, 0);
       if (floor === 0) continue;
       trimmed += 1;

@@ -47,11 +47,14 @@ export interface FeedSocket {
 export interface FeedLimits {
   /** The interval at which an edge and its member send each other heartbeats. */
   readonly beatMs: number;
-  /** The number of heartbeat intervals without data after which an edge switches to another member. */
+  /**
+   * An edge server switches to another Raft member after hearing nothing from its current one for this many
+   * heartbeat intervals.
+   */
   readonly memberSilenceBeats: number;
   /**
-   * The number of heartbeat intervals without data after which a member disconnects an edge and stops
-   * reporting it as alive.
+   * A Raft member disconnects an edge server after hearing nothing from it for this many heartbeat intervals.
+   * It then no longer tells the leader that the edge server is alive.
    */
   readonly edgeSilenceBeats: number;
   /**
@@ -60,10 +63,11 @@ export interface FeedLimits {
    */
   readonly queueBytesMax: number;
   /**
-   * How long an RPC waits for its response, and how long an edge's read waits for a member to be available.
+   * The timeout for RPCs between an edge server and a Raft member. An edge server that needs to read stored
+   * messages also waits this long for a member to become reachable.
    */
   readonly timeoutMs: number;
-  /** The size of an edge's in-memory cache of recent messages. */
+  /** The maximum size of an edge server's in-memory cache of recent messages. */
   readonly recentBytesMax: number;
 }
 
@@ -91,7 +95,10 @@ export type LinkResponse = Awaited<ReturnType<Calls["call"]>>;
 const OTHER_END = "at the other end";
 
 export class Link {
-  /** The number of extra heartbeat intervals for which the other end may be silent before the link closes. */
+  /**
+   * Extends this connection's heartbeat timeout by this many intervals. It is raised while an edge server
+   * loads a snapshot, during which it sends no heartbeats.
+   */
   excusedBeats = 0;
   readonly #options: LinkOptions;
   readonly #calls: Calls;

@@ -27,7 +27,7 @@ export interface MirrorStoreOptions {
    * Returns the current state machine. This is a getter because reloading the state replaces the instance.
    */
   readonly machine: () => Machine;
-  /** Sends an RPC to the edge's member, with retries. See `Uplink.ask`. */
+  /** Sends an RPC to the Raft member to which this edge server is connected, with retries. */
   readonly ask: (method: string, params: CallParams) => Promise<LinkResponse>;
   readonly recentBytesMax: number;
 }
@@ -35,8 +35,8 @@ export interface MirrorStoreOptions {
 interface InMemory {
   readonly recent: RecentMessages;
   /**
-   * Each topic's message count, and how far retention has deleted its messages on the connected Raft member.
-   * The counts cover only messages received since this edge server last loaded a state snapshot.
+   * For each topic, the number of messages that this edge server has received since it last loaded a
+   * snapshot. The table also records which messages the Raft member has reported as deleted by retention.
    */
   readonly table: TopicTable;
   readonly reader: RecentReader;
@@ -70,8 +70,8 @@ export class MirrorStore {
   }
 
   /**
-   * Clears the store after the state has been loaded. `head` is the position of the newest message in that
-   * state.
+   * Empties the message cache after the edge server has loaded a snapshot. `head` is the stream position of
+   * the newest message at the time of that snapshot.
    */
   reset(head: number): void {
     this.#inMemory = this.#emptyAt(head);
@@ -106,15 +106,15 @@ export class MirrorStore {
     if (after + 1 >= recent.firstPosition) {
       const page = reader.read(query);
       if (page?.messages.some(({ topic }) => !isCacheable(topic))) return null;
-      // If retention seems to have deleted every requested message, return `null` so that the Raft member is
-      // asked. News of a deletion can arrive before the newer messages that caused it, and a read from the
-      // member waits for those.
+      // Retention deletes old messages as new ones arrive, and this edge server may hear of the deletion
+      // before it has the new ones. The topic then wrongly looks empty. Return `null` in that case, so that
+      // the caller reads from the Raft member, which also waits for the new messages.
       const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
       return isAllTrimmed && page.next === recent.lastPosition ? null : page;
     }
-    // The read starts before the oldest cached message. If none of its topics has had a message since then,
-    // return an empty page without asking the Raft member. This is common when many devices reconnect after a
-    // long time.
+    // The read starts before the oldest cached message, which normally means asking the Raft member. That is
+    // unnecessary if nothing was published to these topics after the position `after`. This is common when
+    // many devices reconnect after a long time.
     const machine = this.#options.machine();
     if (!("ids" in topics) || topics.ids.some((id) => (machine.topics.byId(id)?.newestPosition ?? 0) > after))
       return null;
@@ -136,8 +136,8 @@ export class MirrorStore {
       after: query.after,
       messagesMax: finite(query.messagesMax),
       bytesMax: finite(query.bytesMax),
-      // `isBacklog` lets the Raft member omit QoS 0 messages, which a session that was offline would discard.
-      // A member on release 1.0.0 ignores the flag and returns them all.
+      // `isBacklog` marks a read of what a session missed while offline. Such a session gets no QoS 0
+      // messages, so the Raft member may leave them out. Release 1.0.0 ignores the flag.
       ...(query.isBacklog && { isBacklog: true }),
     });
     const messages = decodeFeedPage(bytes, this.#resolve);
@@ -185,8 +185,8 @@ export class MirrorStore {
     query: ReadQuery | HistoryStartQuery,
     more: CallParams,
   ): Promise<LinkResponse> {
-    // Limit the query to this edge's last position. The member may be ahead, and a subscriber must not
-    // receive a message before this edge has applied it.
+    // The Raft member may be ahead of this edge server. Ask only for messages whose log entries are applied
+    // here, so that subscribers never get ahead of the local state.
     const params = {
       ...more,
       topics: sent(query.topics),
@@ -194,8 +194,8 @@ export class MirrorStore {
     };
     const before = this.#failures[method];
     return this.#calls[method].run("", async () => {
-      // Fail immediately if another RPC failed while this one was queued. An RPC fails only after no Raft
-      // member was reachable for a long time, and each queued one would otherwise wait that long in turn.
+      // If an earlier RPC failed while this one was queued, fail with the same error. That RPC already waited
+      // a long time for a reachable Raft member, and each queued one would repeat the wait.
       const failure = this.#failures[method];
       if (failure !== before) throw failure?.error;
       // Skip the RPC if it is a history search that was cancelled while it was queued. Nobody uses the

@@ -29,8 +29,8 @@ interface Waiter {
 export class Mirror {
   readonly accessEvents = new AccessEvents();
   /**
-   * Always false, because an edge server never needs a snapshot to recover stored messages. It fetches them
-   * on demand from a Raft member, which rejects the read if it lacks them.
+   * Always false. A Raft member that has lost stored messages needs a snapshot to get them back, but an edge
+   * server stores none. It reads them from a member on demand.
    */
   readonly needsSnapshot = false;
   readonly #options: MirrorOptions;
@@ -38,8 +38,8 @@ export class Mirror {
   #machine = new Machine();
   #term = 0;
   /**
-   * The bytes of messages that log entries have generated since `apply` last paused for the event loop. Only
-   * bytes beyond the entries' own size count (see `addedBytes`).
+   * Counts the message bytes that applying log entries has generated, beyond the size of the entries
+   * themselves. When it gets too high, `apply` resets it and yields to the event loop.
    */
   #stepBytes = 0;
 
@@ -81,9 +81,9 @@ export class Mirror {
   }
 
   /**
-   * Applies committed log entries, and normally returns `null`. Small entries can generate large messages
-   * (see `addedBytes`), so it stops once that extra data reaches `stepBytesMax`. It then returns the
-   * unapplied entries, possibly none, and the caller should yield to the event loop before continuing.
+   * Applies committed log entries, and normally returns `null`. A small entry can be slow to apply, such as a
+   * patch that produces a large document. So it stops after `stepBytesMax` of such generated data, and
+   * returns the remaining entries, possibly none. The caller should then yield to the event loop.
    */
   apply(entries: readonly CommittedEntry[], stepBytesMax: number): readonly CommittedEntry[] | null {
     const { store, memory, onEffect, onApplied } = this.#options;

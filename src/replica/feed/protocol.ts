@@ -43,9 +43,11 @@ export interface Hello {
   /** The highest cluster version that the edge's build supports. */
   readonly behaviour: number;
   /**
-   * The random tag that identifies the cluster history from which the edge server has its state, or "" if it
-   * has no state. `index` and `term` identify its last applied log entry, and are 0 without state. `term` is
-   * also 0 if no entry was applied since a snapshot was loaded.
+   * The random id of the cluster whose state the edge server holds, or "" if it has none yet. The id also
+   * changes when the cluster is restored from a copy.
+   *
+   * `index` and `term` are those of its last applied log entry, or 0 without state. `term` is also 0 right
+   * after loading a snapshot.
    */
   readonly streamTag: string;
   readonly index: number;
@@ -59,8 +61,8 @@ export interface Hello {
 }
 
 /**
- * The permanent reasons for which a Raft member rejects an edge server's connection. Retrying alone does not
- * help.
+ * The reasons for rejecting an edge server's connection that a retry cannot fix: one side's release is too
+ * old, or their Raft logs have diverged.
  */
 type LastingRefusal = "edge_too_old" | "member_too_old" | "history_differs";
 export type FeedRefusalCode = "member_unfit" | LastingRefusal;
@@ -80,13 +82,13 @@ export interface MemberStatus {
    */
   readonly refuses: "nothing" | "growth" | "all";
   /**
-   * The share of this Raft member's free disk space that one edge server may fill with commands that it has
-   * submitted but that are not yet applied.
+   * How many bytes of this Raft member's free disk space the uncommitted commands of one edge server may
+   * take.
    */
   readonly spareBytes: number;
   /**
-   * The Raft member's free disk space, from which the edge server computes users' disk quotas. A member whose
-   * highest cluster version is 7 does not send it.
+   * The Raft member's free disk space, from which the edge server computes users' disk quotas. Older
+   * releases, up to cluster version 7, do not send it.
    */
   readonly diskRoom?: DiskFreeSpace | undefined;
   /** The member's heartbeat interval, which the edge adopts. */
@@ -97,8 +99,8 @@ export interface MemberStatus {
    */
   readonly otherNode: string | null;
   /**
-   * The Raft member's reading of the cluster's replicated clock, to which the edge server synchronizes. A
-   * member whose highest cluster version is 6 does not send it.
+   * The current time on the cluster's replicated clock, by which the edge server sets its own. Older
+   * releases, up to cluster version 6, do not send it.
    */
   readonly clock?: ClockReport | null;
 }
@@ -116,8 +118,9 @@ export type Notice =
   | { readonly kind: "state-ends" };
 
 /**
- * Returns whether a notice from an edge has valid fields. Invalid ones would make the member's edge listings
- * and log reads fail.
+ * Returns whether the fields of an edge server's `hello` or heartbeat message have the right types. The Raft
+ * member keeps these values, so a bad one would cause errors later, when it lists edge servers or reads the
+ * log.
  */
 export function isWellFormed(notice: Notice): boolean {
   if (notice.kind !== "hello" && notice.kind !== "beat") return true;

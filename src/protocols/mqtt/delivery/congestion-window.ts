@@ -1,6 +1,6 @@
 /**
- * Limits the unacknowledged bytes of QoS 1 and 2 to one client. A reply such as PINGRESP cannot overtake
- * bytes in the socket's buffer, which takes long on a slow network. So the window starts small, grows while
+ * Limits how many bytes of QoS 1 and 2 messages one client may have unacknowledged. On a slow network, a
+ * response such as PINGRESP would otherwise wait a long time behind them. The limit starts small, grows while
  * acknowledgements come quickly, and shrinks when they do not.
  */
 import { limits } from "../../../base/limits/limits.js";
@@ -17,8 +17,9 @@ interface Probe {
   /** The total bytes that the client had yet to acknowledge when this timed message was sent. */
   readonly bytes: number;
   /**
-   * When the timing of this message began. It is the send time at first. If another message is acknowledged
-   * before this one, timing restarts once from that moment, to leave out the network's round-trip time.
+   * The time from which the wait for this message's acknowledgement is measured. It starts as the send time.
+   * When the first acknowledgement of another message arrives, it is reset, so that the result reflects
+   * bandwidth rather than latency.
    */
   sinceMs: number;
   hasMoved: boolean;
@@ -43,8 +44,9 @@ export class CongestionWindow {
   #bytesMax = limits.lineBytesStart;
   #probe: Probe | null = null;
   /**
-   * The speed measurement at which the client's acknowledgements became too slow, or `null` if they are fast
-   * enough now. Later measurements are compared with it to tell a slow client from a slow network.
+   * The first of the current run of measurements in which the client acknowledged too slowly, or `null` if it
+   * is fast enough. If later measurements take as long with far fewer bytes, the client is slow rather than
+   * the network.
    */
   #slow: RateSample | null = null;
   /**
@@ -53,13 +55,13 @@ export class CongestionWindow {
    */
   #ownMs = 0;
   /**
-   * Whether the client's unacknowledged bytes have reached their limit since its speed was last measured. A
-   * fast measurement raises the limit only if so.
+   * Whether the client has reached its limit on unacknowledged bytes since its speed was last measured. A
+   * limit that was not reached is holding nothing back, so it is not raised.
    */
   #wasFull = false;
   /**
-   * Whether the client has acknowledged a message since the last timed check. If it has not, the next check
-   * doubles its limit on unacknowledged bytes.
+   * Whether the client has acknowledged anything since the timer in `#awaitSilence` last fired. If not, it
+   * may be waiting for more messages to acknowledge as a batch, so the timer lets more be sent.
    */
   #hasMoved = false;
   #cancelSilence: Cancel | null = null;
@@ -131,8 +133,9 @@ export class CongestionWindow {
     }
     this.#slow ??= sample;
     if (isClientDelay(sample, this.#slow)) {
-      // The client is slow because it processes each message before acknowledging it. Allow it twice the
-      // measured time from now on, because some messages take longer than others.
+      // The delay comes from the client's processing, not the network, so lift the limit on unacknowledged
+      // bytes. From now on, allow twice the measured time for processing, since some messages take longer
+      // than others.
       this.#ownMs = 2 * ms;
       this.#bytesMax = Number.POSITIVE_INFINITY;
     } else this.#bytesMax = Math.min(this.#bytesMax, Math.max(limits.lineBytesMin, inTime));
@@ -154,9 +157,9 @@ export class CongestionWindow {
 }
 
 /**
- * Returns whether acknowledgements are slow because of the client's processing rather than the network. This
- * is assumed if `sample` took nearly as long as `before`, with at most a quarter of the bytes. Without this
- * test, a client that acknowledges after each job would receive fewer and fewer jobs.
+ * Returns whether acknowledgements are slow because of the client's processing rather than the network. On a
+ * slow network, fewer bytes would take less time. So the client is the cause if `sample` took nearly as long
+ * as `before` with at most a quarter of the bytes. Sending less to such a client would not help.
  */
 function isClientDelay(sample: RateSample, before: RateSample): boolean {
   return 4 * sample.bytes <= before.bytes && 4 * sample.ms >= 3 * before.ms;

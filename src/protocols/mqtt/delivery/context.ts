@@ -16,8 +16,8 @@ import { VersionedEncoder } from "./stamp.js";
 export interface DeliveryContextOptions {
   readonly broker: NodeBroker;
   /**
-   * The counter of bytes held by pending retained-message deliveries, which count towards the node's memory
-   * limit.
+   * Counts the memory used to remember the SUBSCRIBE requests whose retained messages are still unsent. It
+   * counts towards the node's memory limit.
    */
   readonly usage?: { passBytes: number };
   readonly metrics: Pick<ProtocolMetrics, "messagesOut" | "bytesOut" | "dropped">;
@@ -30,8 +30,8 @@ export interface DeliveryContextOptions {
 export interface DeliveryContext extends DeliveryContextOptions {
   readonly packetIds: number;
   /**
-   * The PUBLISH encoders: one per protocol level, and one for MQTT 5 clients that requested the versions of
-   * retained messages.
+   * The PUBLISH encoders for MQTT 3.1.1 (`4`) and MQTT 5 (`5`). The `versioned` one also adds each retained
+   * message's version, for MQTT 5 clients that asked for it to do compare-and-swap.
    */
   readonly encoders: Readonly<Record<4 | 5 | "versioned", PublishEncoder>>;
   readonly progress: ProgressGatherer;

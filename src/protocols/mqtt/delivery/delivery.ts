@@ -42,15 +42,16 @@ const NEVER = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
 /**
- * Chooses the next live, retained or shared-subscription message to send to one client.
+ * Decides which message to send to one client next: an ordinary one, a retained one, or one from a shared
+ * subscription.
  *
- * If the session has no subscriptions and no in-flight messages, this object need not be created until the
- * client subscribes. In that case, only a persistent session has to call `resume`.
+ * For an empty session, creating this object can wait until the first SUBSCRIBE. A persistent session must
+ * then still call `resume`.
  */
 export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   /**
-   * The handler for the client's acknowledgements. Call `pump` after passing it those from one chunk of
-   * input.
+   * Handles the client's PUBACK, PUBREC and PUBCOMP packets. These make room for more messages, so call
+   * `pump` after each batch of them.
    */
   readonly exchanges: Exchanges;
   readonly #options: DeliveryOptions;
@@ -71,14 +72,13 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   #isRunning = true;
   #isPumpAsked = false;
   /**
-   * Retained and shared-subscription messages may have to wait for older messages of the client's ordinary
-   * subscriptions. They are retried once those have been sent up to this stream position. It is `null` if
-   * nothing is waiting.
+   * When the client's ordinary messages have been sent up to this stream position, try again to send the
+   * retained and shared-subscription messages that wait behind them. `null` if none are waiting.
    */
   #awaitedCursor: number | null = null;
   /**
-   * Whether the client's shared subscriptions are waiting for its non-shared ones to send first. Their
-   * messages are still being loaded, and would otherwise find the client's send window used up.
+   * Whether shared-subscription messages are held back while the client's other messages are being loaded. It
+   * is the turn of those others, so the client's capacity for in-flight messages is kept free for them.
    */
   #awaitsLive = false;
 
@@ -118,7 +118,8 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Sends as many messages as flow control allows, starting with the message source that has waited longest.
+   * Sends the client as many waiting messages as flow control allows. Its shared and non-shared subscriptions
+   * take turns, starting with whichever has waited longest.
    */
   pump(): void {
     if (!this.#isRunning) return;
@@ -142,14 +143,17 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.exchanges.reporter.abandon(table.exchangeAt(table.find(packetId)));
   }
 
-  /** Returns the highest position at which a live message may be sent now. Later messages have to wait. */
+  /**
+   * Returns the highest stream position up to which the client's ordinary messages may be sent now. Later
+   * ones must wait, for example for the retained messages of an earlier SUBSCRIBE.
+   */
   liveCeiling(): number {
     if (!this.#isUpToDate()) return NONE;
     this.#relaxOrder();
     if (this.#keepsOrder) return Math.min(this.#nextPass, this.#nextItem);
     if (this.#retained?.isHistoryNext === true) return this.#nextPass;
-    // If the client has both a backlog and retained messages to receive, pause the backlog. The retained
-    // messages would otherwise have to wait for all of it.
+    // If a lagging client is also due to receive retained messages, send those first and pause its ordinary
+    // messages. Otherwise the retained messages would wait until it has caught up.
     return this.#live.isBehind && this.#nextPass !== NEVER ? NONE : this.#nextPass;
   }
 
@@ -173,9 +177,9 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Replaces the topic filters of a non-persistent session, for messages published from now on. Before those
-   * messages, the client receives the retained messages that match `wanted`, and the past messages that
-   * `history` asks for.
+   * Replaces the subscriptions of a non-persistent session with `filters`. `wanted` lists the subscriptions
+   * that asked for retained messages, and `history` any request for past messages. Both kinds are sent before
+   * messages published from now on.
    */
   setFilters(
     filters: readonly SubscriptionOptions[],
@@ -189,7 +193,10 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.pump();
   }
 
-  /** Updates the delivery after one of the session's `subscribe` or `unsubscribe` commands was applied. */
+  /**
+   * Reloads the session's subscriptions from the replicated state, and sends the messages that are now due.
+   * Call this after its SUBSCRIBE or UNSUBSCRIBE was committed.
+   */
   subscriptionsChanged(): void {
     const session = currentSession(this.#options);
     if (session === undefined || !this.#isRunning) return;
@@ -198,17 +205,17 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
       if (session.memberships.length > 0 || this.#shared !== null) this.#ensureShared().changed(session);
       this.#addPasses(session, false);
       if (session.isPersistent) this.#live.changed(session);
-      // Tell the cluster how far the client has received, so that it can delete the session's ended
-      // subscriptions. It keeps each one until delivery has passed the point where it ended, and it can hold
-      // only a limited number.
+      // After UNSUBSCRIBE, the cluster keeps a subscription until the client is known to be past its last
+      // message. It can keep only a limited number, so tell it how far the client has got.
       if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reporter.later();
     }
     this.pump();
   }
 
   /**
-   * Queues the messages that shared subscriptions assigned to this session. They are sent at the end of the
-   * event loop turn, so that a SUBACK from the same log entry is sent first.
+   * Queues the shared-subscription messages that the cluster assigned to this client. They may have been
+   * committed together with its SUBSCRIBE. Sending waits until the end of the event loop turn, so that the
+   * SUBACK goes first.
    */
   assigned(items: readonly SharedItem[]): void {
     this.#ensureShared().add(items, this.#ownTurns);
@@ -252,39 +259,39 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * A counter that increases whenever the client's non-shared subscriptions have sent messages. Shared
-   * subscriptions use it to take turns with them.
+   * How many times messages were sent for the client's non-shared subscriptions. Shared and non-shared
+   * subscriptions alternate, so an increase means that the shared ones may send next.
    */
   get #ownTurns(): number {
     return this.#live.turns + (this.#retained?.turns ?? 0);
   }
 
   /**
-   * The newest stream position at the time of the oldest SUBSCRIBE whose retained messages are still unsent,
-   * or `NEVER` if there is none. Messages published later must wait for those retained messages.
+   * The stream position at which the client made its oldest SUBSCRIBE that still has retained messages to
+   * send, or `NEVER` if there is none. Messages published after that position must wait for those retained
+   * messages.
    */
   get #nextPass(): number {
     return this.#retained?.nextAsOf ?? NEVER;
   }
 
   /**
-   * The stream position at which the oldest unsent shared-subscription message was assigned to this client,
-   * or `NEVER` if there is none. Messages published later must wait for it.
+   * The stream position at which the client was assigned its oldest unsent shared-subscription message.
+   * Messages published later must wait for it, so that every node would send in the same order.
    *
-   * It is always `NEVER` once the session's in-flight messages are replicated. Such a session does not rely
-   * on this order, because the cluster does not record the order of assignments made at the same position.
+   * It is `NEVER` if there is no such message. It is also `NEVER` if the cluster stores the session's
+   * in-flight messages, which makes this ordering unnecessary.
    */
   get #nextItem(): number {
     return this.exchanges.hasInflightTable ? NEVER : (this.#shared?.nextAsOf ?? NEVER);
   }
 
   /**
-   * Whether messages must be sent in a fixed order, which any other node would reproduce if the client
-   * reconnected there. A persistent session needs this order in two cases:
+   * Whether messages must be sent in a fixed order. If the client reconnects to another node, that order lets
+   * the node work out which packet identifier each message had. A persistent session needs this in two cases:
    *
-   * - It has just reconnected, and some possible retransmissions do not have their packet identifiers back
-   *   yet.
-   * - The cluster does not store its list of in-flight messages.
+   * - It has just reconnected, and its retransmissions are not finished.
+   * - The cluster does not store the packet identifiers of its in-flight messages.
    */
   get #keepsOrder(): boolean {
     return (
@@ -293,23 +300,24 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Checks whether a reconnected session has finished its retransmissions. If so, and the cluster version
-   * allows it, the cluster starts storing the session's in-flight messages. Messages then no longer need to
-   * be sent in an order that other nodes can reproduce.
+   * Lets a reconnected session send messages in any order, once its retransmissions are finished. Until then,
+   * a fixed order lets any node recompute the packet identifiers. Afterwards, the cluster stores the
+   * identifiers instead. The order stays fixed if the cluster version is too old for that.
    */
   #relaxOrder(): void {
     if (!this.#keepsOrder) return;
     const { exchanges } = this;
-    // A reconnected session has nothing more to retransmit once it reaches an unfinished replay of past
-    // messages. Record that now, or its shared subscriptions would wait for the whole replay.
+    // If the previous connection ended during a replay of past messages, it sent nothing that comes after the
+    // replay. So retransmission is over. Record that now, or shared subscriptions would wait for the whole
+    // replay.
     if (this.#retained?.isInUncommittedReplay === true) exchanges.isResuming = false;
     exchanges.isResuming &&=
       this.#live.resendsThrough > this.#live.cursor ||
       this.#retained?.isResuming === true ||
       (!exchanges.hasInflightTable && this.#shared?.isResuming === true);
     if (!exchanges.isResuming) exchanges.startInflightTable();
-    // If messages no longer need a fixed order, retry the retained and shared-subscription messages that were
-    // waiting for their turn.
+    // Messages may now be sent in any order. Retry the retained and shared-subscription messages that were
+    // held back behind older ones.
     if (!this.#keepsOrder && (this.#retained ?? this.#shared) !== null) this.#pumpSoon();
   }
 
@@ -321,9 +329,10 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Sends retained and shared-subscription messages in a fixed order, which another node can reproduce if the
-   * client reconnects there. Each is sent after the ordinary messages that were published before it was
-   * requested or assigned. On a tie, shared-subscription messages go before retained ones.
+   * Sends retained and shared-subscription messages in the order in which they became due to the client, so
+   * that any node would pick the same order after a reconnect. A retained message becomes due at SUBSCRIBE,
+   * and a shared one when it is assigned. Both wait for ordinary messages published before then. On a tie,
+   * shared ones go first.
    */
   #pumpInOrder(): void {
     const { cursor, resendsThrough } = this.#live;

@@ -7,13 +7,14 @@
 import type { OpenExchange } from "../../../state-machine/command.js";
 
 /**
- * Marks a delivery as coming from the session's ordinary subscriptions. Each shared subscription has its own
- * number for this purpose, as does each SUBSCRIBE's set of retained messages.
+ * The id of a session's ordinary (non-shared) subscriptions, in the `source` field that says why a message is
+ * sent. Other ids stand for one shared subscription, or for the retained messages of one SUBSCRIBE.
  */
 export const LIVE = 0;
 
 /**
- * The stages of an outgoing QoS 1 or 2 exchange. The values of the first two equal the QoS of the PUBLISH.
+ * The stages that an outgoing QoS 1 or 2 message passes through. `AwaitsPuback` is 1 and `AwaitsPubrec` is 2,
+ * so a message's QoS can be used as its stage once it is sent.
  */
 export const Stage = {
   /** PUBLISH at QoS 1 was sent. */
@@ -68,8 +69,8 @@ export class ExchangeTable {
   #mask = -1;
   #overflow = NO_OVERFLOW;
   /**
-   * The details with which each exchange was opened, keyed by packet identifier. Exchanges opened by the fast
-   * path, `openLive`, have no entry.
+   * The full records of in-flight messages, keyed by packet identifier. Messages added with `openLive` have
+   * none, which saves an allocation for each.
    */
   #details = NO_DETAILS;
   #size = 0;
@@ -118,8 +119,8 @@ export class ExchangeTable {
   }
 
   /**
-   * Adds an exchange for a live message whose PUBLISH is being sent now, without storing an `OpenExchange`
-   * object. Returns false if the packet identifier is in use.
+   * Records that a QoS 1 or 2 message is being sent with the packet identifier `id`. Unlike `open`, it needs
+   * no object for each message. Returns false if `id` is already in use.
    */
   openLive(id: number, position: number, stage: Stage, bytes: number): boolean {
     if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * (this.#mask + 1)));
@@ -146,7 +147,10 @@ export class ExchangeTable {
     return this.#overflow.size > 0 && this.#overflow.has(id) ? OVERFLOW + id : -1;
   }
 
-  /** Records that the PUBLISH of an `Unsent` exchange was sent, and counts its bytes as unacknowledged. */
+  /**
+   * Records that the PUBLISH for which the packet identifier `id` was reserved has now been sent. Its size,
+   * `bytes`, counts as unacknowledged.
+   */
   sent(id: number, bytes: number): void {
     const slot = this.find(id);
     this.advance(slot, this.#details.get(id)?.qos ?? Stage.AwaitsPuback);
@@ -209,7 +213,7 @@ export class ExchangeTable {
     if (overflow !== undefined) overflow.stage = stage;
   }
 
-  /** Removes the exchange in `slot`, which frees its packet identifier. */
+  /** Removes the in-flight message in `slot` from the table, which frees its packet identifier. */
   remove(slot: number): void {
     this.#count(this.stageAt(slot), -1);
     this.#clearUnackedBytes(slot);

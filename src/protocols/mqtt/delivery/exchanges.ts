@@ -20,16 +20,17 @@ const FAILURE_MIN = 0x80;
 export class Exchanges {
   readonly reporter: Reporter;
   /**
-   * Whether the client has reconnected and retransmissions are still pending. If so, the client may hold
-   * packet identifiers from an earlier connection that this node has not reserved again yet.
+   * Whether messages from the client's previous connection are still to be retransmitted. Until they are, a
+   * packet identifier that looks free on this node may still be in use at the client.
    */
   isResuming = false;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
   readonly #table: ExchangeTable;
   /**
-   * The packet identifier at which the search for a free one continues. The search runs downwards, because
-   * upcoming messages derive ascending identifiers from their positions.
+   * The last packet identifier picked for a message whose default identifier was taken. Default identifiers
+   * count upwards from message to message, so the search for a spare one counts downwards to stay out of
+   * their way.
    */
   #spareId = 1;
 
@@ -61,9 +62,9 @@ export class Exchanges {
       this.#outbox.acknowledged(packetId);
     } else if (stage === Stage.AwaitsPubcomp) this.#outbox.release(packetId);
     else if (stage === Stage.AwaitsPuback) throw outOfTurn(packetId);
-    // Respond to a PUBREC for an unknown packet identifier with PUBREL, unless retransmissions are still
-    // pending after a reconnect. The identifier may belong to one of them, and after PUBREL the client would
-    // treat that retransmission as a new message.
+    // Respond to a PUBREC for an unknown packet identifier with PUBREL, but not just after a reconnect. The
+    // message may be about to be retransmitted. PUBREL makes the client forget the identifier, so it would
+    // then accept that message twice.
     else if (stage === Stage.Done && reason < FAILURE_MIN && !this.isResuming)
       this.#outbox.releaseUnknown(packetId);
   }
@@ -96,8 +97,8 @@ export class Exchanges {
 
   /**
    * Whether the cluster stores this session's in-flight messages with their packet identifiers. Older
-   * releases cannot use that list: they compute identifiers and send order from each message's stream
-   * position. So it is false if such a release served the session last, or may serve it next.
+   * releases do not support that. So it is false if a node on such a release served the session last, or
+   * could serve it next.
    */
   get hasInflightTable(): boolean {
     return this.reporter.hasInflightTable;
@@ -119,9 +120,9 @@ export class Exchanges {
   }
 
   /**
-   * Saves the in-flight messages that `progress` tracks to the replicated state, so that another node could
-   * retransmit them. New packets to the client wait for that commit. Returns false if saving in-flight
-   * messages is not enabled for this session.
+   * Asks the cluster to store the packet identifiers of the in-flight messages in `progress`, so that another
+   * node could retransmit them. Further packets to the client wait for that commit. Returns false if this
+   * session cannot store them yet.
    */
   persist(progress: SourceProgress): boolean {
     if (this.reporter.hasInflightTable) {
@@ -132,9 +133,11 @@ export class Exchanges {
   }
 
   /**
-   * Returns whether another QoS 1 or 2 message may be sent without exceeding `limits.unsettledMax`. The limit
-   * applies to the packet identifiers in use, and to the out-of-order acknowledgements that the cluster
-   * stores. A possible retransmission (`again`) is exempt from the second check.
+   * Returns whether there is room to track one more QoS 1 or 2 message for this client. Two counts must be
+   * below `limits.unsettledMax`:
+   *
+   * - The packet identifiers in use.
+   * - The messages acknowledged ahead of an older one. This is not checked for a retransmission (`again`).
    */
   canTrack(progress: SourceProgress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
@@ -165,8 +168,8 @@ export class Exchanges {
   }
 
   /**
-   * Reserves the exchange's packet identifier, and queues PUBREL if its PUBREC was already received. The
-   * caller is responsible for sending PUBLISH.
+   * Registers a QoS 1 or 2 message as in flight, which reserves its packet identifier. If the client has
+   * already sent PUBREC for it, PUBREL is queued. Otherwise the caller must send the PUBLISH.
    */
   open(exchange: OpenExchange): void {
     const { packetId, received } = exchange;
@@ -175,12 +178,12 @@ export class Exchanges {
   }
 
   /**
-   * Records that the QoS 1 or 2 message at `position` will not be sent, for example because it expired. Later
-   * packets wait until this is committed. After a reconnect, another node might otherwise send the message
-   * with a packet identifier that has been reused.
+   * Records that the QoS 1 or 2 message at `position` will not be sent, for example because it expired. A
+   * later message may reuse its packet identifier, so later packets wait until the skip is committed.
+   * Otherwise, after a reconnect, another node could send both messages with the same identifier.
    *
-   * Set `mayBeHeld` if the client may have received the message at QoS 2 on an earlier connection. PUBREL is
-   * then sent to free its identifier.
+   * Set `mayBeHeld` if an earlier connection may have sent the message at QoS 2. PUBREL is then sent, so that
+   * the client frees the identifier.
    */
   skip(progress: SourceProgress, position: number, mayBeHeld: boolean): void {
     if (mayBeHeld && !this.isTaken(position)) {
@@ -196,8 +199,8 @@ export class Exchanges {
   }
 
   /**
-   * Completes an exchange, which must be at the stage `expected`. Returns false if the packet identifier
-   * awaits no acknowledgement.
+   * Handles the final acknowledgement of a message: PUBACK or PUBCOMP. Throws if the message is in flight but
+   * not at the stage `expected`. Returns false if no sent message with `packetId` awaits an acknowledgement.
    */
   #end(packetId: number, expected: Stage): boolean {
     const slot = this.#table.find(packetId);
@@ -209,9 +212,9 @@ export class Exchanges {
   }
 
   /**
-   * Returns `hasCapacity`, which says whether another message may be put in flight. If not, it also schedules
-   * a commit of the client's delivery progress. That commit can make room, by clearing old acknowledgements
-   * and deliveries left over from an earlier connection.
+   * Returns `hasCapacity` unchanged. If it is false, the client has no room for another in-flight message, so
+   * a commit of its acknowledgements is scheduled. That makes room, because a message is tracked until its
+   * acknowledgement is committed.
    */
   #orReport(hasCapacity: boolean): boolean {
     if (!hasCapacity) this.reporter.later();

@@ -1,7 +1,7 @@
 /**
- * Supplies the messages that match a client's non-shared subscriptions, from the live stream or, while the
- * client is behind, from the store. A persistent session uses the filters that the replicated state records
- * for each range of positions. Other sessions use their connection's filters.
+ * Finds the messages for a client's non-shared subscriptions: newly published ones, or stored ones if the
+ * client has fallen behind. For a persistent session, each message is matched against the filters that the
+ * session had when it was published. Other sessions use their connection's filters.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
@@ -28,8 +28,8 @@ import {
 } from "./subscription-ranges.js";
 
 /**
- * The callbacks that `LiveSource`, which sends the messages of a client's non-shared subscriptions, makes to
- * `MqttDelivery`. They keep those messages in order with retained and shared-subscription messages.
+ * The callbacks with which the sender of a client's ordinary messages asks how far it may send, and reports
+ * how far it has got. `MqttDelivery` uses them to fit retained and shared-subscription messages in between.
  */
 export interface LiveOwner {
   liveCeiling(): number;
@@ -65,20 +65,20 @@ export class LiveSource implements SubscriberSink {
    */
   #isEnded = false;
   /**
-   * The position of the message at which delivery is blocked, or 0 if it is not blocked. `#awaitsWindow` is
-   * true if the cause is a full send window.
+   * The stream position of the message that could not be sent to the client yet, or 0 if none is waiting.
+   * `#awaitsWindow` is true if it waits because the client has too many unacknowledged messages.
    */
   #blockedAt = 0;
   #awaitsWindow = false;
   /**
-   * Whether sending to the client has just been unblocked, and the message that had to wait is still being
+   * True from the moment that a blocked client can take messages again until its next message has been
    * loaded.
    */
   #isResumed = false;
   /**
-   * The end of the newest range of stream positions whose messages were skipped for this client, for example
-   * after UNSUBSCRIBE. Until the client's progress is committed that far, another node would send those
-   * messages after a reconnect.
+   * The highest stream position up to which messages were deliberately not sent to this client, for example
+   * after UNSUBSCRIBE. Other nodes learn of this only when the client's position is committed that far. Until
+   * then, they would send those messages if it reconnected.
    */
   #skippedThrough = 0;
   /**
@@ -127,17 +127,17 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Whether sending to a lagging client has been unblocked, and its next message is being loaded from memory
-   * or disk. The load ends with a call to `moved` or `failed`.
+   * Whether the next message for a lagging client is being loaded, now that the client can take messages
+   * again. `moved` or `failed` is called when loading ends.
    */
   get isAboutToSend(): boolean {
     return this.#isResumed && this.isBehind;
   }
 
   /**
-   * Returns whether the client's non-shared subscriptions have been served up to the stream position `asOf`.
-   * Any skipping of messages in that range must also be committed, because another node would otherwise send
-   * them after a reconnect.
+   * Returns whether all of the client's ordinary messages up to the stream position `asOf` were sent or
+   * skipped. A skip counts only once it is committed. Until then, another node would send the message if the
+   * client reconnected there.
    */
   hasPassed(asOf: number): boolean {
     return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#skippedThrough);
@@ -157,8 +157,8 @@ export class LiveSource implements SubscriberSink {
     this.#isResumed = false;
     if (taken > 0) this.turns += 1;
     if (this.#progress !== null && taken > 0) this.#progress.sentThrough = messages[taken - 1]?.position ?? 0;
-    // Note whether the next message is blocked because the client has too many unacknowledged ones. Being at
-    // that limit does not always block delivery, since QoS 0 messages are exempt (MQTT 5.0, 4.9).
+    // Remember whether the next message is waiting for the client to acknowledge earlier ones. This cannot be
+    // told from the Receive Maximum alone, because QoS 0 messages are sent regardless of it (MQTT 5.0, 4.9).
     this.#awaitsWindow =
       next !== undefined && next.position <= ceiling && outbox.isWritable && outbox.capacity <= 0;
     outbox.flush();
@@ -187,15 +187,15 @@ export class LiveSource implements SubscriberSink {
 
   gap(after: number, resumedAt: number): void {
     reportGap(this.#options, after, resumedAt);
-    // Retention removed these messages on this node, so record them as skipped. Another node may still store
-    // them, and would send them if the client reconnected there.
+    // Retention has deleted the messages up to `resumedAt` on this node. Remember to commit that the client
+    // skips them. Otherwise a node that still has them would send them if the client reconnected there.
     if (this.#sender.exchanges.hasInflightTable)
       this.#skippedThrough = Math.max(this.#skippedThrough, resumedAt);
   }
 
   /**
-   * Restarts the subscription after its topic was deleted, because a topic with the same name may be created
-   * later. The restart is deferred until the broker's call has returned.
+   * Called when the topic to which the client subscribes is deleted. Subscribes again, in case the topic is
+   * recreated. This is deferred, so that it does not run in the middle of the deletion.
    */
   topicDeleted(): void {
     this.#stop();
@@ -247,14 +247,16 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
     this.#noteChanges(subscriptions);
     const way = this.#filterSequenceFrom(state.through);
-    // If the client's filters are the same throughout its backlog, keep the `FilterSet` that is used to
-    // subscribe below instead of an equal copy.
+    // If the client's filters have not changed since the position where sending resumes, `way.filters` equals
+    // `#filters`. Keep only one of the two objects.
     if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
   }
 
-  /** Applies a change in a persistent session's replicated subscriptions. */
+  /**
+   * Switches to a persistent session's new topic filters, after its SUBSCRIBE or UNSUBSCRIBE was committed.
+   */
   changed({ subscriptions, live, sentThrough }: Session): void {
     const first = this.#noteChanges(subscriptions);
     if (first === undefined) return;
@@ -273,8 +275,8 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Replaces the filters of a non-persistent session. New filters start at the newest stream position. A
-   * client that is behind receives no backlog for a removed filter (MQTT 5.0, 3.10.4).
+   * Replaces the topic filters of a non-persistent session. An added filter matches only messages published
+   * from now on. Unsent messages for a removed filter are dropped (MQTT 5.0, 3.10.4).
    */
   set(filters: readonly Filter[]): void {
     const before = this.#filters;
@@ -314,9 +316,9 @@ export class LiveSource implements SubscriberSink {
     const committed = this.#progress?.committed ?? 0;
     if (committed >= this.#skippedThrough) return "canonical";
     if (this.#sender.exchanges.hasInflightTable) return "noncanonical";
-    // Some messages were skipped, and this is not committed yet. This session cannot save its in-flight
-    // messages, so the only way to commit past the skipped ones is to keep sending. That is safe until the
-    // packet identifiers wrap around.
+    // Some messages were skipped, and the cluster does not know yet. Normally, sending would wait for a
+    // commit ("noncanonical"). But this session can commit only how far it has got, so it must keep sending
+    // until it is past the skipped messages. That is safe as long as no packet identifier is reused.
     return position <= Math.min(this.#skippedThrough, committed + this.#options.context.packetIds)
       ? "canonical"
       : "noncanonical";
@@ -362,8 +364,8 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Returns the start position of each current filter. Filters that are not in `before` start at the newest
-   * stream position.
+   * Returns, for each of the client's topic filters, the stream position after which it matches messages. A
+   * filter that is not in the previous set, `before`, matches only messages published from now on.
    */
   #addedSince(before: FilterSet): ReadonlyMap<string, number> {
     const { head } = this.#options.context.broker;
@@ -374,8 +376,8 @@ export class LiveSource implements SubscriberSink {
 
   /**
    * Updates the client's topic filters from the `subscriptions` of its persistent session. Returns the stream
-   * position of the earliest change not seen before, or `undefined` if nothing changed. That position may
-   * equal the one of the previous change, `#changedAt`.
+   * position of the first SUBSCRIBE or UNSUBSCRIBE since the last call, or `undefined` if there was none. Two
+   * calls can return the same position if nothing was published in between.
    */
   #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
     const above = (position: number): FilterSet =>

@@ -13,9 +13,9 @@ export function reportGap({ context, clientId }: DeliveryOptions, after: number,
 }
 
 /**
- * Returns an upper bound on the QoS 1 and 2 messages that retention removed before the session received them,
- * or 0 if it lost none. The count includes other topics' messages in the lost range. Call this before the
- * session is resumed.
+ * Estimates how many QoS 1 and 2 messages retention deleted before the session could receive them. The result
+ * may be too high, because it includes other topics' messages from the same period. It is 0 if none were
+ * lost. Call this before the session is resumed.
  */
 export function lostMessages(
   messages: Pick<NodeBroker["messages"], "trimmedThrough">,
@@ -33,8 +33,8 @@ export function lostMessages(
 }
 
 /**
- * Yields the replays of past messages that the session requested and has partly received. Each item holds the
- * stream position that the replay has reached, and the subscriptions being replayed.
+ * Yields one item for each SUBSCRIBE that asked for past messages and has received only some of them. The
+ * item holds the stream position reached so far, and that SUBSCRIBE's filters.
  */
 function* startedReplays({ passes }: Session): Iterable<[above: number, subscriptions: readonly Filter[]]> {
   for (const { historyAfter, through, inflightThrough, subscriptions } of passes) {
@@ -44,8 +44,8 @@ function* startedReplays({ passes }: Session): Iterable<[above: number, subscrip
 }
 
 /**
- * Groups the session's non-shared QoS 1 and 2 subscriptions by the stream position from which their delivery
- * will continue.
+ * Groups the session's non-shared QoS 1 and 2 subscriptions by the stream position after which they still
+ * have messages to receive.
  */
 function byStart({ subscriptions, live }: Session): ReadonlyMap<number, readonly Filter[]> {
   const groups = new Map<number, Filter[]>();

@@ -46,8 +46,8 @@ interface Queued {
   /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
   /**
-   * The commit that this packet must wait for. A connection numbers the delivery progress reports that it
-   * submits to the cluster, and this is one of those numbers.
+   * A connection sends the cluster numbered updates on what its client has been sent and has acknowledged.
+   * This packet may be written only once the update with this number is committed.
    */
   readonly report: number;
   /**
@@ -137,8 +137,9 @@ export class Outbox {
     let head = this.encoder.head(message, match, retain, alias, packetId);
     if (alias !== null) {
       if (head.length <= headBytesMax) this.#aliases?.sent(topic.name, alias);
-      // Retry without the topic alias. Its three bytes lengthen the first packet for a topic, and every
-      // packet for a very short topic name.
+      // The packet is too large for the client, so try without the topic alias. An alias adds three bytes,
+      // and saves none on first use, when the topic name is sent too. It can also be longer than a very short
+      // name.
       else head = this.encoder.head(message, match, retain, null, packetId);
     }
     if (head.length <= headBytesMax)
@@ -162,8 +163,8 @@ export class Outbox {
   }
 
   /**
-   * Makes all packets added from now on wait until the cluster has committed this client's delivery progress.
-   * `report` is the sequence number of the progress report to wait for.
+   * Holds back the packets added from now on, until the cluster has committed update number `report`. Such
+   * updates record what this client has been sent and has acknowledged.
    */
   holdFor(report: number): void {
     this.#awaitedReport = report;
@@ -269,9 +270,12 @@ export class Outbox {
   }
 
   /**
-   * Marks the QoS 1 and 2 packets of a pre-encoded batch as in flight for this client, starting at
-   * `ids[first]`. It stops at the message with index `end`, at a flow control limit, or at a packet
-   * identifier in use. Returns the index in `ids` at which it stopped.
+   * Records the QoS 1 and 2 packets of an encoded batch as in flight for this client. Starts at index `first`
+   * of `ids`, and returns the index of the first packet not recorded. It stops when:
+   *
+   * - It reaches message number `end` of the batch.
+   * - Flow control allows no more.
+   * - A packet identifier is already in use.
    */
   #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {
     if (first === indexes.length) return first;

@@ -2,27 +2,27 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
 /**
- * The list of retained messages to send for one SUBSCRIBE, in position order. It holds no payloads, only each
- * message's topic, position and whether its QoS was 2. The QoS matters if the message is deleted before it is
- * sent.
+ * The list of retained messages to send for one SUBSCRIBE, oldest first. It holds each message's topic and
+ * stream position, but no payload. It also notes which are QoS 2: if an earlier connection sent one, the
+ * client needs its PUBREL even after the message is deleted.
  */
 export class PassPlan {
   readonly #filters: FilterSet;
   /**
-   * The topic of each retained message to send. An entry is `null` for a QoS 2 message that had already been
-   * deleted when this list was built.
+   * The topic of each retained message to send. `null` stands for a deleted QoS 2 message, which is listed
+   * because the client may still be waiting for its PUBREL.
    */
   readonly #topics: (string | null)[] = [];
   readonly #positions: Float64Array;
   /**
-   * For each retained message in the list, 1 if it might be delivered at QoS 2. That means that it was
-   * published at QoS 2, and the subscription's No Local option does not rule this out.
+   * One flag for each retained message in the list: 1 if it may have to be sent at QoS 2. The flag is 0 if it
+   * was published at a lower QoS, or if No Local hides it from the client's QoS 2 subscriptions.
    */
   readonly #mayBeQos2: Uint8Array;
 
   /**
-   * Merges `messages` with `gone`, the positions of deleted QoS 2 messages. Both lists must be in position
-   * order.
+   * Builds the list of retained messages to send from `messages`. `gone` adds the stream positions of deleted
+   * QoS 2 messages, for which the client may still need a PUBREL. Both must be sorted by position.
    */
   constructor(filters: FilterSet, messages: readonly StoredMessage[], gone: readonly number[]) {
     const size = messages.length + gone.length;
@@ -53,8 +53,8 @@ export class PassPlan {
   }
 
   /**
-   * Returns whether the message at `index` would have been sent at QoS 2. This is computed only for deleted
-   * messages, because there may be many filters to match.
+   * Returns whether the retained message at `index`, which has been deleted, would have been sent at QoS 2.
+   * This is computed on demand, because matching every message against many filters in advance would be slow.
    */
   wasQos2(index: number): boolean {
     if (this.#mayBeQos2[index] !== 1) return false;

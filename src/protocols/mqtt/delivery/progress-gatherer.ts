@@ -1,8 +1,10 @@
 /**
- * Batches the delivery progress reports of this node's clients into a few commands. A report that blocks a
- * client, as between PUBREC and PUBREL, is submitted at the end of the event loop turn. Other reports are
- * submitted after a short delay, and the cursors of idle sessions periodically. Each client has at most one
- * report in flight.
+ * Combines the acknowledgements of this node's MQTT subscribers into a few Raft commands. Each client has at
+ * most one update awaiting its commit. An update is submitted:
+ *
+ * - At the end of the event loop turn if the client is waiting for it, as between PUBREC and PUBREL.
+ * - Periodically if the client is idle, to save its position in the message stream.
+ * - After a short delay otherwise.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -10,11 +12,14 @@ import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { SessionProgress } from "../../../state-machine/command.js";
 
-/** Supplies the delivery progress reports of one connection. */
+/**
+ * A client connection, as seen by the code that collects acknowledgements and commits them to the cluster.
+ */
 export interface ProgressReporter {
   /**
-   * Returns all uncommitted delivery progress. It is called again if the command fails. If the result is
-   * empty, `progressApplied` is not called.
+   * Returns the client's acknowledgements that are not committed yet, for the caller to submit. If the commit
+   * fails, this is called again. If it succeeds, `progressApplied` is called. Nothing is submitted for an
+   * empty result.
    */
   takeProgress(): readonly SessionProgress[];
   /**
@@ -33,23 +38,23 @@ export interface ProgressGathererOptions {
 const RETRY_MS = 200;
 
 /**
- * The maximum number of `progress` commands in flight for all clients together. Allowing more would only make
- * each batch smaller.
+ * The maximum number of batches of subscriber acknowledgements that may await their Raft commit at once. A
+ * higher limit would only spread the same acknowledgements over more commands.
  */
 const UNDER_WAY_MAX = 4;
 
 /**
- * Size limits for one `progress` command, which commits many clients' acknowledgements and blocks the event
- * loop while it is applied. They count its per-session entries and the message positions in them. One
- * client's acknowledgements are never split, so they may exceed the limits.
+ * The most session updates, and the most message positions, in one Raft command of subscriber
+ * acknowledgements. A larger command would block the event loop for too long when applied. One client's
+ * acknowledgements always stay in one command, even if that exceeds these limits.
  */
 const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
 /**
- * How many idle sessions have their stream position committed every `SWEEP_STEP_MS`. This covers 20,000
- * sessions in about a minute. The rate is limited because each batch costs a commit, and each updated session
- * must be written to the next checkpoint.
+ * Idle sessions periodically commit how far they are in the message stream. This many do so every
+ * `SWEEP_STEP_MS`, which covers 20,000 in about a minute. Going faster would cost more commits, and more disk
+ * writes for the changed sessions.
  */
 const SWEEP_STEP = 64;
 const SWEEP_STEP_MS = 200;
@@ -57,8 +62,8 @@ const SWEEP_STEP_MS = 200;
 export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;
   /**
-   * The client connections whose position in the message stream is committed periodically, even while they
-   * receive nothing.
+   * The connections of persistent sessions. Each periodically commits its position in the message stream,
+   * which advances even when no message matches its subscriptions.
    */
   readonly #members = new Set<ProgressReporter>();
   /**
@@ -117,7 +122,10 @@ export class ProgressGatherer {
     if (!this.#reporting.has(reporter)) this.#askSoon();
   }
 
-  /** Schedules a progress report after a short delay, to batch it with those of other clients. */
+  /**
+   * Submits a client's acknowledgements to the cluster after a short delay, in one batch with those of other
+   * clients.
+   */
   later(reporter: ProgressReporter): void {
     this.#waiting.add(reporter);
     this.#askLater(limits.progressPeriodMs);

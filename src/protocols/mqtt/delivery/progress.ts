@@ -20,9 +20,9 @@ import type { ProgressReporter } from "./progress-gatherer.js";
 import { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
 
 /**
- * Describes a sequence of messages that a client receives in publish order. It is either the messages of its
- * ordinary subscriptions, or the retained messages for one SUBSCRIBE. Shared subscriptions have no such
- * order.
+ * Describes messages that are sent to a client in publish order, so that one stream position can say how far
+ * sending has got. This applies to its non-shared subscriptions, and to the retained messages of one
+ * SUBSCRIBE.
  */
 export interface OrderedSource {
   /**
@@ -38,9 +38,8 @@ export interface OrderedSource {
   /** The position up to which earlier connections may have sent messages. */
   readonly resendsThrough: number;
   /**
-   * QoS 0 messages up to this stream position are not sent, because they predate the client's current
-   * connection. Those after `offlineAbove` were not sent on an earlier connection either, so the metrics
-   * count them as dropped.
+   * QoS 0 messages up to this stream position are skipped, because they were published before the client
+   * connected. Those after `offlineAbove` were never sent to it at all, and are counted as dropped.
    */
   readonly quietThrough: number;
   readonly offlineAbove: number;
@@ -49,9 +48,9 @@ export interface OrderedSource {
 type Connection = { readonly number: number; readonly epoch: number };
 
 /**
- * Limits the out-of-order acknowledgements that the cluster stores for a session, as a fraction of
- * `limits.unsettledMax`. They pile up while one old message stays unacknowledged. Above the limit, the
- * cluster stores the unacknowledged messages instead.
+ * While one old message stays unacknowledged, the cluster must list every later message that the client
+ * acknowledges. When that list exceeds this fraction of `limits.unsettledMax`, the cluster lists the
+ * unacknowledged messages instead.
  */
 const DONE_ABOVE_RATIO = 1 / 16;
 
@@ -70,9 +69,9 @@ export class Reporter implements ProgressReporter {
   readonly #outbox: Outbox;
   readonly #delivery: Pump;
   /**
-   * The client's acknowledgement trackers: one for its ordinary subscriptions, one per shared subscription,
-   * and one per SUBSCRIBE with retained messages. The key is the tracker's `source`. The map is created on
-   * first use.
+   * Tracks what the client has acknowledged, separately for each origin of messages and keyed by its id. An
+   * origin is all non-shared subscriptions together, one shared subscription, or the retained messages of one
+   * SUBSCRIBE. Created on first use.
    */
   #progress: Map<number, SourceProgress> | null = null;
   #sharedWindows: SharedSubscriptionWindows | null = null;
@@ -97,8 +96,8 @@ export class Reporter implements ProgressReporter {
   }
 
   /**
-   * Records a PUBREC for the exchange in `slot`. PUBREL follows immediately, or after the commit if the
-   * session is persistent.
+   * Handles the PUBREC for the in-flight message in `slot`, and responds with PUBREL. For a persistent
+   * session, PUBREL waits until the cluster has committed the PUBREC.
    */
   received(slot: number, packetId: number): void {
     const { table } = this.#outbox;
@@ -130,8 +129,8 @@ export class Reporter implements ProgressReporter {
   }
 
   /**
-   * Ends an exchange whose PUBLISH can no longer be sent. At QoS 2, the client may still hold the packet
-   * identifier, so PUBREL is sent to free it.
+   * Gives up on an in-flight message that can no longer be sent, for example because it expired. At QoS 2,
+   * the client may have received it earlier, so PUBREL is sent to make it free the packet identifier.
    */
   abandon({ packetId, qos }: OpenExchange): void {
     const slot = this.#outbox.table.find(packetId);
@@ -146,9 +145,9 @@ export class Reporter implements ProgressReporter {
   }
 
   /**
-   * Returns the acknowledgement tracker for `source`, a number that identifies the client's ordinary
-   * subscriptions, one shared subscription, or one SUBSCRIBE's retained messages. A shared subscription's
-   * tracker is created on demand.
+   * Returns the object that tracks the client's acknowledgements of the messages from `source`. That id
+   * stands for its non-shared subscriptions, one shared subscription, or one SUBSCRIBE's retained messages.
+   * An unknown id is taken to be a new shared subscription.
    */
   progressOf(source: number): SourceProgress {
     return this.#progress?.get(source) ?? this.track(new SourceProgress(source, null, this.sharedWindows));
@@ -232,8 +231,8 @@ export class Reporter implements ProgressReporter {
 export class SourceProgress {
   readonly source: number;
   /**
-   * The stream position of the last message sent on this connection. It stays 0 if this object tracks
-   * retained messages or a shared subscription.
+   * The stream position of the last message sent on this connection for non-shared subscriptions. It is
+   * unused, and stays 0, for retained messages and shared subscriptions.
    */
   sentThrough = 0;
   /**
@@ -247,23 +246,23 @@ export class SourceProgress {
    */
   readonly #windows: SharedSubscriptionWindows | null;
   /**
-   * Messages up to this stream position were acknowledged on earlier connections, and are not sent again
-   * unless they are in `#toResend`. `#doneAbove` holds the positions of later messages that were acknowledged
-   * out of order.
+   * Earlier connections of the client dealt with all messages up to this stream position, except the
+   * unacknowledged ones in `#toResend`. `#doneAbove` lists the later messages that the client has also
+   * acknowledged.
    */
   readonly #doneThrough: number;
   readonly #doneAbove: ReadonlySet<number> | null;
   readonly #newAbove: number;
   #toResend: Map<number, OpenExchange[]> | null = null;
   /**
-   * How many more messages to treat as possible retransmissions after a reconnect. It counts down from the
-   * most that a connection can have in flight. The session's last sent position is not enough to tell,
-   * because a node failure sets it to the newest message.
+   * How many more messages may be treated as retransmissions after a reconnect. When a node fails, nobody
+   * knows which messages it had sent. But it cannot have had more than `limits.unsettledMax` in flight, so
+   * the count starts there.
    */
   #resendsLeft = limits.unsettledMax;
   /**
-   * The stream positions of the messages whose PUBREC is not committed yet. `#done` does the same for PUBACK,
-   * PUBCOMP and skipped messages.
+   * The stream positions of the messages for which the client's PUBREC is not committed yet. `#done` lists
+   * the messages that were fully acknowledged or skipped, also until that is committed.
    */
   readonly #received: number[] = [];
   readonly #done: number[] = [];
@@ -277,8 +276,9 @@ export class SourceProgress {
   #hasPersisted = false;
   #doneInState: readonly number[];
   /**
-   * The delivery progress that was submitted to the cluster and awaits its commit, or `null`. The counts say
-   * how much of `#received`, `#done` and `#persistsAsked` to clear after the commit.
+   * The update with the client's acknowledgements that is awaiting its Raft commit, or `null`. More may
+   * arrive meanwhile, so the three counts record how much of `#received`, `#done` and `#persistsAsked` the
+   * update covers.
    */
   #reported: { entry: SessionProgress; received: number; done: number; persists: number } | null = null;
 
@@ -304,8 +304,8 @@ export class SourceProgress {
   }
 
   /**
-   * Messages up to this stream position may have been sent on the client's previous connection, so they count
-   * as retransmissions. It is 0 once no retransmission can remain.
+   * The highest stream position that the client's previous connection may have sent. Messages up to it are
+   * sent as retransmissions. It drops to 0 once as many were retransmitted as could have been in flight.
    */
   get resendsThrough(): number {
     return this.#resendsLeft > 0 ? (this.#ordered?.resendsThrough ?? 0) : 0;
@@ -316,9 +316,8 @@ export class SourceProgress {
   }
 
   /**
-   * Whether the cluster cannot store any more out-of-order acknowledgements for this client, so that new QoS
-   * 1 and 2 messages must wait. This is only temporary for a session that can store its in-flight messages
-   * instead.
+   * Whether the client has acknowledged too many messages ahead of an older, unacknowledged one. The cluster
+   * has to list each of them, so new QoS 1 and 2 messages must wait until that list shrinks.
    */
   get isFull(): boolean {
     return this.#doneInState.length + this.#done.length >= limits.unsettledMax;
@@ -345,8 +344,8 @@ export class SourceProgress {
   }
 
   /**
-   * Records that one possible retransmission was sent after a reconnect. Once as many were sent as a
-   * connection can have in flight, all further messages count as new.
+   * Counts one message as retransmitted after a reconnect. The previous connection can have had only a
+   * limited number in flight, so messages beyond that number are sent as new.
    */
   sentAgain(): void {
     this.#resendsLeft -= 1;
@@ -470,8 +469,8 @@ export class SourceProgress {
   }
 
   /**
-   * Whether all acknowledgements tracked here are committed and no further message is expected. This tracker
-   * can then be discarded, unless one of its messages is still in flight.
+   * Whether this object has no uncommitted acknowledgements, and expects no more messages to send. It can
+   * then be discarded, provided that none of its messages is in flight.
    */
   get isOver(): boolean {
     return !this.#hasUnreported && this.#through >= (this.#ordered?.end ?? 0);

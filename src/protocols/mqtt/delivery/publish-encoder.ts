@@ -1,7 +1,7 @@
 /**
- * Encodes a batch of messages as PUBLISH packets, once for all subscribers with the same filter set and
- * protocol level. Packet identifiers are derived from message positions, so all subscribers receive the same
- * bytes. Parallel arrays describe the QoS 1 and 2 packets that must be tracked for each subscriber.
+ * Encodes a batch of messages as PUBLISH packets, once for all subscribers with the same topic filters and
+ * MQTT version. They can share the bytes even at QoS 1 and 2, because a packet identifier is computed from
+ * the message's stream position.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
@@ -125,7 +125,10 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     return bytes;
   }
 
-  /** Returns the current time, or 0 for a message that never expires, which avoids reading the clock. */
+  /**
+   * Returns the current time, for computing how long a message has left before it expires. If it never
+   * expires, returns 0 to save reading the clock.
+   */
   #nowMsFor({ expiresAtMs }: StoredMessage): number {
     return expiresAtMs === 0 ? 0 : this.#nowMs();
   }
@@ -145,8 +148,8 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
 }
 
 /**
- * Returns the subscription options that apply to a message. It relies on every message in a batch matching at
- * least one filter.
+ * Returns the QoS and other options with which to send a message, or `null` if No Local excludes it. The
+ * message's topic must already be known to match `filters`.
  */
 function matchOf(filters: FilterSet, { topic, publisher }: StoredMessage): Match | null {
   return filters.knownMatchOf(topic.name, publisher);

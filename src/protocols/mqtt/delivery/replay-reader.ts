@@ -1,6 +1,7 @@
 /**
- * Reads past messages from the store for a SUBSCRIBE that asked for them. It subscribes like any client that
- * has fallen behind. New messages therefore have priority, and nothing is buffered for a slow client.
+ * Reads past messages for a SUBSCRIBE that asked for them. It reuses the mechanism by which lagging
+ * subscribers catch up from the store. That mechanism gives priority to new messages, and reads no faster
+ * than the client receives.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
@@ -18,8 +19,8 @@ export interface ReplayRange {
   readonly after: number;
   readonly through: number;
   /**
-   * Whether the client has already received part of this replay of past messages. If not, messages that
-   * retention has removed from the start of the range are not reported as lost.
+   * Whether the client has already received some of the past messages that it asked for. If not, it simply
+   * starts at the oldest message still stored, and older, deleted ones are not reported as lost.
    */
   readonly isBegun: boolean;
   /** Tries to send a message to the client. Returns false if the message has to wait. */
@@ -38,7 +39,7 @@ const NO_FILTERS = new FilterSet([]);
 const MESSAGES_PER_STEP = 256;
 
 export class ReplayReader implements SubscriberSink {
-  /** Whether reading is suspended until `resume` is called. */
+  /** Whether reading past messages for the client is suspended until `resume` is called. */
   isBlocked = false;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
@@ -98,8 +99,8 @@ export class ReplayReader implements SubscriberSink {
   }
 
   /**
-   * Required by `SubscriberSink`, but never called for a replay. A replay's subscription is scheduled to
-   * switch to an empty filter set at its end, and deleting the topic just triggers that switch.
+   * Does nothing. The `SubscriberSink` interface requires this method, but it is never called here: deleting
+   * the topic simply ends a replay of past messages.
    */
   topicDeleted(): void {}
 

@@ -1,12 +1,11 @@
 /**
- * Supplies the retained messages for a client's new subscriptions (MQTT-3.3.1-9). Each SUBSCRIBE starts a
- * "pass" over the matching messages, oldest first. A pass looks up each message just before sending it, so a
- * slow client holds no payloads, and a deleted or replaced message is not sent.
+ * Sends the retained messages for a client's new subscriptions, oldest first (MQTT-3.3.1-9). The work for one
+ * SUBSCRIBE is called a "pass". Each message is looked up just before it is sent. A slow client therefore
+ * holds no payloads, and never gets a deleted or replaced message.
  *
- * If the SUBSCRIBE requested history, the pass merges the stored messages with the retained ones by position,
- * so a message that is both is sent once. Nodes may store different amounts of history, so another node
- * cannot reproduce such a pass. A persistent session therefore commits each of its deliveries before sending
- * it.
+ * A SUBSCRIBE may also ask for past messages. These are merged with the retained ones in publish order,
+ * without duplicates. Nodes keep different amounts of history, so after a reconnect another node could not
+ * work out what was sent. A persistent session therefore commits each such delivery before sending it.
  */
 
 import { firstIndex } from "../../../../common/search.js";
@@ -44,7 +43,7 @@ export interface RetainedOwner extends Pump {
 }
 
 interface Pass {
-  /** The newest stream position at the time of the SUBSCRIBE. */
+  /** The stream position of the newest published message at the moment when the client subscribed. */
   readonly asOf: number;
   /** The filters of the subscriptions that requested retained messages. */
   filters: FilterSet;
@@ -59,19 +58,19 @@ interface Pass {
 }
 
 /**
- * The number of retained messages that are sent before yielding to the scheduler. It is enough to fill a
- * client's send window without waiting behind long-running work.
+ * How many retained messages may be sent to a client in a row before yielding to other work. It equals the
+ * limit on in-flight messages, so a client can get that many at once even on a busy node.
  */
 const STEPS_MIN = limits.inflightMax;
 
 /**
- * The maximum number of pending requests for retained messages in a non-persistent session. Further requests
- * are merged into the newest one.
+ * How many SUBSCRIBE requests of a non-persistent session may queue for their retained messages. Beyond that,
+ * a new request's filters are merged with those of the last queued one.
  */
 const PASSES_MAX = 64;
 /**
- * The memory that one client may always use for SUBSCRIBE packets whose retained messages are still unsent.
- * Above it, a further request for retained messages fails if the node is out of memory.
+ * While the node is out of memory, a client's request for retained messages fails only if its earlier,
+ * unfinished requests already take more than this many bytes.
  */
 const FEW_PASS_BYTES = 64 * 1024;
 
@@ -118,18 +117,18 @@ export class RetainedSource {
   }
 
   /**
-   * Whether the next SUBSCRIBE to be served asked for a replay of past messages. The replay waits until the
-   * client has received the backlog of its earlier subscriptions. That backlog would otherwise deliver old
-   * messages after newer ones.
+   * Whether the oldest unfinished SUBSCRIBE asked for past messages. Those are sent only once the client has
+   * caught up on its earlier subscriptions. Otherwise, catching up could deliver old messages after newer
+   * ones.
    */
   get isHistoryNext(): boolean {
     return (this.#passes[0]?.history ?? null) !== null;
   }
 
   /**
-   * Whether a persistent session is in a replay of past messages that the cluster has not recorded as
-   * finished. Later messages always wait for that record, so none of them can have been sent on an earlier
-   * connection.
+   * Whether a persistent session is receiving the past messages that it asked for, and the end of that replay
+   * is not committed yet. No node sends newer messages before that commit, so none of them can need
+   * retransmitting.
    */
   get isInUncommittedReplay(): boolean {
     const pass = this.#passes[0];
@@ -138,8 +137,8 @@ export class RetainedSource {
   }
 
   /**
-   * Whether past messages that the client asked for are being loaded from memory or disk. If so,
-   * `RetainedOwner.sourceMoved` is called when the load has advanced.
+   * Whether past messages that the client asked for are being loaded from memory or disk. The `sourceMoved`
+   * callback is called when some have been loaded.
    */
   get isAboutToSend(): boolean {
     return this.#reader?.isBlocked === false;
@@ -166,8 +165,8 @@ export class RetainedSource {
   }
 
   /**
-   * Queues a history replay for a non-persistent session. Each replay needs a new subscription, so the
-   * subscription limit also bounds the number of replays.
+   * Queues the past messages that a non-persistent session asked for in a SUBSCRIBE. The queue needs no limit
+   * of its own: only a new subscription can ask for them, and subscriptions are limited.
    */
   requestHistory(history: RequestedHistory): void {
     const asOf = this.#options.context.broker.head;
@@ -188,8 +187,8 @@ export class RetainedSource {
         pass,
         pass.history?.subscriptions.filter(({ filter }) => names.has(filter)),
       );
-      // Drop the queued replays that have no subscriptions left, except the first in the queue. Work on that
-      // one may already be scheduled, so `pump` removes it later.
+      // Drop a request for past messages if the client has unsubscribed from all its filters. Keep the first
+      // request in the queue, because a scheduled task may still use it. `pump` removes that one later.
       const stays = index === 0 || pass.history?.subscriptions.length !== 0;
       if (!stays) this.#count(-bytesOf(pass));
       return stays;
@@ -197,9 +196,9 @@ export class RetainedSource {
   }
 
   /**
-   * Queues the retained messages that a persistent session still has to receive. `passes` comes from the
-   * replicated state, and has one entry per unfinished SUBSCRIBE. Set `isResumed` after a reconnect: the
-   * messages then count as possible retransmissions, unless their SUBSCRIBE also asked for history.
+   * Queues the retained messages that a persistent session still has to receive. `passes` has one entry for
+   * each unfinished SUBSCRIBE. Set `isResumed` after a reconnect, when the previous connection may already
+   * have sent some of the messages.
    */
   add(passes: readonly RetainedPass[], isResumed: boolean): void {
     for (const pass of this.#passes) {
@@ -234,8 +233,9 @@ export class RetainedSource {
   }
 
   /**
-   * Sends retained messages to the client until one has to wait. A SUBSCRIBE made after the stream position
-   * `asOfMax` is not served yet, except to retransmit messages that the cluster has saved as in flight.
+   * Sends the client its pending retained messages, until one has to wait. Only SUBSCRIBE requests made up to
+   * the stream position `asOfMax` are served. Retransmissions of messages known to be in flight are exempt
+   * from that limit.
    */
   pump(asOfMax: number): void {
     const { scheduler } = this.#options.context.clock;
@@ -248,7 +248,10 @@ export class RetainedSource {
     }
   }
 
-  /** Releases this source's memory and history reader when the connection closes. */
+  /**
+   * Stops reading past messages, and releases the memory reserved for unsent retained messages. Called when
+   * the client's connection closes.
+   */
   close(): void {
     this.#releasePlan();
     this.#count(-this.#passBytes);
@@ -290,8 +293,8 @@ export class RetainedSource {
   }
 
   /**
-   * Sends the next retained or past message for one SUBSCRIBE (`pass`), or removes the SUBSCRIBE from the
-   * queue if none is left. Returns false if sending has to wait.
+   * Sends the next message that the SUBSCRIBE `pass` asked for: a retained message from the list `plan`, or a
+   * past message. If none is left, the SUBSCRIBE is finished. Returns false if sending has to wait.
    */
   #step(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
     if (pass.history !== null && this.#isStoredNext(pass, plan)) {
@@ -305,8 +308,8 @@ export class RetainedSource {
   }
 
   /**
-   * Returns the stream position that a SUBSCRIBE's replay of past messages has reached. If there is nothing
-   * to replay, it returns the end position, `asOf`.
+   * Returns the stream position up to which the past messages that a SUBSCRIBE asked for have been sent. If
+   * it asked for none, returns `asOf`, the position of the SUBSCRIBE itself, which means "finished".
    */
   #storedThrough({ history, cursor, asOf }: Pass): number {
     if (history === null || history.subscriptions.length === 0) return asOf;
@@ -335,11 +338,12 @@ export class RetainedSource {
   #offerStored(pass: Pass, plan: PassPlan, message: StoredMessage, filters: FilterSet): boolean {
     const { position, topic, publisher } = message;
     const planned = pass.next < plan.size ? plan.positionAt(pass.next) : Number.POSITIVE_INFINITY;
-    // An older retained message must be sent before this replayed one. It is no longer in the topic's stored
-    // history, so the replay waits for `pump` to send it.
+    // Messages go out oldest first, and the next retained message (`planned`) is older than this past
+    // message. Wait until `pump` has sent the retained one.
     if (planned < position) return false;
-    // Mark all earlier positions as handled before trying to send. This cancels pending retransmissions of
-    // deleted messages, which frees packet identifiers that this message may need.
+    // Mark all earlier messages as handled, even if this one cannot be sent yet. An earlier message that
+    // still awaits retransmission must have been deleted. Giving up on it frees a packet identifier, which
+    // this message may need.
     pass.cursor = position - 1;
     const isRetained = planned === position;
     const match = filters.knownMatchOf(topic.name, publisher);
@@ -387,8 +391,8 @@ export class RetainedSource {
     const topic = plan.topicAt(next);
     const message = topic === null ? undefined : this.#lookUp(topic);
     // Skip a retained message that was deleted or replaced since the SUBSCRIBE. A replacement reaches the
-    // client as a normal publish. The old message's QoS is still returned, because at QoS 2 the client may be
-    // waiting for its PUBREL.
+    // client as a normal publish. Still return the old QoS: if an earlier connection sent the message at QoS
+    // 2, the client needs a PUBREL.
     if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasQos2(next) ? 2 : 0);
     const match = filters.knownMatchOf(message.topic.name, message.publisher);
     if (match === null) return nothingAt(0);
@@ -405,9 +409,9 @@ export class RetainedSource {
     this.#passes = this.#passes.slice(1);
     if (pass.progress === null) return;
     const { exchanges } = this.#sender;
-    // Commit that the replay of past messages has ended, before sending anything newer. After a reconnect, a
-    // node that stores more history would otherwise continue the replay, with packet identifiers that the
-    // newer messages already use.
+    // Commit that all requested past messages were sent, before sending newer ones. Otherwise the client
+    // could reconnect to a node with a longer history, which would send more past messages. Their packet
+    // identifiers could collide with those of the newer ones.
     if (pass.history !== null && pass.progress.committed < pass.asOf) exchanges.persist(pass.progress);
     else exchanges.reporter.later();
   }
@@ -425,8 +429,8 @@ export class RetainedSource {
       const plan = this.#planOf(pass);
       this.#release = this.#options.context.broker.memory.reserveList(plan.size);
       if (this.#release === null) {
-        // There is no memory for the list of retained messages, so the connection will close. Set this flag
-        // so that `pump` does not build the list again in the meantime.
+        // There is no memory for the list of retained messages, so close the connection. Pretend that work is
+        // scheduled, which stops `pump` from building the list again before the connection has closed.
         this.#isScheduled = true;
         this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
         return;

@@ -15,7 +15,10 @@ import type { SourceProgress } from "./progress.js";
 import { isExpired } from "./publish-encoder.js";
 import { deliveryQosOf } from "./publish-packet.js";
 
-/** A live, retained or shared-subscription message that its source offers to the `Sender` for delivery. */
+/**
+ * A message that is next in line for a client, with what `Sender` needs to decide whether to send, skip or
+ * delay it.
+ */
 export interface DeliveryOffer {
   /**
    * The tracker that commits this message's acknowledgement to the cluster, or `null` if the acknowledgement
@@ -24,8 +27,8 @@ export interface DeliveryOffer {
   readonly progress: SourceProgress | null;
   readonly position: number;
   /**
-   * The message to send, or `null` if it was deleted or the client no longer subscribes to it. For `null`,
-   * `match.qos` is the QoS at which it would have been sent.
+   * The message to send. It is `null` if the message must be skipped, because it was deleted or the client
+   * has unsubscribed. `match.qos` then holds the QoS that it would have had.
    */
   readonly message: StoredMessage | null;
   readonly match: Match;
@@ -34,11 +37,11 @@ export interface DeliveryOffer {
   /** Whether an earlier connection may already have sent the message. */
   readonly again: boolean;
   /**
-   * Whether another node would send this message at the same point, if the client reconnected there:
+   * Whether the message is next in the standard send order, which any node can reconstruct after a reconnect:
    *
-   * - "canonical": it would.
-   * - "noncanonical": it might not, so a persistent session must commit the delivery before sending it.
-   * - "later": the message may not be sent yet, because others have to go first.
+   * - "canonical": it is, so it can be sent at once.
+   * - "noncanonical": it may not be, so a persistent session must first record the delivery in the cluster.
+   * - "later": it must not be sent yet, because other messages have to go first.
    */
   readonly order: "canonical" | "noncanonical" | "later";
 }
@@ -54,8 +57,8 @@ export class Sender {
   readonly exchanges: Exchanges;
   readonly #options: DeliveryOptions;
   /**
-   * Caches the last filter set that the client was fully permitted to read, with the permissions that were
-   * checked.
+   * The filters and permissions of the last successful check that the client may read its subscribed topics.
+   * The check is skipped while both are unchanged.
    */
   #readable: { readonly filters: FilterSet; readonly permissions: Permissions } | null = null;
 
@@ -91,9 +94,9 @@ export class Sender {
   }
 
   /**
-   * Sends a batch on the fast path, using PUBLISH packets that were encoded once for all subscribers. Returns
-   * the number of messages sent; the caller passes the rest to `offer` one by one. Use it only for messages
-   * that any other node would send in the same order (see delivery.ts).
+   * Sends a batch of messages using PUBLISH packets that were encoded once for all subscribers. Returns how
+   * many were sent; pass the rest to `offer` one by one. It commits nothing first, so use it only for
+   * messages that another node would retransmit in the same order after a reconnect.
    */
   sendBatch(batch: DeliveryBatch, progress: SourceProgress | null): number {
     const { outbox } = this;
@@ -114,9 +117,9 @@ export class Sender {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    // If several subscriptions with the same Subscription Identifier match, retransmit the message only once.
-    // The original may have been sent by an older release, which sent only one copy. A second copy could take
-    // a packet identifier that the client still holds.
+    // A message that matches several subscriptions can be sent once for each. Older releases sent only one
+    // copy if they all had the same Subscription Identifier. Do the same when retransmitting, since an extra
+    // copy could take a packet identifier that the client is still using.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
     const copies =
       mayBeSingle || (session.isPersistent && !exchanges.hasInflightTable) ? undefined : match.copies;
@@ -157,8 +160,8 @@ export class Sender {
   }
 
   /**
-   * Retransmits a message from the in-flight table with its original packet identifiers and QoS
-   * (MQTT-4.4.0-1).
+   * Retransmits a message that an earlier connection left unacknowledged (MQTT-4.4.0-1). `inflight` holds the
+   * original packet identifier and QoS of each copy that was sent.
    */
   #resend(
     { progress, position, message, match, isRetained }: DeliveryOffer,
@@ -182,9 +185,8 @@ export class Sender {
   }
 
   /**
-   * Returns whether the client has permission to read every topic that `filters` match. It can be false only
-   * after a permission was revoked, because the client's backlog is still read with the filters from before
-   * the revocation.
+   * Returns whether the client may read every topic that `filters` match. Filters are checked at SUBSCRIBE,
+   * but a permission may be revoked while the client is still catching up with its old filters.
    */
   #mayRead(filters: FilterSet): boolean {
     const { permissions } = this.#options.access;
@@ -208,9 +210,9 @@ export class Sender {
 }
 
 /**
- * Returns whether a batch is short and contains a large payload, so that it is better sent message by
- * message. Batch encoding copies the payload once for each distinct set of subscriber filters. In a fleet,
- * that is usually once per device, because each also subscribes to a topic of its own.
+ * Returns whether a batch is short and has a large payload, so that it is better sent message by message.
+ * Encoding the batch would copy that payload once for each distinct set of subscriber filters. That often
+ * means one copy per subscriber, as each device usually has a filter for its own topic.
  */
 function isMostlyLarge(messages: readonly StoredMessage[]): boolean {
   return (

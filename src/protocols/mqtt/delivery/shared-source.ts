@@ -16,8 +16,8 @@ import type { SharedSubscriptionWindow, SharedSubscriptionWindows } from "./shar
 type Terms = Pick<Match, "retainAsPublished" | "subscriptionIds">;
 
 /**
- * The delivery state of one of the client's shared subscriptions. It remains after UNSUBSCRIBE while messages
- * are waiting.
+ * The queue of unsent messages, and related state, for one of the client's shared subscriptions. After
+ * UNSUBSCRIBE, it is kept until the queue is empty.
  */
 interface SharedSubscriptionState {
   readonly source: number;
@@ -25,8 +25,8 @@ interface SharedSubscriptionState {
   terms: Terms;
   waiting: SharedItem[];
   /**
-   * How many times the client's non-shared subscriptions had sent messages when this shared subscription
-   * began to wait. Once that count has grown, it is this subscription's turn.
+   * A client's shared and non-shared subscriptions take turns to send. This is how many turns the non-shared
+   * ones had taken when this subscription began to wait. It goes next once they have taken another.
    */
   ownTurns: number;
   /** The next message to send, if it had to be read from disk. */
@@ -73,9 +73,9 @@ export class SharedSource {
   }
 
   /**
-   * Queues the shared-subscription messages that the replicated state lists for a reconnected session. Those
-   * saved as in flight go first, because they already have packet identifiers. QoS 0 messages that were
-   * queued before this call are kept, although the state does not list them.
+   * Rebuilds a reconnected client's queue of shared-subscription messages from the replicated `session`.
+   * Messages that were in flight go first, as they already have packet identifiers. `session` never lists QoS
+   * 0 messages, so any that are already queued are kept.
    */
   resume(session: Session): void {
     const { shared } = session;
@@ -115,8 +115,8 @@ export class SharedSource {
         this.#options.context.metrics.dropped("slow_member", 1);
         continue;
       }
-      // Load the options of an unknown shared subscription, whose SUBSCRIBE may be in the same log entry as
-      // this message.
+      // A message can be committed together with the SUBSCRIBE, and so arrive before this object knows the
+      // subscription. Load the subscription's options from the replicated session in that case.
       if (!this.#subscriptions.has(item.source)) this.#learnTerms(currentSession(this.#options));
       const share = this.#subscriptionOf(item.source);
       if (share.waiting.length === 0) this.#enqueue(share, ownTurns);
@@ -127,9 +127,9 @@ export class SharedSource {
   }
 
   /**
-   * Sends the messages of the shared subscriptions whose turn has come. A shared subscription's turn comes
-   * once the client's non-shared subscriptions have sent something while it waited. `ownTurns` counts how
-   * often those have sent.
+   * A client's shared and non-shared subscriptions take turns to send. This sends the messages of the shared
+   * ones that have already waited through a turn of the non-shared ones. `ownTurns` is the number of
+   * non-shared turns so far.
    */
   pumpBefore(ownTurns: number): void {
     this.#takeTurns(ownTurns - 1, ownTurns, ANY);
@@ -148,9 +148,9 @@ export class SharedSource {
   }
 
   /**
-   * Sends the client's shared-subscription messages in the order in which the cluster assigned them. Those
-   * assigned after the stream position `asOfMax` wait. This fixed order is for sessions whose in-flight
-   * messages are not replicated.
+   * Sends the client's shared-subscription messages in the order in which they were assigned, up to those
+   * assigned at the stream position `asOfMax`. It is used when the cluster does not store what is in flight,
+   * so that another node can repeat the same order after a reconnect.
    */
   pumpAsGiven(asOfMax: number): void {
     for (let share = this.#oldest; share !== undefined; share = this.#oldest) {
@@ -160,8 +160,8 @@ export class SharedSource {
   }
 
   /**
-   * The shared subscription whose next unsent message was assigned to this client earliest. On a tie, the
-   * lower `source` id wins, because the state machine assigns messages in that order.
+   * The shared subscription whose next message has been waiting longest for this client. On a tie, the
+   * subscription with the lower id wins, which matches the order in which the cluster assigns messages.
    */
   get #oldest(): SharedSubscriptionState | undefined {
     const asOf = ({ waiting }: SharedSubscriptionState): number => waiting[0]?.asOf ?? ANY;
@@ -195,9 +195,9 @@ export class SharedSource {
   }
 
   /**
-   * Tries to send a shared subscription's next message. Returns false if there is none or it has to wait. A
-   * message assigned to the client after the stream position `asOfMax` waits, unless an earlier connection
-   * saved it as in flight.
+   * Tries to send the next message of the shared subscription `share`, and returns whether it did. Only
+   * messages assigned up to the stream position `asOfMax` are sent. Retransmissions of messages known to be
+   * in flight are exempt from that limit.
    */
   #offerNext(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;
@@ -220,11 +220,12 @@ export class SharedSource {
   }
 
   /**
-   * Returns whether a shared-subscription message must wait ("later"), needs a commit before it is sent
-   * ("noncanonical"), or can go at once ("canonical").
+   * Decides when a shared-subscription message may be sent:
    *
-   * If the session's in-flight messages are replicated, another node may resend these messages in a different
-   * order. Only QoS 2 then needs the commit, because only there does the client remember packet identifiers.
+   * - "later": not yet, because it was assigned after the stream position `asOfMax`.
+   * - "noncanonical": once its packet identifier is committed, so that any node would retransmit it with the
+   *   same one. This matters at QoS 2, where the client detects duplicates by identifier.
+   * - "canonical": at once.
    */
   #orderOf({ asOf, qos }: SharedItem, asOfMax: number): DeliveryOffer["order"] {
     if (asOf > asOfMax) return "later";
@@ -233,9 +234,9 @@ export class SharedSource {
   }
 
   /**
-   * Hands a shared subscription's unsent messages back to the cluster after the client has unsubscribed. The
-   * client still receives those that an earlier connection may have sent (MQTT-3.10.4-3), and any that the
-   * cluster does not take back.
+   * Called when the client has left a shared subscription. Asks the cluster to reassign its unsent messages
+   * to other subscribers. Messages that remain assigned to this client are still sent, such as those that an
+   * earlier connection may have begun to deliver (MQTT-3.10.4-3).
    */
   #leave(share: SharedSubscriptionState): void {
     this.#keep(
@@ -249,9 +250,9 @@ export class SharedSource {
   }
 
   /**
-   * Called when the cluster has taken back the unsent messages of a shared subscription that the client left.
-   * Removes them from the client's queue. Also removes duplicates, because a client that resubscribed in the
-   * meantime may have been assigned a message twice.
+   * Removes from the client's queue the messages that the cluster took back after the client left the shared
+   * subscription `share`. If the client has rejoined, it may have been given the same message again, so
+   * duplicates are removed too.
    */
   #returned(share: SharedSubscriptionState): void {
     const { source, waiting } = share;

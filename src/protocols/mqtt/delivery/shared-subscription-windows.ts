@@ -2,11 +2,11 @@
  * Flow control for shared subscriptions. Each connection tells the cluster how many unacknowledged messages a
  * shared subscription may assign to it: its "window".
  *
- * The window starts at the client's Receive Maximum, so that a slow client does not withhold messages from
- * the others. Refilling it takes a Raft commit, so a fast client's window grows by the number of messages
- * that it handles in `limits.sharedAheadMs`.
+ * The window starts at the client's Receive Maximum, so that a slow client does not hoard messages. Getting
+ * more messages takes a Raft commit, during which a fast client would sit idle. Its window therefore grows by
+ * as many messages as it handles in `limits.sharedAheadMs`.
  *
- * When a client leaves a shared subscription, the messages that were not yet sent to it are reassigned.
+ * When a client leaves a shared subscription, its unsent messages are reassigned.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -26,8 +26,8 @@ const SIZE_MAX = limits.sharedOutstandingMax;
 const GROWTH_MAX = 4;
 
 /**
- * A shared subscriber's acknowledgements are submitted without delay once they reach this fraction of its
- * limit on assigned messages. The cluster can then assign it more.
+ * A shared subscription assigns each client a limited number of messages at a time. Once the client has
+ * acknowledged this fraction of that number, the cluster is told immediately, so that it can assign more.
  */
 const REPORTED_PART = 1 / 4;
 
@@ -39,14 +39,14 @@ export class SharedSubscriptionWindow {
   readonly #clock: Clock;
   readonly #sizeMin: number;
   /**
-   * The number of messages that this shared subscription has assigned to the client and that await
-   * acknowledgement. `#unreported` counts the acknowledgements not yet submitted to the cluster.
+   * How many messages of this shared subscription the client has been assigned but has not acknowledged.
+   * `#unreported` counts those that it has acknowledged without the cluster having been told yet.
    */
   #open = 0;
   #unreported = 0;
   /**
-   * The number of messages that the client has acknowledged during `#busyMs`, which gives its processing
-   * rate. Time without assigned messages is not counted, or waiting for commits would make the client look
+   * How many messages the client acknowledged during `#busyMs`, the time in which it had messages to process.
+   * Together they give its processing rate. Idle time is left out, because it would make the client look
    * slow.
    */
   #completed = 0;
@@ -82,9 +82,9 @@ export class SharedSubscriptionWindow {
   }
 
   /**
-   * Recomputes how many messages the shared subscription may assign to this client, from its processing rate.
-   * A short measurement counts only if it covers more messages than the current limit, because several slow
-   * jobs may finish together.
+   * Recomputes how many messages the shared subscription may assign to this client, from how fast it
+   * acknowledges them. Nothing changes until enough messages or enough time have been measured. Otherwise a
+   * few acknowledgements arriving together would make a slow client look fast.
    */
   beforeReport(): void {
     this.#unreported = 0;
@@ -118,8 +118,9 @@ export class SharedSubscriptionWindows {
   readonly #options: DeliveryOptions;
   readonly #bySource = new Map<number, SharedSubscriptionWindow>();
   /**
-   * The shared subscriptions that the client has left, and whose unsent messages are being handed back to the
-   * cluster. Each has a callback to run after the commit. `#reported` lists those already submitted.
+   * The shared subscriptions whose unsent messages the client is giving back after UNSUBSCRIBE. Maps each
+   * subscription's id to a callback that runs once this is committed. `#reported` lists the ids already
+   * submitted to the cluster.
    */
   readonly #returning = new Map<number, () => void>();
   #reported = NONE;
@@ -156,9 +157,9 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Hands the client's unsent messages of the shared subscription `source` back to the cluster, with its next
-   * batch of acknowledgements. `then` is called after the commit. Send none of these messages before that,
-   * because the request may be retried.
+   * Asks the cluster to take back this client's unsent messages of the shared subscription `source`. The
+   * request goes out with the next acknowledgements, and `then` is called once it is committed. Do not send
+   * those messages meanwhile, since they may go to another subscriber.
    */
   releaseAll(source: number, then: () => void): void {
     this.#returning.set(source, then);
@@ -173,9 +174,9 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Appends shared-subscription updates to `entries`, the client's acknowledgements that are about to be
-   * submitted. An update either changes how many messages the client may be assigned, or hands its unsent
-   * messages back. `open` lists the messages already in flight for each subscription.
+   * Adds this client's shared-subscription requests to `entries`, which are about to be submitted to the
+   * cluster. A request either changes how many messages the client may be assigned, or gives its unsent
+   * messages back. `open` lists the messages in flight, which are not given back.
    */
   report(entries: SessionProgress[], open: ReadonlyMap<number, readonly OpenExchange[]>): void {
     const memberships = currentSession(this.#options)?.memberships ?? [];
@@ -197,9 +198,9 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Called when the cluster has committed this client's shared-subscription updates. Returns true if they
-   * handed messages back, which also set the client's limit on assigned messages to 0. The caller must then
-   * submit another update, to restore the limit if the client has subscribed again.
+   * Called when the cluster has committed the requests that `report` added. Returns true if the client gave
+   * messages back to a shared subscription, which stops further assignments to it. The caller must then
+   * report again, so that assignments resume if the client has resubscribed.
    */
   commit(): boolean {
     const reported = this.#reported;

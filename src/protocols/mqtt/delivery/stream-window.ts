@@ -1,7 +1,7 @@
 /**
- * Limits the bytes queued in a client's stream. QoS 0 has no acknowledgements, so the client's speed is
- * measured by how long the stream takes to drain. A slow client gets a small queue, because responses wait
- * behind it. A fast client gets a large queue, which needs fewer writes.
+ * Limits the bytes queued in a client's socket, according to how fast the socket drains. This works even at
+ * QoS 0, which has no acknowledgements to time. A slow client gets a small queue, so that responses such as
+ * PINGRESP do not wait long. A fast client gets a large one, which needs fewer writes.
  */
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
@@ -27,8 +27,8 @@ export class StreamWindow {
   }
 
   /**
-   * Returns the maximum size of the next write. The queue may grow to twice its limit, so that an empty queue
-   * accepts a large batch in one call.
+   * Returns how many bytes the next write may have, when the socket already buffers `backlogBytes`. A write
+   * may fill the buffer to twice its usual limit, so that a large batch need not be split.
    */
   capacityAbove(backlogBytes: number): number {
     return 2 * this.#bytesMax - backlogBytes;
@@ -51,9 +51,9 @@ export class StreamWindow {
   }
 
   /**
-   * Returns a higher limit on the socket's buffered bytes, after the buffer drained quickly. With TLS, the
-   * limit grows only to twice the amount that drained. Every TLS write looks buffered until the end of the
-   * event loop turn, so a quick drain says little about larger writes.
+   * Returns the raised limit on the socket's buffered bytes, after the buffer drained quickly. Without TLS,
+   * that proves a fast client, so the limit goes to its maximum. With TLS, even a tiny write is buffered
+   * briefly, so it proves little. The limit then rises only to twice the amount that drained.
    */
   #grown(): number {
     const proved = this.#isEncrypted

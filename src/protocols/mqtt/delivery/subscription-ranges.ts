@@ -10,11 +10,11 @@ import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js
 export type SubscriptionRange = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
 
 /**
- * Returns a session's subscriptions, each limited to the messages that must still be delivered. `sentThrough`
- * is the stream position of the last message that may have been sent.
+ * Returns a session's subscriptions, each with the range of stream positions that it must still deliver.
  *
- * - After UNSUBSCRIBE, only deliveries up to `sentThrough` are completed (MQTT-3.10.4-3).
- * - A subscription that a new SUBSCRIBE replaced keeps all its messages (MQTT-3.8.4-4).
+ * - An unsubscribed one ends at `sentThrough`, the last position that may have been sent. Only deliveries
+ *   that have begun must be completed (MQTT-3.10.4-3).
+ * - One that a new SUBSCRIBE replaced keeps its whole range (MQTT-3.8.4-4).
  */
 export function pendingRanges(
   subscriptions: readonly SubscriptionRange[],
@@ -39,8 +39,8 @@ export function pendingRanges(
 }
 
 /**
- * Returns the stream position of the session's latest UNSUBSCRIBE that may have left messages unsent, or 0 if
- * there is none. `sentThrough` is the position of the last message that may have been sent.
+ * Returns the stream position of the session's latest UNSUBSCRIBE, if sending had not reached that position,
+ * and otherwise 0. `sentThrough` is the highest position that sending may have reached.
  */
 export function removedThrough(subscriptions: readonly SubscriptionRange[], sentThrough: number): number {
   const pending = new Set(pendingRanges(subscriptions, 0));
@@ -82,9 +82,9 @@ function isInForce({ share, since, until }: SubscriptionRange, position: number)
 }
 
 /**
- * Returns the topic filters with which to read a session's backlog from the stream position `after`, and each
- * later change to them. If the session had no filters at `after`, reading starts at its next SUBSCRIBE. The
- * later filter sets are built on demand, because together they may hold millions of filters.
+ * Returns the topic filters that a session had at the stream position `after`, and each later change to them.
+ * If it had none, the result starts at its next SUBSCRIBE instead. The filters for each change are built on
+ * demand, because there may be millions in total.
  */
 export function filterSequenceOf(
   subscriptions: () => readonly SubscriptionRange[],

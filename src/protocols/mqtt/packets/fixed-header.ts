@@ -63,10 +63,11 @@ const OWN_PROPERTIES_BYTES_MAX = 3 + limits.contentTypeBytesMax + 5 + 3;
 const BITS_PER_BYTE = 7;
 
 /**
- * The Maximum Packet Size announced in CONNACK (MQTT 5.0, 3.2.2.3.6). It is not `payloadBytesMax`, because a
- * larger packet would then have to close the connection (4.13), whereas this server rejects only the message.
- * The value is the largest Remaining Length (2.1.4) without the header, because Paho for Python rejects a
- * larger value as malformed.
+ * The Maximum Packet Size announced in CONNACK (MQTT 5.0, 3.2.2.3.6). It is far above the real payload limit.
+ * MQTT requires disconnecting a client that exceeds the announced size (4.13), and this server prefers to
+ * reject just the message.
+ *
+ * The value is the largest Remaining Length (2.1.4). Paho for Python rejects anything higher as malformed.
  */
 export const PACKET_BYTES_MAX = 0xfff_ffff;
 

@@ -100,9 +100,9 @@ const RETURN_CODES: Partial<Record<Reason, ReturnCode>> = {
 };
 
 /**
- * Returns the MQTT 3.1.1 CONNACK return code for a reason code, or `null` to close without a CONNACK
- * (MQTT-3.1.4-1). Clients treat a return code as final but reconnect after a lost connection, so none is sent
- * while the cluster briefly has no leader.
+ * Converts an MQTT 5 reason code to an MQTT 3.1.1 CONNACK return code. Returns `null` if the connection
+ * should close without a CONNACK (MQTT-3.1.4-1), for example during a leader election. Clients retry after a
+ * closed connection, but give up after an error code.
  */
 export function returnCodeOf(reason: Reason): ReturnCode | null {
   return RETURN_CODES[reason] ?? null;

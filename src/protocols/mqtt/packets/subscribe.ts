@@ -211,8 +211,8 @@ function readFilter(reader: FieldReader): FilterName | null {
 }
 
 /**
- * Throws `PacketRefused` if a packet has more filters than any client may have. Decoding each filter blocks
- * the event loop for a microsecond or two.
+ * Throws `PacketRefused` if a packet has more topic filters than any client may have. Each takes a
+ * microsecond or two to decode, so an unlimited number would block the event loop.
  */
 function checkCount(filters: number): void {
   if (filters <= limits.packetFiltersMax) return;

@@ -22,8 +22,8 @@ export class TopicCache {
 
   /**
    * Returns the topic name in `bytes[start, end)`, or `null` if it is well-formed but cannot be published to
-   * (too long, too deep, or under `$`). `likely` is an earlier result to try first, such as the client's last
-   * topic, because a fleet of devices has more topics than the cache has slots.
+   * (too long, too deep, or under `$`). `likely` is a valid name to compare first, such as the client's
+   * previous topic. It helps when there are too many topics to cache.
    *
    * Throws `PacketRefused` for a name that is not UTF-8 (MQTT-1.5.3-1), is empty (MQTT-4.7.3-1), or has a
    * control character (1.5.3) or a wildcard (MQTT-3.3.2-2).

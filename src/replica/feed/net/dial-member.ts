@@ -86,7 +86,8 @@ function upgraded(
     const giveUp = (): void => void request.destroy(new Error("too late"));
     signal.addEventListener("abort", giveUp);
     request.on("error", reject).on("response", (response) => upgradeErrorOf(response).then(reject, reject));
-    // Ignore the event's `head` argument: the edge sends first, so no data follows the response headers.
+    // The "upgrade" event also passes any bytes that followed the response headers. There are none, because
+    // the Raft member waits for the edge server to speak first.
     request.on("upgrade", (_response, socket) => {
       signal.removeEventListener("abort", giveUp);
       resolve(socket.setNoDelay(true).on("error", () => undefined));

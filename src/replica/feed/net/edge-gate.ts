@@ -27,9 +27,8 @@ import { UnauthenticatedSockets } from "./unauthenticated-sockets.js";
 export interface MemberEdgeGateOptions {
   readonly secret: Uint8Array | null;
   /**
-   * Returns whether clients have full access without credentials. Only then may a program on this machine
-   * connect as an edge server without the cluster secret, because that gives it no access that it lacks as a
-   * client.
+   * Returns whether access control is off, so that any client has full access. Only then may an edge server
+   * on this machine connect without the cluster secret, since there is nothing to protect.
    */
   readonly isOpen: () => boolean;
   /**
@@ -52,9 +51,9 @@ const MAKE_SECRET =
   "make one (openssl rand -hex 32), and start every member and edge with it in --cluster-secret-file";
 const UNPROVED = { socketsMax: 64, waitMsMax: 5_000 };
 /**
- * How long a request forwarded by an unauthenticated edge server may still take after access control is
- * turned on. That request may be the one that adds the first user, and its response contains the user's
- * password.
+ * Adding the first user turns on access control, which disconnects edge servers that have no cluster secret.
+ * Requests that they have forwarded get this long to finish. One may be the very request that added the user,
+ * whose response holds the new password.
  */
 const LAST_RESPONSE_MS = 5_000;
 const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
@@ -108,8 +107,9 @@ export class MemberEdgeGate {
   }
 
   /**
-   * Disconnects the edge servers that connected without a cluster secret, once the replicated state has an
-   * access rule or a signing key to protect. Call this whenever the access rules change.
+   * Disconnects the edge servers that connected without a cluster secret, if access control is now on or a
+   * cookie signing key exists. They receive the whole replicated state, which then holds secrets. Call this
+   * whenever the access rules change.
    */
   recheckAccess(): void {
     const { secret, isOpen, hasKey, clock } = this.#options;

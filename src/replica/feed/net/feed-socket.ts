@@ -11,9 +11,8 @@ const LINGER_MS = 1_000;
 /**
  * Wraps the socket between a Raft member and an edge server as a `FeedSocket`.
  *
- * With `isHeldBack`, writes are delayed until the next tick. A member forwards each log entry just before
- * applying it. If the entry revokes the edge server's access, the delay lets the member close the socket
- * before the entry is sent.
+ * `isHeldBack` delays writes until the next tick, by when the member has applied the log entries that it
+ * wrote. If an entry revokes the edge server's access, the socket is thus closed before that entry is sent.
  */
 export function feedSocketOf(socket: Duplex, isHeldBack = false): FeedSocket {
   let reason = "the connection was closed";

@@ -15,9 +15,9 @@ export const PURPOSE_HEADER = "jangada-purpose";
 /** The HTTP header that says whether the edge has a cluster secret: "yes" or "no". */
 export const SECRET_HEADER = "jangada-has-secret";
 /**
- * A hop-by-hop header, which HTTP proxies do not forward (RFC 9110, 7.6.1), so its presence shows a direct
- * connection. A request from loopback could otherwise come from any client of a local proxy, since nginx adds
- * no headers of its own by default.
+ * The header by which an edge server shows that it connects directly, not through a proxy. Proxies drop this
+ * hop-by-hop header (RFC 9110, 7.6.1). A loopback address alone proves nothing, because a local proxy such as
+ * nginx may forward remote requests without marking them.
  */
 export const DIRECT_HEADER = "keep-alive";
 
