@@ -1,7 +1,9 @@
 /**
- * A service is the part of a feature that needs a member's disk, clock or peers. The state machine may use
- * none of these, so the replicated part is declared separately (state-machine/feature.ts).
- * src/node/maintenance.ts lists the services and calls these methods. Routes reach a service's other methods
+ * Defines the lifecycle of a service: code on a Raft member that uses the disk, the clock or other nodes. The
+ * deterministic state machine may use none of these, so a feature puts such code in a service and its
+ * replicated logic in the state machine (state-machine/feature.ts).
+ *
+ * src/node/maintenance.ts lists the services and calls the lifecycle methods. HTTP handlers reach a service
  * through `NodeServices.ofMember`.
  */
 
@@ -21,10 +23,14 @@ export interface MemberService {
   stop(): void | Promise<void>;
   metrics?(metrics: Metrics): void;
   /**
-   * Returns the problems that only this member can detect. `lost` is the number of messages that sessions
-   * have lost on this member in the last hour.
+   * Returns the health problems that this service sees on the local node, for the cluster overview that
+   * operators read. `history.lost` is the number of messages that MQTT sessions have lost on this node in the
+   * last hour.
    */
   problems?(history: { readonly lost: number }): Iterable<OverviewProblem>;
-  /** Returns the service's section of the overview. Called only on the member that serves the request. */
+  /**
+   * Returns this service's section of the cluster overview, the status report for operators. It is called
+   * only on the Raft member that handles the HTTP request for the overview.
+   */
   overview?(mayRead: (name: string) => boolean): OverviewSection;
 }

@@ -22,8 +22,8 @@ export function applyCommand(
   const refusal =
     command.actor === undefined ? null : reauthorizeActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
-  // Do not check the byte limits of retention rules here for a publish. The publish code checks them itself,
-  // so that other commands that publish cannot bypass them.
+  // A publish skips the check of retention byte limits below, because its `apply` function makes the same
+  // check. The check is there so that it also covers other commands that call that function to publish.
   if (command.kind === "publish") return PUBLISH_RULES.apply(state, command, effects, envelope);
   const needs = state.retention.mayRefuse ? needsOf(state, command) : null;
   return (
@@ -49,8 +49,9 @@ function reauthorizeActor(
     return mayAct(state, command, actor.identity, "") ? null : authorizationFailure(state, actor.identity);
   }
   const session = state.sessions.byNumber(command.publisher);
-  // Reject the publish if its connection has closed, because the client's identity is no longer known. This
-  // is safe, since the client has not received an acknowledgement.
+  // Reject the publish if its MQTT connection has closed. The publisher's identity is then no longer known,
+  // so its permission cannot be checked. No delivery guarantee is broken, because the publish was never
+  // acknowledged.
   if (session?.owner?.node !== origin || session.owner.incarnation !== incarnation) return DISPLACED;
   return mayAct(state, command, actor.identity ?? session.identity, session.clientId)
     ? null

@@ -32,7 +32,10 @@
  */
 import { FatalError } from "../base/errors.js";
 
-/** The cluster version at which a new cluster starts, because its members may run any release. */
+/**
+ * The lowest cluster version, which every release supports. A new cluster starts at this version, because it
+ * does not know yet which releases its members run.
+ */
 export const FIRST_CLUSTER_VERSION = 1;
 export const NEWEST_CLUSTER_VERSION = 9;
 export const ENDING_TOPICS_SINCE = 2;

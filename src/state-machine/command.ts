@@ -59,9 +59,9 @@ export interface Deadline {
    */
   readonly atMs: number;
   /**
-   * Whether this batch of commands must be rejected if the same node's previous batch missed its deadline. It
-   * is set if callers were still waiting for the previous batch when this one was created, so that later
-   * commands cannot overtake earlier ones.
+   * If true, this batch of commands is rejected whenever the same node's previous batch missed its deadline.
+   * That keeps later commands from succeeding ahead of earlier ones that must be retried. It is set if
+   * callers were still waiting for the previous batch when this one was created.
    */
   readonly follows: boolean;
   /**
@@ -86,9 +86,10 @@ export interface Envelope {
    */
   readonly timeMs: number;
   /**
-   * How far the cluster's clock may be behind real time. After an outage, that clock skips only the downtime
-   * that a majority of the nodes' wall clocks confirm, and this is the unconfirmed rest (see
-   * commands/log-clock.ts). It is present only together with `deadline`.
+   * How far the cluster's replicated clock may be behind real time. After an outage, that clock moves forward
+   * only by the downtime that a majority of the nodes' wall clocks confirm. If the outage may have lasted 60
+   * s but only 50 s are confirmed, the lag is 10 s (see commands/log-clock.ts). The field is present only
+   * together with `deadline`.
    */
   readonly lagMs?: number;
   /** The deadline after which the commands are rejected. Added in cluster version 7. */

@@ -18,7 +18,10 @@ interface Entry<Item extends Due> {
   place: number;
 }
 
-/** The number of stale entries that a heap of any size may hold without being rebuilt. */
+/**
+ * A changed or cancelled timer leaves an outdated entry in the heap. The heap is rebuilt when it has more
+ * than two entries per item plus this many, so that a small heap is not rebuilt constantly.
+ */
 const SLACK = 1024;
 
 export class DueTimes<Item extends Due> {

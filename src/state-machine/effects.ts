@@ -37,12 +37,16 @@ export interface StoredMessage {
 /** The reply to a request, as the requester receives it. */
 export type Reply = Pick<StoredMessage, "payload" | "contentType" | "properties">;
 
-/** The lowest result of `clientNumberOf`. All session numbers are below it. */
+/**
+ * The offset that is added to the hash of a client id. A message's `publisher` field holds either such a hash
+ * or a session id, and session ids stay below this value, so the two cannot be confused.
+ */
 const CLIENT_NUMBER_MIN = 2 ** 48;
 
 /**
- * Returns a number that represents a client id across sessions, for No Local (MQTT-3.8.3-3). It is never 0 or
- * a session number, and is below 2^49.
+ * Hashes an MQTT client id to a number below 2^49 that is never 0 or a session id. A retained message stores
+ * this number as its publisher, so that No Local (MQTT-3.8.3-3) still recognizes the client in a later
+ * session.
  */
 export function clientNumberOf(clientId: string): number {
   return CLIENT_NUMBER_MIN + hashText(clientId);
@@ -85,7 +89,10 @@ export interface Delayed extends Pick<Published, "topic" | "count" | "replayed">
 export interface Opened {
   readonly kind: "opened";
   readonly session: number;
-  /** Identifies the connection; each of its commands carries this number. */
+  /**
+   * A counter that increases each time a client connects to this MQTT session. The connection's commands
+   * carry it, so that they can be told apart from those of an earlier connection.
+   */
   readonly epoch: number;
   /** Session Present (MQTT 5.0, 3.2.2.1.1). */
   readonly present: boolean;
@@ -118,9 +125,10 @@ export interface Failed {
   readonly code: ErrorCode;
   readonly detail?: string;
   /**
-   * Says which precondition made a transaction fail. `index` points into the transaction's conditions,
-   * followed by the jobs that it acknowledges. For a condition on a topic, `position` is the stream position
-   * of that topic's retained message, or 0 if it has none.
+   * Says which precondition made a transaction fail. `index` counts the transaction's conditions first and
+   * its job acknowledgements after them: with 2 conditions, index 2 is the first acknowledgement. For a
+   * condition on a topic, `position` is the stream position of that topic's retained message, or 0 if it has
+   * none.
    */
   readonly unmet?: { readonly index: number; readonly position: number };
 }
@@ -173,7 +181,10 @@ export type Effect =
       readonly owner: SessionOwner;
       readonly items: readonly SharedItem[];
     }
-  /** Jobs were leased to a pull request that is waiting at the process `to`. */
+  /**
+   * A consumer has handed jobs to a worker that was waiting for them. `to` is the broker process that holds
+   * the worker's request and must now respond to it.
+   */
   | {
       readonly kind: "leased";
       readonly consumer: number;
@@ -236,8 +247,8 @@ export function isEdge(node: string): boolean {
 const WORKER_NAME = /^worker-(\d+)-\d+-\w+$/;
 
 /**
- * Returns the id of a worker process's parent node, parsed from the name `worker-NODE-NUMBER-TAG`. Returns
- * `null` for a member or an edge.
+ * Returns the id of a worker process's parent node, which is NODE in the name `worker-NODE-NUMBER-TAG`.
+ * Returns `null` if `name` is not that of a worker process.
  */
 export function nodeOfWorker(name: string): string | null {
   return WORKER_NAME.exec(name)?.[1] ?? null;
@@ -267,14 +278,15 @@ export interface SharedItem {
   readonly topicId: number;
   readonly position: number;
   /**
-   * The position of the newest message in the stream at the moment this message was assigned to its
-   * subscriber. Before cluster version 3, it fixes this message's place among the session's other deliveries,
-   * so that every node derives the same MQTT packet identifiers.
+   * The newest stream position at the moment this message was assigned to its subscriber. It records where
+   * the message falls in the session's sending order. Before cluster version 3, packet identifiers are
+   * computed from that order, so every node must know it.
    */
   readonly asOf: number;
   /**
-   * The delivery QoS, which is fixed at assignment even if the subscription changes. QoS 0 items appear only
-   * in effects and are not kept in the state.
+   * The QoS at which the message is sent to its subscriber. It stays the same if the subscriber later
+   * subscribes with another QoS. A QoS 0 message is only passed to the subscriber's node for sending, and is
+   * not kept in the replicated state.
    */
   readonly qos: 0 | 1 | 2;
   /** Whether the client has sent PUBREC but not yet PUBCOMP, so that only PUBREL must be sent. */
@@ -313,11 +325,14 @@ export interface Applied {
   readonly incarnation: number;
   readonly sequence: number;
   /**
-   * Whether the batch was applied. It is skipped if it was applied before ("duplicate") or if its predecessor
-   * is missing ("out-of-order").
+   * Whether the batch of commands was applied. It is skipped if it was applied before ("duplicate"), or if
+   * the same node's previous batch has not been applied yet ("out-of-order").
    */
   readonly outcome: "applied" | "duplicate" | "out-of-order";
-  /** Whether the batch was applied after its deadline. */
+  /**
+   * Whether the batch of commands reached the Raft log after its deadline. Most kinds of command are then
+   * rejected.
+   */
   readonly isLate?: boolean;
   /** The result of each command, in order. The list is empty if the batch was not applied. */
   readonly results: readonly CommandResult[];
@@ -345,7 +360,8 @@ export class EffectList {
   /** The total size of the will messages published in this batch. */
   willBytes = 0;
   /**
-   * Whether the leader reported that the disks have no space for due messages. See `Envelope.lacksCapacity`.
+   * Whether the cluster's disks were full when the leader appended this log entry. Delayed publishes and will
+   * messages that are due then wait for a later entry.
    */
   lacksCapacity = false;
   readonly #effects: Effect[] = [];
@@ -380,8 +396,8 @@ export class EffectList {
   }
 
   /**
-   * Adds an effect after all messages appended so far, so that they are already stored when the effect is
-   * handled.
+   * Queues an action (`effect`) that the node must carry out only after it has stored the messages that this
+   * batch of commands has published so far.
    */
   atEnd(effect: Effect): void {
     this.#endAppend();

@@ -34,7 +34,8 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
   /** Whether the feature's timers store messages. If so, `runDue` is skipped while the disks are full. */
   readonly dueNeedsCapacity?: true;
   /**
-   * Expires state at the start of each batch of commands, so that no feature's `runDue` sees expired state.
+   * Removes the feature's expired data, such as old idempotency keys, at the start of each batch of commands.
+   * It is called for all features before any timer runs (`runDue`), so that timers never see expired data.
    */
   readonly expire?: (state: State) => void;
   /** Runs the feature's due timers, before the commands of each batch are applied. */
@@ -77,14 +78,15 @@ export interface CommandRules<Kind> {
   readonly isAuthorized: (state: State, identity: Identity, command: Kind, clientId: string) => boolean;
   readonly growth: GrowthRules<Kind>;
   /**
-   * Returns whether the command is applied even if it reaches the Raft log after its deadline. This suits
-   * commands that only record that something has ended or completed. Such a fact stays true and undoes
-   * nothing newer, and some of these commands are never resubmitted.
+   * Returns whether the command is applied even if it reaches the Raft log after its deadline. Return true
+   * for commands that only record that something has ended, such as a logout. Applying those late does no
+   * harm, whereas a rejected one might never be sent again.
    */
   readonly outlivesDeadline: (command: Kind) => boolean;
   /**
-   * Returns whether a node may still submit the command after the process has stalled. Other client commands
-   * are then rejected, because they may be out of date.
+   * Returns whether a node accepts this command from a client right after the node's process was frozen. By
+   * default it does not, because the request may have sat unread in a socket for so long that the client has
+   * given up.
    */
   readonly outlivesStall?: (command: Kind) => boolean;
   /**
@@ -170,8 +172,9 @@ export interface Loading {
    */
   waits(memoryBytes: number, outsideBytes?: number): void;
   /**
-   * Throws `FatalError` `memory_too_small` if the state no longer fits in memory. Call it from a
-   * `Loader.finish` that uses more memory than its records did.
+   * Throws `FatalError` `memory_too_small` if the loaded state no longer fits in memory. This is checked
+   * automatically after each record. A loader that allocates more memory after the last record, in
+   * `Loader.finish`, must call this itself.
    */
   checkMemory(): void;
 }

@@ -91,8 +91,9 @@ export class Holdings {
   }
 
   /**
-   * Adds (`sign` is 1) or removes (`sign` is -1) one item of a user. Returns the user's counters, which the
-   * caller must then adjust.
+   * Records that `user` owns one more (`sign` is 1) or one fewer (`sign` is -1) object, such as a topic or a
+   * session. Returns the user's usage counters, in which the caller must update the counts and bytes for that
+   * kind of object.
    */
   count(user: string, sign: 1 | -1): Holding {
     let holding = this.#byUser.get(user);

@@ -1,8 +1,9 @@
 /**
- * Prepares a state for starting a new cluster after a restore or a recovery. The old cluster may have
- * continued beyond this state, so ids that it issued later must not be mistaken for new ones. Connections
- * stay in the state and are closed as after a crash of all nodes, so that will delays and session expiry
- * count from the new startup.
+ * Prepares a restored or recovered state for starting a new cluster. The old cluster may have kept running
+ * after this state was saved, so the ids that it issued then must not be mistaken for ids of the new cluster.
+ *
+ * MQTT sessions are left marked as connected. The new cluster disconnects them when it starts, as it would
+ * after a crash, so Will Delay and Session Expiry Intervals count from that startup.
  */
 
 import { DEADLINES_SINCE } from "./cluster-version.js";
@@ -22,30 +23,31 @@ const REVISIONS_SKIPPED = 2 ** 32;
  * the same state, and it is safe to call again.
  */
 export function leaveCluster(state: State): void {
-  // Retire the stream tag that is part of event ids. The first leader generates a new tag, as in any new
-  // cluster.
+  // Stop using the old cluster's random suffix for event ids, so that old and new ids cannot be confused. The
+  // new cluster's first leader generates a new suffix.
   retireTag(state);
-  // Reset the deduplication of proposals, because a new node may have an old node's id and a lower
-  // incarnation.
+  // Forget which proposals each node has had applied. A node of the new cluster may have an old node's id but
+  // a lower restart count, so its proposals would look old and be dropped as duplicates.
   state.origins.reset();
   for (const session of state.sessions.page(0, state.sessions.size)) {
-    // Forget the packet identifiers of incoming QoS 2 messages, which the client may have released since. A
-    // new message that reuses one would otherwise be dropped as a duplicate.
+    // Forget which of the client's QoS 2 publishes await a PUBREL. The client may have sent the PUBREL after
+    // the backup was taken. A new message that reuses the packet identifier would then be dropped as a
+    // duplicate.
     for (const packetId of [...session.incoming]) {
       session.releaseIncoming(packetId);
       state.sessions.touch(session, CHANGED_PROGRESS);
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // Treat all clients in presence topics as disconnected. A node of the new cluster may have the same id and
-  // restart count as an old one, so the old connections would seem to be alive. From cluster version 7, the
-  // new cluster's `genesis` command does this instead.
+  // Mark the clients that presence topics list as online as disconnected. Their connections are identified by
+  // node id and restart count, which a node of the new cluster may happen to share, so they could stay online
+  // forever. From cluster version 7, the new cluster does this itself at startup (`applyGenesis`).
   if (state.clusterVersion < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;
-  // Move the revision of the access rules beyond any that the old cluster can have reached. A password change
-  // invalidates only login cookies with a lower revision, so cookies from the old cluster could otherwise
-  // survive it.
+  // Each login cookie records the revision of the access rules at login, and a password change invalidates
+  // only cookies with a lower revision. The old cluster may have issued cookies at revisions newer than this
+  // state. Skip past all of those, so that a password change invalidates these cookies too.
   access.revision += REVISIONS_SKIPPED;
   state.accessRecords.touch({ op: "set-key", key: access.key });
 }

@@ -28,7 +28,10 @@ export function loadState(state: State, records: Iterable<StateRecord>, memory?:
 
 /** Loads the state by passing each record to the features' loaders until one accepts it. */
 class StateLoader implements Loading {
-  /** The number of records so far that belonged to the state machine. */
+  /**
+   * The number of records loaded so far. Records in the store that do not belong to the state machine are not
+   * counted.
+   */
   count = 0;
   readonly #state: State;
   readonly #memory: GivenMemory | undefined;
@@ -44,8 +47,8 @@ class StateLoader implements Loading {
   }
 
   /**
-   * The memory use of the records loaded so far, which never exceeds that of the finished state. It is valid
-   * only before `finish`.
+   * The estimated memory use of the records loaded so far. It is a lower bound on the memory that the fully
+   * loaded state needs. Do not read it after calling `finish`.
    */
   get size(): StateSize {
     const { memoryBytes, outsideBytes, topicCount } = stateSizeOf(this.#state);

@@ -88,8 +88,8 @@ export class Machine {
   }
 
   /**
-   * How far the cluster's clock may be behind real time, because the nodes could not confirm the full length
-   * of an outage. See `Envelope.lagMs`.
+   * How far the cluster's replicated clock may be behind real time. After an outage, that clock moves forward
+   * only by the downtime that most nodes' wall clocks confirm, which may be too little. See `Envelope.lagMs`.
    */
   get lagMs(): number {
     return this.#state.lagMs;
@@ -101,13 +101,17 @@ export class Machine {
   }
 
   /**
-   * The tag that identifies this message stream in event ids, or "" until the `genesis` command is applied.
+   * The random suffix of this cluster's event ids, which tells them apart from ids of another cluster or from
+   * before a restore. It is "" until the first leader has chosen it.
    */
   get streamTag(): string {
     return this.#state.streamTag;
   }
 
-  /** The tags that identified the message stream before restores, oldest first. */
+  /**
+   * The suffixes that event ids had earlier, oldest first. Each restore from a backup starts a new suffix,
+   * and the old ones are kept so that clients can still resume from old event ids.
+   */
   get formerTags(): readonly FormerTag[] {
     return this.#state.formerTags;
   }
@@ -143,10 +147,10 @@ export class Machine {
   }
 
   /**
-   * Predicts from a command's resource needs whether applying it would fail, and returns the error or `null`.
-   * It detects conflicting writes, and writes to topics that have reached a retention rule's byte limit. The
-   * byte limit is not checked if the command may be a retry, because only applying it shows whether it is a
-   * duplicate.
+   * Returns the error with which a command would fail, or `null`, so that a node can reject it without
+   * proposing it. It detects writes that conflict with each other, and writes to topics that have reached a
+   * retention rule's byte limit. The byte limit is skipped for a possible retry: if the first attempt
+   * succeeded, the retry stores nothing and must succeed too.
    */
   predictFailure(needs: Needs): Failed | null {
     return needs.contradiction ?? (needs.mayBeRepeat ? null : checkRetentionBudgets(this.#state, needs));

@@ -125,8 +125,8 @@ export function withUserProperty(properties: Uint8Array, name: string, value: st
       userProperties.length <= limits.userPropertiesMax && built.length <= limits.messagePropertiesBytesMax;
     return fits ? built : properties;
   } catch {
-    // Never throw. The state machine calls this function, so one malformed message would crash every node at
-    // every startup.
+    // Leave malformed properties unchanged instead of throwing. This runs while a Raft log entry is applied,
+    // so an exception would crash every node, and again each time a node replays the entry.
     return properties;
   }
 }

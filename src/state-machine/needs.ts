@@ -30,8 +30,9 @@ export interface Growth {
   readonly kind: "lasting" | "passing" | "session";
   readonly bytes: number;
   /**
-   * Whether the command opens a client connection that needs little memory and leaves nothing behind, such as
-   * a new topic, when it closes.
+   * Whether the command is an MQTT CONNECT that needs little memory, and only while the client is connected.
+   * For example, its will message must not create a topic. Such a CONNECT is exempt from the user's memory
+   * quota.
    */
   readonly leavesNothing?: boolean;
 }
@@ -59,8 +60,9 @@ export interface Demand {
   readonly used: number;
   readonly max: number;
   /**
-   * Whether the command needs the resource for routine operation, such as replacing a message with one of
-   * similar size. The user may then take a larger share of the resource than for new data. See `WORK_QUOTA`.
+   * Whether the command only keeps existing data up to date, for example by replacing a message with one of
+   * similar size. Such a command gets a higher per-user quota (`WORK_QUOTA`), so it still works when the user
+   * may add no new data.
    */
   readonly isWork?: boolean;
   /**
@@ -71,8 +73,9 @@ export interface Demand {
 }
 
 /**
- * How many bytes a replacement message may add and still be accepted on a full node, because a device's state
- * varies in length. A new retained message always costs more than this.
+ * A node that is out of capacity still lets a message replace one that is up to this many bytes smaller,
+ * because a device's status updates vary slightly in length. The value is below the memory cost of any new
+ * retained message, so it never lets a new one in.
  */
 export const JITTER_BYTES = 128;
 
@@ -96,11 +99,12 @@ export class Needs {
    * publish.
    */
   causedBytes = 0;
-  /** The user to charge if the command is submitted without a client identity. */
+  /** The user against whose quotas the command counts, if the command carries no client identity. */
   user = "";
   /**
-   * Whether the command may be a retry, because it has a QoS 2 packet identifier or an idempotency key. A
-   * lagging node may not have seen the first attempt.
+   * Whether the command has a QoS 2 packet identifier or an idempotency key, and so may be a retry that
+   * stores nothing. A node cannot rule that out in advance, because it may not have applied the first attempt
+   * yet.
    */
   mayBeRepeat = false;
   /**

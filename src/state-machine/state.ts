@@ -51,8 +51,8 @@ export interface MachineOptions {
 
 /**
  * A safety margin that is added to timers while the leader runs the cluster's clock fast to catch up with
- * real time. It is how far the other nodes' clocks may then be behind the leader's. One of those nodes may
- * become the next leader.
+ * real time. The other nodes' clocks may then differ from the leader's by up to this much. The margin keeps a
+ * timer from firing early if the leader changes.
  */
 const SPREAD_MS = 1_000;
 
@@ -92,8 +92,8 @@ export class State {
    */
   timeMs = 0;
   /**
-   * How far the cluster's clock may be behind real time, because the nodes could not confirm the full length
-   * of an outage. See `Envelope.lagMs`.
+   * How far the cluster's replicated clock may be behind real time. After an outage, that clock moves forward
+   * only by the downtime that most nodes' wall clocks confirm, which may be too little. See `Envelope.lagMs`.
    */
   lagMs = 0;
   /**
@@ -104,10 +104,14 @@ export class State {
   /** Position that the next message gets. */
   nextPosition = 1;
   /**
-   * The tag that identifies this message stream in event ids, or "" until the `genesis` command is applied.
+   * The random suffix of this cluster's event ids, which tells them apart from ids of another cluster or from
+   * before a restore. It is "" until the first leader has chosen it.
    */
   streamTag = "";
-  /** The tags that identified the message stream before restores, oldest first. */
+  /**
+   * The suffixes that event ids had earlier, oldest first. Each restore from a backup starts a new suffix,
+   * and the old ones are kept so that clients can still resume from old event ids.
+   */
   formerTags: readonly FormerTag[] = [];
   /**
    * The next id to allocate. One counter supplies the ids of many things: shared subscriptions, deliveries of

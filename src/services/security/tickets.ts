@@ -12,7 +12,8 @@ import { signed, verified } from "./cookies.js";
 import { digestsOf, GroupDigests } from "./group-digests.js";
 
 /**
- * The prefix that identifies a ticket, so that errors can explain its misuse and log scanners can detect it.
+ * The first characters of every ticket, a signed credential that opens one SSE stream. They let the broker
+ * give a helpful error if a ticket is used in the wrong place, and let secret scanners find tickets in logs.
  */
 export const TICKET_PREFIX = "jgt1_";
 
@@ -77,8 +78,9 @@ export class Tickets {
   }
 
   /**
-   * Verifies and decodes a ticket, or throws `login_failed` without quoting it. `Gate` checks separately
-   * whether its identity has been revoked.
+   * Verifies the signature and expiry of an SSE ticket, and decodes it. Throws `login_failed` for an invalid
+   * ticket; the error text never contains the ticket. Whether the ticket holder's login has been revoked is
+   * checked separately, by `Gate`.
    */
   read(value: string): Ticket {
     const parts = value.startsWith(TICKET_PREFIX)

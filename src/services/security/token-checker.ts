@@ -117,8 +117,9 @@ export class TokenChecker {
   }
 
   /**
-   * Refreshes the issuer's keys for an identity from a cookie, whose signing key this node may not have seen
-   * yet. If it returns a promise, await that before calling `isWithdrawn`.
+   * Refreshes a token issuer's signing keys before a login cookie is checked. The cookie names the key that
+   * signed the user's original JWT, and this node may not have fetched that key yet. If a promise is
+   * returned, await it before calling `isWithdrawn`.
    */
   lookUpKey({ issuer, keyId }: Identity): Promise<void> | null {
     if (keyId === undefined) return null;
@@ -186,7 +187,8 @@ export class TokenChecker {
       algorithms: settings.algorithms,
       requiredClaims: ["exp"],
       currentDate: new Date(this.#clock.nowMs()),
-      // The clock tolerance effectively applies only to `nbf`, because `#identityOf` enforces `exp` exactly.
+      // Accept a token whose `nbf` is slightly in the future, in case the issuer's clock is ahead. The JWT
+      // library applies the same tolerance to `exp`, but `#identityOf` checks `exp` again without it.
       clockTolerance: authenticationLimits.issuerAheadMs / 1_000,
     };
     for (const key of keys) {
@@ -216,8 +218,9 @@ export class TokenChecker {
         { issuer, user: bearer.user, group, adminGroup },
         "a token makes no administrator, because its group only resembles the issuer's admin group; the names must be equal",
       );
-    // Record the key id only for JWKS keys. Static keys change only with the issuer's settings, which revokes
-    // its identities anyway.
+    // If the signing key came from a JWKS URL, remember its id, so that the login ends when the issuer
+    // withdraws the key. A key in the issuer's settings needs no id, because editing the settings ends all of
+    // that issuer's logins.
     return jwksUrl === undefined ? bearer : { ...bearer, keyId: key.id };
   }
 
@@ -237,7 +240,8 @@ export class TokenChecker {
     try {
       settings = checkIssuer(JSON.parse(stored));
     } catch {
-      // Reject the token: a newer release may have stored a restriction that this release would ignore.
+      // This node cannot parse the token issuer's settings, so reject the token. A newer release may have
+      // added a restriction to the settings, and accepting the token would bypass it.
       throw badToken(
         "has an issuer whose settings this node cannot read; upgrade the node, or add the issuer again",
       );

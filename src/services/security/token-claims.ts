@@ -95,8 +95,9 @@ function namesIn(claims: JWTPayload, claim: string): unknown[] {
 }
 
 /**
- * Returns a group that differs from the admin group only in case or by a path such as Keycloak's
- * `/staff/ops`. Returns `undefined` if there is none, or if `groups` contains the admin group itself.
+ * Detects a likely misconfiguration of `adminGroup`. Returns an entry of `groups` that differs from it only
+ * in case or by a path prefix, such as Keycloak's `/staff/ops` for `ops`. Returns `undefined` if there is
+ * none, or if `groups` contains an exact match.
  */
 export function nearAdminGroup(groups: readonly string[], adminGroup: string): string | undefined {
   const core = (group: string): string => group.toLowerCase().replace(/^@(?:.*\/)?/, "");
@@ -131,8 +132,9 @@ export function whyNoGroups(claims: JWTPayload, claim: string): string {
 }
 
 /**
- * Returns the valid group names from a token or certificate, with a leading `@`. Built-in groups are
- * excluded, except `adminGroup`, because an issuer's own admin group may be called `admins`.
+ * Converts the group names in a token or certificate to the broker's form, with a leading `@`. Invalid names
+ * and the broker's built-in groups, such as `@admins`, are dropped. The group that is configured as the
+ * issuer's administrators (`adminGroup`) is kept even if it has a built-in name.
  */
 export function conferredGroups(names: readonly unknown[], adminGroup?: string): string[] {
   const groups = names.filter((name) => typeof name === "string").map(asGroup);

@@ -94,8 +94,8 @@ export class UserAccount {
   elsewhere = NONE;
   /**
    * Whether this user's connection and subscription counts are reported to the node's other processes. It
-   * becomes true once the user has a limit on either. It is never reset, because the same user may have login
-   * tokens both with and without limits.
+   * becomes true once the user has a limit on either. A later login without limits does not reset it, because
+   * the user's other login tokens may still have limits to enforce.
    */
   isCountShared = false;
   readonly #usage: UsageTracker;
@@ -105,9 +105,9 @@ export class UserAccount {
    */
   #paidAtMs = 0;
   /**
-   * The user's publishes that the node's other processes do not know of yet, as the time that they take at
-   * the allowed rate. For example, 5 publishes at 10 per second are 500 ms. `#reportedLimits` holds the
-   * user's limits as of the last report to those processes.
+   * How much the user has published since the last report to the node's other processes. It is expressed as
+   * time at the allowed rate: 5 publishes at a limit of 10 per second are 500 ms. `#reportedLimits` holds the
+   * user's limits at the time of that report.
    */
   #unreportedMs = 0;
   #reportedLimits: UserLimits;
@@ -145,7 +145,10 @@ export class UserAccount {
     if (this.isCountShared) this.#usage.sharing?.counted(this);
   }
 
-  /** Updates the user's limits. If a rate has changed, any delay caused by the old rate is cleared. */
+  /**
+   * Sets the user's limits, which come from the given `revision` of the access rules. If a new revision
+   * changes the allowed publish rate, the user's rate limiter starts afresh.
+   */
   setLimits(limits: UserLimits, revision: number): void {
     // Reset the user's rate limiter only if the new rate comes with a change to the access rules. One user
     // can have several login tokens with different rates, and switching between them must not reset the
@@ -214,17 +217,17 @@ export class UserAccount {
   }
 
   /**
-   * Updates the user's local rate limiter with what the user has published on the whole node. `debtMs` is how
-   * far those publishes are ahead of the allowed rate. `spenders` is the number of processes that received
-   * them.
+   * Updates this process's rate limiter for a user with the publishes from all processes of the node.
+   * `debtMs` is how long the user would have to pause to get back to the allowed rate. `spenders` is the
+   * number of processes on which the user published.
    */
   applyNodeUsage(debtMs: number, spenders: number): void {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;
     const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
     this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
-    // Raise the longest delay that the rate limiter imposes before it rejects publishes, by one burst for
-    // each additional process. Each process may have allowed a full burst before learning of the others, and
-    // that should only slow clients down.
+    // The rate limiter rejects a publish that it would have to delay by more than `#waitMsMax`. With several
+    // processes, each may allow the user a full burst before it hears from the others, which makes the delay
+    // longer. Raise the maximum by one burst per extra process, so that this alone causes no rejections.
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
   }
 
@@ -258,8 +261,8 @@ export class UsageTracker {
    */
   sharing: UsageSharing | null = null;
   /**
-   * The number of delayed publishes. This and the following counters are totals for all users, including
-   * evicted accounts.
+   * The number of publishes that a rate limit has slowed down. This and the following counters are totals for
+   * all users, including idle users whose own counters have been evicted from memory.
    */
   slowed = 0;
   refused = 0;
@@ -289,7 +292,7 @@ export class UsageTracker {
     return account;
   }
 
-  /** Returns the user's account without creating it. */
+  /** Returns a user's usage counters, or `undefined` if this process has none for the user. */
   find(user: string): UserAccount | undefined {
     return this.#accounts.get(user);
   }
@@ -348,8 +351,8 @@ export class UsageTracker {
     for (const row of [...this.all(), ...elsewhere]) {
       const before = rows.get(row.user);
       const sum = (kind: Counted | "slowed" | "refused"): number => row[kind] + (before?.[kind] ?? 0);
-      // Prefer the limits from a process where the user is connected, since idle accounts may have stale
-      // limits.
+      // Show the limits from a process where the user is connected, if there is one. A process updates its
+      // copy of a user's limits only when the user is active there, so other copies may be stale.
       const { user, limits } = before !== undefined && row.connections === 0 ? before : row;
       rows.set(user, {
         user,

@@ -11,8 +11,9 @@ import type { Watch } from "./alarm-rule.js";
 export type AlarmChange = "raised" | "ended" | "forgotten" | "removed";
 
 /**
- * Returns the topic on which a rule publishes alarms for a watched topic. If the prefix would make the name
- * exceed the limits on topic names, a hash replaces the watched topic. The payload always has the full name.
+ * Returns the topic on which alarms about `topic` are published: `$alarms/RULE/TOPIC`. If that name would
+ * exceed the limits on topic names, a hash takes the place of TOPIC. The alarm's payload always has the full
+ * name.
  */
 export function alarmTopicOf(rule: string, topic: string): string {
   const name = `${ALARMS_PREFIX}${rule}/${topic}`;

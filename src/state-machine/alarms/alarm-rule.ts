@@ -3,8 +3,9 @@ import type { AlarmSettings } from "./commands.js";
 import { Criteria } from "./criteria.js";
 
 /**
- * The states of a watched topic. "waiting" means that a silence or condition has begun but has not lasted
- * long enough to raise the alarm. Under a silence rule, a topic is therefore always "waiting" or "raised".
+ * The alarm states of a monitored topic. "waiting" means that a timer is running, and raises the alarm when
+ * it ends. An alarm rule that detects missing messages restarts the timer with every message, so its topics
+ * are never "normal".
  */
 export const PHASES = ["normal", "waiting", "raised"] as const;
 type Phase = (typeof PHASES)[number];
@@ -67,7 +68,10 @@ export class AlarmRule {
   criteria: Criteria;
   /** A number that changes whenever the rule's settings change. */
   revision: number;
-  /** Whether the rule already watches all matching topics that existed when it was set. */
+  /**
+   * Whether the alarm rule has finished its initial scan. After a rule is created or edited, the existing
+   * topics that match its filter are added to it page by page.
+   */
   isComplete = false;
   /**
    * When the alarm rule was created or last replaced. This and `mutedUntilMs` are times on the cluster's
@@ -139,11 +143,11 @@ export class AlarmRule {
   }
 
   /**
-   * Finds where a topic belongs in the sorted list of running alarm timers. Returns the element to insert it
-   * before, or `null` to append it, as for any timer that a new message starts.
+   * Finds where the alarm timer of `watch` belongs in the list of running timers, which is sorted by start
+   * time. Returns the element to insert it before, or `null` to append it, which is the usual case.
    *
-   * Timers that count from stored messages are added in sorted order. Each search therefore resumes where the
-   * last one stopped, and together they traverse the list only once.
+   * A new alarm rule inserts many timers with past start times, in sorted order. Each search resumes where
+   * the previous one stopped, so that these insertions traverse the list only once.
    */
   #successorOf(watch: Watch): Watch | null {
     if (this.#last === null || compareWatches(this.#last, watch) < 0) return null;

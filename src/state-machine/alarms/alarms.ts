@@ -51,14 +51,15 @@ interface Host {
 
 const UPTIME_KEY = recordKey("w", 0);
 /**
- * The maximum number of queued messages for one alarm. If an alarm flaps more often within one log entry,
- * further changes cancel out in pairs. The final state is always published.
+ * The maximum number of notifications of one alarm that may wait to be published. If the alarm is raised and
+ * cleared more often within one log entry, the extra pairs of "raised" and "cleared" are dropped. The final
+ * state is always published.
  */
 const UNSENT_PER_TOPIC_MAX = 8;
 /**
- * How often the leader must write a log entry while an alarm timer is running. The interval is a tenth of the
- * shortest running timer, kept between `msMin` and `msMax`. A late entry reveals a cluster outage, but an
- * outage that falls between two entries cannot be detected.
+ * How often the leader must write a log entry as a heartbeat while an alarm timer is running: `perWait` times
+ * during the shortest timer, with an interval between `msMin` and `msMax`. A late heartbeat shows that the
+ * cluster was down. An outage that ends before the next heartbeat is due goes unnoticed.
  */
 const BEATS = { perWait: 10, msMin: 1_000, msMax: 60_000 } as const;
 
@@ -71,9 +72,11 @@ export class Alarms {
    */
   nextDueMs = 0;
   /**
-   * When this process last saw a disruption that may have disconnected clients: a startup, a leader change, a
-   * lost node or a long gap between log entries. It is a time on the cluster's clock. This field is local to
-   * the process; the replicated state tracks disruptions only while alarm rules exist.
+   * When this process last saw an event that may have disconnected clients, on the cluster's replicated
+   * clock. Such events are a startup, a leader change, a lost node and a long gap between log entries.
+   *
+   * The field is not replicated. It is kept even while no alarm rule exists, so that a new rule can give
+   * those clients time to reconnect.
    */
   troubleMs = 0;
   #seenMs = 0;
@@ -81,14 +84,17 @@ export class Alarms {
   /** The alarm rules by name, oldest first. */
   readonly #rules = new Map<string, AlarmRule>();
   readonly #trie = new TopicTrie<AlarmRule>();
-  /** The cached lists of matching rules that topics share, keyed by the comma-separated rule numbers. */
+  /**
+   * Caches lists of alarm rules, so that all topics that match the same rules use one list. The key is the
+   * rules' ids joined by commas, such as "3,7".
+   */
   readonly #matches = new Map<string, AlarmMatch>();
   /** The alarm messages that are not published yet, keyed by alarm topic, oldest first. */
   readonly #unsent = new Map<string, records.UnsentAlarms>();
   /**
-   * The topics whose alarm keeps being raised and cleared within the current batch of commands. For each,
-   * only the latest evaluation that would raise or clear the alarm is kept, to be applied later. Applying
-   * those in between would cost time, and they would cancel out.
+   * The topics whose alarm keeps being raised and cleared within the current batch of commands. To save time,
+   * their alarms are no longer updated for every message. Each topic maps to the result of its latest message
+   * that would raise or clear the alarm, and `endFlapping` applies only that result.
    */
   readonly #flapping = new Map<Watch, AlarmReading>();
   /**
@@ -154,16 +160,17 @@ export class Alarms {
 
   /**
    * Reserves (`sign` is 1) or releases (`sign` is -1) the memory that alarm rules need to monitor the topic
-   * `name`. It is reserved once the topic exists or a will or delayed message may create it, and released
-   * when the topic is gone.
+   * `name`, and counts it against `user`. The reservation begins when the topic is created, or earlier if a
+   * will message or delayed publish is addressed to it. It ends when the topic is gone.
    */
   named(name: string, user: string, sign: 1 | -1): void {
     for (const rule of this.#notWatching(name)) this.#charge(user, watchCost(rule.name, name), sign);
   }
 
   /**
-   * Adds or replaces an alarm rule. A replacement keeps the raised alarms that it could have raised itself,
-   * so that changing a threshold does not publish them again.
+   * Adds or replaces an alarm rule. When a rule is replaced, a raised alarm stays raised if its topic still
+   * matches and the rule's type and `where` conditions are unchanged. Editing a threshold therefore does not
+   * publish the same alarms again.
    */
   set(name: string, settings: AlarmSettings): void {
     if (this.size === 0) this.#uptime.lastMs = this.#host.timeMs;
@@ -220,9 +227,9 @@ export class Alarms {
   }
 
   /**
-   * Brings up to date the alarms that changed so often in this batch of commands that further changes were
-   * postponed. Call it before publishing alarm messages, and before a command changes an alarm rule or a
-   * topic's alarm state.
+   * Applies the postponed updates of flapping alarms. An alarm that is raised and cleared many times within
+   * one batch of commands is not updated for every message, and this call sets its final state. Call it
+   * before publishing alarm messages, and before a command changes any alarm rule or alarm state.
    */
   endFlapping(): void {
     if (this.#flapping.size === 0) return;
@@ -232,8 +239,9 @@ export class Alarms {
   }
 
   /**
-   * Applies a topic's last stored message to a rule that was just set. `isCurrent` is false if the topic has
-   * received a newer message since that one was read.
+   * Sets a topic's initial alarm state under a new or edited alarm rule. `reading` is the result of
+   * evaluating the topic's last stored message. `isCurrent` is false if the topic has received a newer
+   * message since that evaluation.
    */
   takeLast(rule: AlarmRule, reading: LastReading, isCurrent: boolean): void {
     const isKnown = rule.watches.has(reading.topic);
@@ -278,8 +286,8 @@ export class Alarms {
   }
 
   /**
-   * Records that the cluster accepts no messages from now until the next batch of commands, so that this time
-   * does not count towards an alarm.
+   * Pauses the alarm timers until the next batch of commands is applied. Call it when the cluster cannot
+   * accept publishes, so that a topic does not raise an alarm for messages that could not arrive.
    */
   noteOutage(): void {
     this.#seenMs = 0;
@@ -287,8 +295,8 @@ export class Alarms {
   }
 
   /**
-   * Postpones the raising of alarms for a grace period that starts at `atMs`. Some clients were disconnected
-   * at that time, and cannot publish until they have reconnected.
+   * Postpones new alarms after an event at `atMs`, such as a node failure, has disconnected clients. Those
+   * clients cannot publish until they have reconnected, so their topics could otherwise raise false alarms.
    */
   beginGrace(atMs = this.#host.timeMs): void {
     this.troubleMs = Math.max(this.troubleMs, atMs);
@@ -313,7 +321,10 @@ export class Alarms {
     watch.sinceMs = sinceMs;
   }
 
-  /** Raises the alarms that are due, and stops once `unsentMax` alarm topics have unpublished messages. */
+  /**
+   * Raises the alarms whose timers have run out, and queues a notification for each. It stops when
+   * `unsentMax` alarms have notifications in the queue, and leaves the rest for a later call.
+   */
   raiseDue(unsentMax: number): void {
     for (const rule of this.#rules.values()) {
       while (rule.first !== null && this.#dueMsOf(rule.first) <= this.#host.timeMs) {
@@ -543,8 +554,9 @@ export class Alarms {
   }
 
   /**
-   * Charges or refunds alarm memory to the user who created the watched topic. Without the charge, that user
-   * could exhaust everyone's memory through an administrator's rule.
+   * Adds (`sign` is 1) or subtracts (`sign` is -1) `bytes` of alarm state in the memory usage of `user`, who
+   * created the monitored topic. Otherwise a user could fill the node's memory by creating many topics that
+   * match an administrator's alarm rule.
    */
   #charge(user: string, bytes: number, sign: 1 | -1): void {
     this.memoryBytes += sign * bytes;

@@ -63,7 +63,10 @@ export interface LastReading extends AlarmReading {
   readonly countedFromMs: number;
 }
 
-/** Adds one page of existing topics to an alarm rule that was just set. */
+/**
+ * Makes a new or edited alarm rule start monitoring topics that already exist. A long list of topics is split
+ * over several of these commands.
+ */
 export interface WatchTopicsCommand {
   readonly kind: "watch-topics";
   readonly name: string;
@@ -105,8 +108,9 @@ export interface ForgetTopicCommand {
 }
 
 /**
- * Restarts the timers of silence alarms. A process submits it while it rejects writes for lack of disk space,
- * since the affected topics only appear silent.
+ * Restarts the timers that raise an alarm when a topic receives no messages. A broker process submits this
+ * command while it rejects publishes for lack of disk space. The devices may still be sending, so the alarms
+ * would be false.
  */
 export interface RestartSilencesCommand {
   readonly kind: "restart-silences";

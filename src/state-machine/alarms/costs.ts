@@ -12,8 +12,9 @@ const RULE_BYTES = 1_200;
 export const WATCH_BYTES = 220;
 
 /**
- * Returns the estimated memory of an alarm rule, in bytes. Each condition is held both as text and as a
- * parsed path, which has up to one step for every two characters.
+ * Returns the estimated memory of an alarm rule, in bytes. A condition counts as several times the size of
+ * its text, because it is also kept in parsed form. A field path such as `a.b.c` is parsed into one array
+ * element for every two characters.
  */
 export function alarmRuleCost(name: string, { filter, where, when, until }: AlarmSettings): number {
   const conditions = [...where, when, until].reduce((bytes, text) => bytes + 8 * textCost(text), 0);
@@ -21,8 +22,9 @@ export function alarmRuleCost(name: string, { filter, where, when, until }: Alar
 }
 
 /**
- * Returns the bytes of memory needed to watch one topic under one rule. They are reserved as soon as the
- * topic name is known, because the message that creates the watch cannot be rejected.
+ * Returns the bytes of memory that one alarm rule needs to monitor one topic. Any later message on the topic
+ * may start the monitoring, and cannot be rejected for that reason. The memory is therefore reserved in
+ * advance, as soon as the topic's name is known.
  */
 export function watchCost(rule: string, topic: string): number {
   // Also reserve memory for one alarm notification that waits to be published. Removing an alarm rule clears
@@ -32,9 +34,9 @@ export function watchCost(rule: string, topic: string): number {
 }
 
 /**
- * Returns the bytes of memory that publishing a raised alarm needs: a topic under `$alarms/` and its retained
- * message. The payload is counted twice, as all large payloads are, because saving the state copies it.
- * `watchCost` includes this amount.
+ * Returns the bytes of memory that a raised alarm uses for its topic under `$alarms/` and the retained
+ * message there. The payload is counted twice, because a second copy exists while the state is written to
+ * disk.
  */
 export function raisedCost(rule: string, topic: string): number {
   const retained = COSTS.retained + COSTS.leaf + COSTS.branch + COSTS.buffer;

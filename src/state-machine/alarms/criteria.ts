@@ -20,8 +20,9 @@ export const NO_READING: AlarmReading = Object.freeze({ verdict: "none", value: 
 
 export const VALUE_CHARACTERS_MAX = 64;
 /**
- * The only system topics that an alarm rule may watch. The others carry alarms or their dead letters, through
- * which rules could trigger each other.
+ * The prefixes of the only system topics that an alarm rule may monitor. Other system topics can contain
+ * alarm messages, directly or as dead letters. If rules could monitor those, one alarm could raise another in
+ * an endless loop.
  */
 const WATCHED_PREFIXES = [CLIENTS_PREFIX, "$SYS/broker/connection/"];
 
@@ -54,8 +55,8 @@ export class Criteria {
   }
 
   /**
-   * Returns whether a payload value still meets an alarm rule's condition after the rule was edited. The
-   * first argument holds the conditions from before the edit, which `value` met.
+   * Returns whether this alarm condition is met by `value`, a payload field that met the rule's previous
+   * condition (`before`). It decides whether a running alarm timer continues after the rule is edited.
    */
   stillHolds({ when: before }: Criteria, value: string): boolean {
     const { when } = this;
@@ -94,9 +95,9 @@ export class Criteria {
 const NO_VALUE = /^(?:null|-?nan|)$/i;
 
 /**
- * Returns whether a value meets a condition, or `null` if that cannot be decided. A placeholder such as
- * "null" or "NaN" is neither equal nor unequal to anything, unless the condition itself compares with a
- * placeholder.
+ * Returns whether a payload field meets an alarm condition, or `null` if that cannot be decided. Devices send
+ * "null" or "NaN" for a missing reading, so these values give `null`, unless the condition explicitly tests
+ * for such a value.
  */
 function evaluateCondition(value: Comparable | undefined, condition: FieldCondition): boolean | null {
   const isMissing = value?.number === null && NO_VALUE.test(value.text ?? "");

@@ -1,6 +1,7 @@
 /**
- * Scans a message once for all alarm rules, and skips the rules whose `where` condition requires a different
- * field value.
+ * Speeds up the evaluation of a message against many alarm rules. The payload is parsed once for all rules.
+ * An index then skips the rules that cannot apply, such as a rule for sensor 7 when the payload names sensor
+ * 8.
  */
 import { EqualityIndex } from "../../base/fields/equality-index.js";
 import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.js";

@@ -1,11 +1,14 @@
-/** Finds watched topics that may appear silent only because writes to them were rejected. */
+/**
+ * Helps to prevent false alarms while publishes are rejected for lack of disk space. It finds the topics
+ * whose "no message received" alarm timer should be restarted.
+ */
 import type { AlarmRule, Watch } from "./alarm-rule.js";
 import type { AlarmsView } from "./alarms.js";
 
 /**
- * While a full disk rejects publishes, the timers that raise alarms for silent topics are restarted. A timer
- * is restarted only after this fraction of it has elapsed. The value affects replicated results, so it must
- * not change.
+ * The fraction of a "no message received" alarm timer that must have elapsed before the timer is restarted.
+ * Such restarts prevent false alarms while a full disk rejects publishes. Every node must restart the same
+ * timers, so the value must not change.
  */
 export const RESTART_AFTER_RATIO = 0.1;
 

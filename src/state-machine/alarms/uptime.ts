@@ -1,9 +1,10 @@
 /**
- * The clock for alarm timers, which runs only while the cluster can accept messages.
+ * The clock for alarm timers. It stops while the cluster cannot accept messages, so that an outage raises no
+ * false alarms.
  *
- * To detect outages, the leader must write log entries at known times while an alarm timer is running. If an
- * entry is late or comes from a new leader, the gap before it is not counted. During that gap the cluster was
- * down, suspended or without a quorum, or its clock jumped.
+ * While an alarm timer is running, the leader writes log entries at regular times as a heartbeat. If an entry
+ * is late or comes from a new leader, the time since the previous entry is not counted. The cluster may have
+ * been down, suspended or without a quorum, or its clock may have jumped.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -19,8 +20,9 @@ const LATE_MS = 1_000;
  */
 export const GRACE_MS = 300_000;
 /**
- * How long alarms are postponed after the leader has stalled, as a multiple of the stall's length. The time
- * can be short, because client connections survive a stall and only their buffered data has to be read.
+ * After the leader process has frozen, alarms are postponed for this many times the length of the freeze.
+ * That gives the node time to read the publishes that piled up in its sockets. Clients stay connected during
+ * a freeze, so they need no time to reconnect.
  */
 const GRACE_PER_LATE_MS = 3;
 /**
@@ -50,9 +52,11 @@ export class Uptime {
   }
 
   /**
-   * Advances the alarm timers to `timeMs`, the timestamp of a new log entry. The entry was expected by
-   * `expectedMs` (0 if none was expected); if it is late, the gap before it is downtime and is not counted.
-   * `slew` is the fraction by which the entries' timestamps may have run faster than real time.
+   * Advances the clock for alarm timers to `timeMs`, the timestamp of a new log entry.
+   *
+   * `expectedMs` is when the leader was due to write an entry, or 0 if it was not. A late entry indicates an
+   * outage, so the time since the previous entry is not counted. `slew` is how much faster than real time the
+   * timestamps may have run (0.05 for 5%); that excess is not counted either.
    */
   advance(timeMs: number, expectedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;
@@ -74,9 +78,12 @@ export class Uptime {
   }
 
   /**
-   * Returns when an alarm timer of `lengthMs` fires, on the cluster's replicated clock. Downtime postpones
-   * it, and so does the time that clients get to reconnect afterwards. `fromMs` is the value that `nowMs` had
-   * when the timer started. `ruleSetMs` is when the alarm rule was last set.
+   * Returns when an alarm timer of `lengthMs` fires, on the cluster's replicated clock. `fromMs` is the value
+   * of `this.nowMs` when the timer started.
+   *
+   * The timer is extended by any cluster downtime, and by a limited grace period for clients to reconnect.
+   * That limit counts from the timer's end, or from the alarm rule's last edit (`ruleSetMs`) if that is
+   * later.
    */
   endOf(fromMs: number, lengthMs: number, ruleSetMs: number): number {
     const endMs = fromMs + lengthMs + this.#downMs;

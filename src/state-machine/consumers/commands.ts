@@ -23,8 +23,9 @@ export interface ConsumerSettings {
   /** The retry delays after the first failed attempt, after the second, and so on. */
   readonly backoffMs: readonly number[];
   /**
-   * Whether an operator set `maxAttempts` or `backoffMs` explicitly. If so, an HTTP 500 from the endpoint
-   * always uses up an attempt. Added in cluster version 7.
+   * Whether an operator set `maxAttempts` or `backoffMs` explicitly. If so, every HTTP 500 from the push
+   * endpoint counts towards the message's `maxAttempts`. Otherwise a 500 may be treated as an outage of the
+   * endpoint, which does not count. Added in cluster version 7.
    */
   readonly hasOwnRetries?: true;
   /**
@@ -71,8 +72,8 @@ export interface OfConsumer {
 }
 
 /**
- * Leases up to `max` jobs to a worker. If none is available, the request waits in the replicated state. A
- * `max` of 0 cancels a waiting request.
+ * A worker's request for up to `max` jobs from a consumer's work queue. If no job is available, the request
+ * is stored and waits up to `waitMs` for one. A `max` of 0 cancels a waiting request.
  */
 export interface PullCommand extends OfConsumer {
   readonly kind: "pull";
@@ -143,9 +144,9 @@ export interface FillCommand extends OfConsumer {
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
   /**
-   * The consumer's job counter (`Consumer.nextNumber`) at the time the leader read these messages. The
-   * command is rejected if the counter has changed since. The leader skipped topics whose job queue was full,
-   * and reading of those may have resumed in the meantime. Added in cluster version 7.
+   * The value of `Consumer.nextNumber` when the leader read these messages. If it has changed since, the
+   * command is rejected as stale. The leader leaves out topics whose job queue is full, so a consumer that
+   * has resumed such a topic in the meantime would miss messages. Added in cluster version 7.
    */
   readonly asOf?: number;
 }
@@ -163,8 +164,8 @@ export interface LaneFill {
 }
 
 /**
- * Refills the per-topic job queues (lanes) of a consumer that are nearly empty. The leader submits it. Added
- * in cluster version 7.
+ * Adds jobs for topics that a consumer had stopped reading because their job queues were full. The leader
+ * submits this command when those queues are nearly empty again. Added in cluster version 7.
  */
 export interface FillLanesCommand extends OfConsumer {
   readonly kind: "fill-lanes";
@@ -178,9 +179,10 @@ export interface FillLanesCommand extends OfConsumer {
 }
 
 /**
- * Identifies one dead letter by its stream `position`. `after` is an earlier position, with no other dead
- * letter of the consumer in between. Handled dead letters are stored as position ranges, so an `after` that
- * reaches back to the previous dead letter lets two ranges merge.
+ * Identifies one dead letter to redeliver or discard, by its stream `position`. The whole range from `after`
+ * (exclusive) to `position` is then recorded as handled, so it must contain no other dead letter of the
+ * consumer. If `after` is the position of the previous dead letter, the ranges of the two can be stored as
+ * one.
  */
 export interface LetterSource extends JobSource {
   readonly after: number;
@@ -221,9 +223,14 @@ export interface ReceiveCommand extends OfConsumer {
 }
 
 /**
- * The states that can be reported for a push endpoint. The order is part of the binary format. "gone" pauses
- * the consumer. The last three apply only to bridges: "linked" reports a connection, with the protocol as its
- * reason; "refused" counts an incoming message that cannot be stored; and "note" only sets the last error.
+ * What a node can report about the endpoint to which a consumer pushes messages. The order is part of the
+ * binary format.
+ *
+ * - "up", "down": the endpoint is working, or is not.
+ * - "gone": the endpoint no longer exists, which pauses the consumer.
+ * - "linked": an MQTT bridge has connected. The command's `reason` names the protocol.
+ * - "refused": a bridge received a message that cannot be stored.
+ * - "note": a bridge had an error, which is only recorded as its last error.
  */
 export const ENDPOINT_STATES = ["up", "down", "gone", "linked", "refused", "note"] as const;
 

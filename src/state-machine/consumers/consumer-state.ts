@@ -35,8 +35,8 @@ import { DeadLetters } from "./dead-letters.js";
 import { type JobOrder, type JobState, JobTable } from "./job-table.js";
 
 /**
- * A pull request that is waiting for a job. It is replicated, so that the log entry that publishes a message
- * can also lease it.
+ * A worker's request for jobs that is waiting because none is available. It is part of the replicated state,
+ * so a new message can be handed to the worker as soon as it is published, without a second Raft log entry.
  */
 export interface WaitingPull {
   readonly owner: SessionOwner;
@@ -47,7 +47,10 @@ export interface WaitingPull {
 
 /** The parts of the `Consumers` collection that a single consumer depends on. */
 interface Others {
-  /** The number of jobs that a consumer's table may hold in addition to the leased jobs. */
+  /**
+   * The maximum number of jobs that a consumer buffers in memory ahead of delivery. Jobs that are being
+   * delivered do not count.
+   */
   readonly window: number;
   /**
    * Whether a consumer reads on past jobs that have failed and wait for a retry, so that they do not block
@@ -115,8 +118,9 @@ export class ConsumerState implements Consumer {
   leaderlessSinceMs = 0;
   pulls: WaitingPull[] = [];
   /**
-   * A lower bound on the time at which the next lease, retry delay or probe delay ends, or 0 if there is
-   * none. It is not stored.
+   * When to check the consumer's timers next, or 0 if it has none. The timers are for lease timeouts, retry
+   * delays and the next test of a failing endpoint. The value may be too early but never too late, and is not
+   * written to disk.
    */
   dueMs = 0;
   isUnauthorized = false;
@@ -145,7 +149,10 @@ export class ConsumerState implements Consumer {
     return this.letters.redrive;
   }
 
-  /** Whether the dead-letter topic is still needed, because redriven jobs read their messages from it. */
+  /**
+   * Whether any of the consumer's dead letters are being redelivered or are queued for redelivery. Their
+   * content is read from the dead-letter topic, so that topic must not be deleted yet.
+   */
   get needsLetters(): boolean {
     return this.redrive !== null || this.table.redrivenCount > 0;
   }
@@ -218,7 +225,8 @@ export class ConsumerState implements Consumer {
   get capacity(): number {
     const { table, setsAside } = this;
     const bytes = setsAside ? table.readyBytes : table.bytes;
-    // Stop reading ahead at the byte limit, unless none of the jobs already read can run.
+    // Take no more jobs once the consumer's buffered messages exceed the byte limit. Make an exception if
+    // none of the buffered jobs can be delivered now, because the consumer would otherwise sit idle.
     if (this.isUnauthorized || (bytes > limits.consumerReadAheadBytes && table.ready.size > 0)) return 0;
     return Math.max(0, this.#others.window - (setsAside ? table.ready.size : table.size - table.open.size));
   }
@@ -301,9 +309,9 @@ export class ConsumerState implements Consumer {
     if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
-      // Create a job for the new message only while the consumer is within its limit on buffered jobs. Only a
-      // command from the leader may exceed that limit, because the leader knows whether the nodes have enough
-      // memory.
+      // Create a job for the new message only if the consumer's job buffer has space. Otherwise the leader
+      // adds the job later. The leader may overfill the buffer, because unlike the state machine it knows
+      // whether the nodes have spare memory.
       const hasCapacity = (this.capacity > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
       if (hasCapacity)
         this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
@@ -314,9 +322,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Makes the consumer continue reading after stream position `position`; `head` is the newest position. Its
-   * current jobs are dropped and can no longer be acknowledged. Jobs that redeliver dead letters stay,
-   * because they could not be recovered otherwise.
+   * Makes the consumer continue reading after stream position `position`; `head` is the newest position. The
+   * consumer's current jobs are dropped and can no longer be acknowledged. Jobs that redeliver dead letters
+   * are kept: those dead letters are already marked as handled, so dropping the jobs would lose them.
    */
   seek(position: number, head: number): void {
     this.table.removeAll(({ isRedriven }) => !isRedriven);
@@ -353,8 +361,9 @@ export class ConsumerState implements Consumer {
   fillLane(bookmark: JobState, { through, jobs }: LaneFill, newest: number): void {
     const { table } = this;
     table.remove(bookmark);
-    // Advance the job counter even if no job is added. A `fill` command that is still in flight has skipped
-    // this topic's messages, and the changed counter makes the state machine reject it.
+    // Advance the job counter even if no job is added, so that any `fill` command in flight is rejected as
+    // stale. The leader built such a command while this topic was being skipped, so applying it now would
+    // miss the topic's messages.
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
     if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
@@ -389,7 +398,9 @@ export class ConsumerState implements Consumer {
 
   #leaseOne(job: JobState, dueMs: number): JobState {
     job.lease += 1;
-    // If a job's last attempt timed out as part of a batch, repeat it alone without counting another attempt.
+    // Count this delivery attempt, unless it is an extra one beyond `maxAttempts`. A job whose final attempt
+    // timed out in a batch gets one extra attempt on its own, because another job of the batch may have been
+    // at fault.
     if (!job.isAlone || job.attempt < this.settings.maxAttempts) job.attempt += 1;
     this.move(job, "leased", dueMs);
     return job;
@@ -409,8 +420,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Releases the leased jobs that follow a bridge's failed job in its topic. They are resent after the failed
-   * job, and their current attempts are not counted.
+   * After an MQTT bridge has failed to forward `job`, puts the later in-flight jobs of the same topic back in
+   * the queue. They are resent after `job`, which keeps the topic in order. Their interrupted attempts are
+   * not counted.
    */
   releaseBehind(job: JobState): void {
     if (!this.table.isPipelined) return;
@@ -459,8 +471,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Returns whether the consumer may read a topic. It may never read the dead letters of a consumer that
-   * itself reads `$dead/` topics, because failures could then loop forever.
+   * Returns whether the consumer may read a topic. Besides checking permissions, it prevents loops in which a
+   * failed dead letter produces new dead letters forever. If consumer A reads any `$dead/` topic, no consumer
+   * may read A's own dead letters in `$dead/A`.
    */
   #mayRead(topic: string): boolean {
     const writer = consumerOfDeadTopic(topic);
@@ -469,8 +482,8 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Returns the next job to lease. A job that is held after a failed push becomes eligible once the endpoint
-   * has accepted another job.
+   * Returns the next job to deliver. A job whose push failed while the endpoint may have been down is
+   * skipped, until the endpoint has shown that it works by accepting another job.
    */
   #next(): JobState | undefined {
     const ready = this.table.ready.first;

@@ -94,8 +94,8 @@ export interface Consumer {
    */
   readonly isUnauthorized: boolean;
   /**
-   * The process that pushes the consumer's jobs. It is `null` for a pull consumer, and until a leader has
-   * claimed the consumer.
+   * The broker process that pushes the consumer's messages to its endpoint. It is `null` if workers pull the
+   * messages instead, or if the Raft leader has not taken on the pushing yet.
    */
   readonly owner: SessionOwner | null;
   /**
@@ -110,8 +110,8 @@ export interface Consumer {
   readonly lostAtMs: number;
   readonly counts: Readonly<ConsumerCounts>;
   /**
-   * Whether failed jobs are set aside so that they do not block other jobs (see job-outcomes.ts). It is false
-   * before cluster version 7.
+   * Whether the consumer keeps reading new messages while failed jobs wait for a retry, so that failed jobs
+   * cannot fill its buffer and block it. It is true from cluster version 7. See job-outcomes.ts.
    */
   readonly setsAside: boolean;
 
@@ -138,7 +138,10 @@ export interface Consumer {
   readonly open: ReadonlySet<ConsumerJob>;
   readonly dying: ReadonlySet<ConsumerJob>;
   job(number: number): ConsumerJob | undefined;
-  /** The number of backlog messages that the leader should add to the job table now. */
+  /**
+   * The number of stored messages that the leader should now read from disk and turn into jobs for this
+   * consumer.
+   */
   readonly wanted: number;
   /**
    * The topics that the consumer stopped reading because their job queue was full, keyed by topic id. Each
@@ -153,8 +156,8 @@ export interface Consumer {
   readonly hungry: ReadonlySet<ConsumerJob>;
   readonly laneMax: number;
   /**
-   * The id that the consumer's next job will get. It also increases when the consumer resumes reading a topic
-   * that it had skipped because the topic's job queue was full.
+   * The id that the consumer's next job will get. It also serves as a version number that detects stale
+   * `fill` commands, so it sometimes increases without a new job.
    */
   readonly nextNumber: number;
   /**
@@ -176,11 +179,15 @@ export interface Consumer {
    */
   oldestOf(topicId: number): number;
   /**
-   * Returns whether a bridge has leased a job out of order: a job that never failed is leased while its
-   * predecessor in the topic is still waiting. It scans the whole table.
+   * Returns whether an MQTT bridge is sending a topic's messages out of order. That is the case if a message
+   * that has never failed is in flight while the one before it still waits to be sent. It scans all of the
+   * bridge's jobs.
    */
   hasJobOutOfTurn(): boolean;
-  /** The stream position up to which all dead letters have been redriven or discarded. */
+  /**
+   * The stream position up to which all of the consumer's dead letters have been queued for redelivery or
+   * discarded.
+   */
   readonly lettersAfter: number;
   /**
    * Returns whether the dead letter at this position in `$dead/NAME` has been neither redriven nor discarded.
@@ -201,9 +208,10 @@ export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason
 );
 
 /**
- * The MQTT user property in which a dead letter keeps the expiry time of the original request. The requester
- * was promised that the request is not delivered after that time. The dead letter itself does not expire, so
- * that an operator can still read it. This property precedes those listed in `ORIGIN`.
+ * The MQTT user property that records when a request-reply request expires, after the request has become a
+ * dead letter. The request must not be redelivered after that time. An ordinary message expiry is not used,
+ * because operators must still be able to read the dead letter. This property precedes those listed in
+ * `ORIGIN`.
  */
 export const EXPIRY = "jangada-expires-at";
 
@@ -244,7 +252,8 @@ export function hasOwnRetries(settings: ConsumerSettings): boolean {
 }
 
 /**
- * The base of the publisher ids that bridges use. It is above any session number, so the two cannot collide.
+ * An MQTT bridge's publisher id is this constant plus its consumer id. MQTT clients use their session id as
+ * their publisher id. Session ids are always below this constant, so they cannot collide with a bridge's id.
  */
 export const BRIDGE_PUBLISHERS = 2 ** 48;
 
@@ -272,8 +281,8 @@ export function describeRejectedMessage(topic: string, problem: string): string 
 }
 
 /**
- * Returns the permissions of a consumer that runs as this user. Groups that only a token or a certificate
- * confers are not included.
+ * Returns the permissions of a consumer that runs as `user`. A consumer presents no token or certificate, so
+ * it lacks the groups that the user gets only from those.
  */
 export function permissionsOfUser(access: AccessRules, user: string): Permissions {
   const by = access.user(user)?.password ? "password" : "certificate";
@@ -281,10 +290,12 @@ export function permissionsOfUser(access: AccessRules, user: string): Permission
 }
 
 /**
- * Returns whether a client may pull and acknowledge a consumer's jobs. The consumer's user and administrators
- * always may. So may the listed `workers` or, without such a list, clients that may read all of the filters.
- * If the consumer has a user, public read access is not enough, because pulling takes a job away from other
- * workers.
+ * Returns whether a client may pull and acknowledge a consumer's jobs. These clients may:
+ *
+ * - Administrators, and the user that the consumer runs as.
+ * - Those listed in `settings.workers`.
+ * - Without that list, clients that may read all of the consumer's topic filters. If the consumer runs as a
+ *   user, public read permissions do not count, or anyone could take jobs away from the real workers.
  */
 export function mayPull(access: AccessRules, identity: Identity, settings: ConsumerSettings): boolean {
   const { user, filters, workers } = settings;
@@ -298,8 +309,9 @@ export function mayPull(access: AccessRules, identity: Identity, settings: Consu
 }
 
 /**
- * Returns whether a client may pull jobs under the rule used before cluster version 7, in which any read
- * permission counts, even a public one.
+ * Returns whether a client may pull a consumer's jobs before cluster version 7. It must be the consumer's own
+ * user, or have permission to read all of the consumer's topic filters. Unlike in `mayPull`, a permission
+ * that is granted to everyone is enough.
  */
 export function mayPullByAnyGrant(
   access: AccessRules,

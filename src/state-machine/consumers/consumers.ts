@@ -43,7 +43,10 @@ export class Consumers {
   readonly #costs = new Map<ConsumerState, number>();
   #memoryBytes = 0;
 
-  /** `jobsMax` is the total number of jobs to read ahead, which is divided equally among the consumers. */
+  /**
+   * `jobsMax` is the number of jobs that all consumers together may buffer in memory ahead of delivery. Each
+   * consumer gets an equal share.
+   */
   constructor(jobsMax: number, stretched: (durationMs: number) => number, clusterVersion: () => number) {
     this.stretched = stretched;
     this.#clusterVersion = clusterVersion;
@@ -54,7 +57,10 @@ export class Consumers {
     return this.#byNumber.size;
   }
 
-  /** The number of jobs that each consumer's table may hold in addition to the leased jobs. */
+  /**
+   * The maximum number of jobs that each consumer buffers in memory ahead of delivery. Jobs that are being
+   * delivered do not count.
+   */
   get window(): number {
     return Math.min(limits.consumerWindowMax, Math.ceil(this.#jobsMax / this.size));
   }
@@ -133,8 +139,8 @@ export class Consumers {
   }
 
   /**
-   * Marks a consumer to be written by the next checkpoint. It is used for changes made while the node is
-   * offline.
+   * Marks a consumer to be written the next time the state is saved to disk. Use it for changes that no
+   * command makes, such as those of an offline restore.
    */
   store(consumer: ConsumerState): void {
     this.#changed.add(consumer);
@@ -173,14 +179,14 @@ export class Consumers {
 
   expire(nowMs: number): void {
     if (this.#byNumber.size === 0) return;
-    // Collect the consumers with expired timers before processing any. Only a limited number of a consumer's
-    // timers is handled per log entry, so a single loop could pick the same consumer again.
+    // Collect the consumers with expired timers first, so that each is processed only once per log entry.
+    // Processing handles a limited number of timers, so a consumer may still be due afterwards and would be
+    // taken from the heap again.
     const due = new Set<ConsumerState>();
     for (let one = this.#due.take(nowMs); one !== undefined; one = this.#due.take(nowMs)) due.add(one);
     for (const consumer of due) {
-      // Mark the consumer as changed only if one of its timers really expired. Its `dueMs` is only a lower
-      // bound that can differ between nodes, so reaching this line must not by itself change the replicated
-      // state.
+      // Mark the consumer as changed only if one of its timers really expired. Some nodes check the timers
+      // earlier than necessary. If the check alone counted as a change, the nodes' states could diverge.
       if (expire(consumer, nowMs)) this.touch(consumer);
       this.#due.changed(consumer);
     }

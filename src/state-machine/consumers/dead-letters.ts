@@ -31,8 +31,8 @@ export class DeadLetters {
   /** The dead letters that a late acknowledgement can still withdraw, keyed by job number, oldest first. */
   readonly late = new Map<number, LateLetter>();
   /**
-   * Whether deletion of the dead-letter topic is deferred until the redriven jobs that read from it are
-   * finished.
+   * Whether the consumer's dead-letter topic is waiting to be deleted. Dead letters that are being
+   * redelivered are read from that topic, so the deletion happens when they are finished.
    */
   isDoomed = false;
 
@@ -40,7 +40,10 @@ export class DeadLetters {
     return this.cursor < this.redrivenThrough ? { after: this.cursor, through: this.redrivenThrough } : null;
   }
 
-  /** The stream position up to which every dead letter is redriven, discarded or queued for a redrive. */
+  /**
+   * The stream position up to which every dead letter has been redelivered, discarded or queued for
+   * redelivery.
+   */
   get floor(): number {
     return Math.max(this.cursor, this.redrivenThrough);
   }
@@ -55,8 +58,8 @@ export class DeadLetters {
 
   settle({ after, through }: PositionRange): void {
     const { settled } = this;
-    // Do not mark positions up to `this.floor` as handled. The dead letters there may be queued for
-    // redelivery, and would then be skipped.
+    // Start the range of handled dead letters no earlier than `this.floor`. Dead letters up to that position
+    // may be queued for redelivery, and marking them as handled would cancel it.
     const range = { after: Math.max(after, this.floor), through };
     const first = this.#firstReaching(range.after);
     let end = first;

@@ -4,8 +4,8 @@ import type { ConsumerState } from "./consumer-state.js";
 import type { Consumers } from "./consumers.js";
 
 /**
- * Discards a consumer's dead letters when their topic is being deleted. Returns false if the deletion must
- * wait, because redriven jobs still read from the topic.
+ * Prepares the deletion of `topic`: if it is a consumer's dead-letter topic, the dead letters are discarded.
+ * Returns false if the deletion must wait, because some of them are still being redelivered from that topic.
  */
 export function forgetDeadLetters(consumers: Consumers, topic: string, head: number): boolean {
   const consumer = consumers.byName(consumerOfDeadTopic(topic) ?? "");
@@ -18,7 +18,10 @@ export function forgetDeadLetters(consumers: Consumers, topic: string, head: num
   return !letters.isDoomed;
 }
 
-/** Discards all of a consumer's dead letters, except those that were already redriven. */
+/**
+ * Discards a consumer's dead letters up to `head`, the newest stream position. Those that are already queued
+ * for redelivery are still delivered.
+ */
 export function discardLetters({ counts, letters }: ConsumerState, head: number): void {
   letters.settle({ after: 0, through: head });
   counts.dead = 0;

@@ -22,8 +22,8 @@ const DEFAULT_REASONS = {
   failed: "the endpoint did not take it",
 };
 /**
- * The maximum number of a consumer's retry delays that end in one log entry. The leader's next tick handles
- * the rest.
+ * The maximum number of a consumer's failed jobs that are queued for a retry while one log entry is applied.
+ * If more retries are due, the rest wait for the next entry.
  */
 const RESTS_ENDED_MAX = 50_000;
 
@@ -123,9 +123,11 @@ export function expire(consumer: ConsumerState, nowMs: number): boolean {
 }
 
 /**
- * Renews a consumer's job leases after a leader change, because no worker could extend a lease without a
- * leader. No push was attempted either, so that time does not count towards how long the consumer's endpoint
- * has been failing. Returns whether there was a leader change.
+ * Adjusts a consumer's timers after a leader change, and returns false if there was none.
+ *
+ * - Job leases are renewed, because workers could not extend them while there was no leader.
+ * - The time without a leader is subtracted from how long the push endpoint has been failing, because nothing
+ *   was pushed then.
  */
 function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
   if (consumer.leaderlessSinceMs === 0) return false;
@@ -137,8 +139,9 @@ function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
 }
 
 /**
- * Handles an expired lease. Any job of a batch may have crashed the worker, so the job is next leased on its
- * own, and it cannot become a dead letter before that.
+ * Handles a job that its worker did not acknowledge in time. The job may have crashed the worker, so any
+ * retry delivers it alone. If it was delivered in a batch, another job may be at fault, so it is retried even
+ * if it has no attempts left.
  */
 function endLease(consumer: ConsumerState, job: JobState, nowMs: number): void {
   noteFailure(consumer, job, EXPIRED, nowMs);
@@ -179,8 +182,8 @@ function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: n
 }
 
 /**
- * Tests whether a consumer's failing push endpoint has recovered, by retrying one of the jobs that wait for
- * it. It also marks the endpoint as down, because it has accepted nothing since this test was scheduled.
+ * Retries one failed job to test whether the consumer's push endpoint has recovered. This runs only if no
+ * push has succeeded since the test was scheduled, so it also marks the endpoint as down.
  */
 function probe(consumer: ConsumerState, nowMs: number): void {
   const { table } = consumer;
@@ -191,9 +194,9 @@ function probe(consumer: ConsumerState, nowMs: number): void {
 }
 
 /**
- * Ensures that a test delivery is scheduled while any job waits for a failing push endpoint to recover.
- * Earlier tests ignore a job that is queued behind another job of its topic. Without this call, such a job
- * would wait forever once it is first in line.
+ * Schedules a test delivery to a failing push endpoint, if a job is waiting for the endpoint to recover and
+ * no test is scheduled. That can happen when a failed job moves to the front of its topic's queue after the
+ * tests have stopped. Nothing else would ever retry that job.
  */
 export function keepProbing(consumer: ConsumerState, nowMs: number): void {
   const isHeld = consumer.isPushed && (consumer.table.held.first?.blamedFrom ?? 0) > consumer.counts.done;
@@ -201,8 +204,8 @@ export function keepProbing(consumer: ConsumerState, nowMs: number): void {
 }
 
 /**
- * Schedules the next probe of a failing endpoint. The delay equals the length of the outage so far, which
- * gives exponential backoff.
+ * Schedules the next test delivery to a consumer's failing push endpoint. Within fixed bounds, the delay
+ * equals the time for which the endpoint has been failing, so it doubles with each test.
  */
 function awaitProbe(consumer: ConsumerState, nowMs: number): void {
   const sinceMs = consumer.failingSinceMs || consumer.downSinceMs || nowMs;
@@ -217,7 +220,8 @@ function spendAttempt(consumer: ConsumerState, job: JobState, restMs: number, no
 
 function retry(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
   consumer.counts.retried += 1;
-  // Clear the failure reason at cluster version 6, whose records cannot store it.
+  // At cluster version 6 (`setsAside` is false), the on-disk format has no failure reason for a job that will
+  // be retried. Clear the reason in memory too, so that the state is the same after a restart.
   if (!consumer.setsAside) consumer.table.setReason(job, "");
   if (restMs === 0) consumer.move(job, "waiting");
   else rest(consumer, job, restMs, nowMs);
@@ -228,8 +232,8 @@ function rest(consumer: ConsumerState, job: JobState, restMs: number, nowMs: num
 }
 
 /**
- * Withdraws the dead letter of a job that was reported as done after its last lease expired. Returns whether
- * there was such a dead letter.
+ * Handles a worker's "done" that arrives after the job has timed out and become a dead letter. The job
+ * succeeded after all, so the dead letter is discarded. Returns whether there was such a dead letter.
  */
 function withdrawLetter({ letters, counts }: ConsumerState, { job, lease }: JobAcknowledgement): boolean {
   const letter = letters.late.get(job);

@@ -86,8 +86,8 @@ const isHeldLonger = (one: JobState, other: JobState): boolean =>
 export class JobTable {
   nextNumber = 1;
   /**
-   * The total message size of all jobs. This and `readyBytes`, the size of the ready jobs, limit how far the
-   * leader reads ahead.
+   * The total size of the messages of all the consumer's jobs. `readyBytes` counts only the jobs that can be
+   * delivered now. Both are used to limit how many more messages the consumer buffers.
    */
   bytes = 0;
   readyBytes = 0;
@@ -207,8 +207,9 @@ export class JobTable {
   }
 
   /**
-   * Records that pushing a leased job to the endpoint has failed. Once the consumer has completed
-   * `blamedFrom` jobs in total, the endpoint evidently works, and another failure counts against this job.
+   * Records that pushing a job to the endpoint has failed. `blamedFrom` is the consumer's count of completed
+   * jobs plus 1. When the count reaches that value, the endpoint has accepted another job. A further failure
+   * is then this job's fault, and uses up one of its attempts.
    */
   setBlamedFrom(job: JobState, blamedFrom: number): void {
     const isFirstFailure = job.blamedFrom === 0;
@@ -294,8 +295,8 @@ export class JobTable {
   }
 
   /**
-   * Adds `sign` to the count of failed jobs in one topic of an MQTT bridge, which normally sends several jobs
-   * of a topic at once. While the count is above 0, the topic's other jobs are blocked.
+   * Adds `sign` to the number of one topic's jobs that an MQTT bridge has failed to forward. While that
+   * number is above 0, the topic's other jobs are not sent, so that they do not overtake a failed one.
    */
   #countFailed({ lane: topicId }: ConsumerJob, sign: 1 | -1): void {
     const lane = this.isPipelined ? this.#lanes?.get(topicId) : undefined;
@@ -359,9 +360,9 @@ export class JobTable {
 }
 
 /**
- * Returns whether processing of a job has begun: it is leased, waits for a retry, or is about to become a
- * dead letter. Such a job can be in the middle of its topic's queue, if per-topic ordering was turned on
- * after it began.
+ * Returns whether processing of a job has begun: it is being delivered, waits for its retry delay to end, or
+ * is about to become a dead letter. Do not assume that such a job is first in its topic's queue, because
+ * per-topic ordering may have been turned on after processing began.
  */
 function isUnderWay({ state }: ConsumerJob): boolean {
   return state !== "waiting" && state !== "held";

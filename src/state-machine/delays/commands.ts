@@ -9,9 +9,11 @@ export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly kind: "delay";
   readonly key: string;
   /**
-   * How long to wait before publishing, counted on the cluster's replicated clock from when the command is
-   * applied. If it is 0, the messages are published at the wall-clock time `atMs` instead, or at once if that
-   * is 0 too. See `DELAY_CORRECTION_MS_MAX` for the case that both are set.
+   * How long to wait before publishing, counted from when the command is applied. It combines with `atMs`:
+   *
+   * - If only `atMs` is set, the messages are published at that wall-clock time.
+   * - If both are 0, they are published at once.
+   * - If both are set, `atMs` can lengthen the delay by about `DELAY_CORRECTION_MS_MAX` at most.
    */
   readonly delayMs: number;
   readonly atMs: number;
@@ -21,8 +23,8 @@ export interface DelayCommand extends Omit<PublishCommand, "kind"> {
    */
   readonly expirySeconds: number | null;
   /**
-   * The publisher's MQTT client id, for grants that contain `%c`, or "" over HTTP. Permissions are checked
-   * again with this id when the publish is due.
+   * The publisher's MQTT client id, or "" over HTTP. The publisher's permissions are checked again when the
+   * delay ends, and a permission's topic filter may contain `%c`, which stands for this id.
    */
   readonly clientId: string;
   /**
@@ -47,8 +49,8 @@ export type Schedule = ({ readonly everyMs: number } | CronRule) & {
 
 export interface Occurrence {
   /**
-   * The schedule's id. Together with `dueMs` it identifies the occurrence, which is ignored if it was already
-   * published or the schedule was cancelled or rescheduled.
+   * The id of the repeating schedule to run. The run is ignored if the schedule was cancelled, or if its next
+   * due time is no longer `dueMs` because it has already run or was rescheduled.
    */
   readonly number: number;
   readonly dueMs: number;
@@ -71,22 +73,24 @@ export interface Occurrence {
 export interface RecurCommand {
   readonly kind: "recur";
   /**
-   * The runs of repeating schedules that are due and are to be published. The list may be empty only if the
-   * command publishes overdue one-time messages instead (`delaysThroughMs`).
+   * The due runs of repeating schedules, whose messages this command publishes. The list may be empty only if
+   * `delaysThroughMs` is set.
    */
   readonly occurrences: readonly Occurrence[];
   /**
    * If set, the command also publishes the one-time delayed messages that were due by this time. After an
-   * outage, those wait for this command so that they stay in order with the overdue runs of repeating
-   * schedules; see `holdsDelays`. Added in cluster version 8.
+   * outage, both those messages and repeating schedules are overdue. Publishing both kinds with one command
+   * keeps them in order of due time. Added in cluster version 8.
    */
   readonly delaysThroughMs?: number;
 }
 
 /**
- * The most by which a node may lengthen the delay of a delayed publish, so that the message is not early by
- * the node's wall clock. The limit keeps a wrong wall clock from doing harm. The node passes the adjusted due
- * time in `atMs`, next to `delayMs`, as a time on the cluster's replicated clock.
+ * The maximum time that a node may add to the delay of a delayed publish. The cluster's replicated clock can
+ * be slightly behind the node's wall clock, so the node adds the difference to keep the message from
+ * appearing early. The limit prevents a long postponement if the wall clock is wrong.
+ *
+ * The node passes the adjusted due time in `DelayCommand.atMs`, as a time on the replicated clock.
  */
 export const DELAY_CORRECTION_MS_MAX = 100;
 

@@ -2,14 +2,15 @@ import { COSTS, INLINE_BYTES_MAX, newTopicCost, textCost } from "../footprint.js
 import type { DelayRecord } from "./delay-records.js";
 
 /**
- * The extra bytes of memory that a schedule needs: its rule, its map entry, one stale heap entry, and its
- * entry in the leader's queue.
+ * The bytes of memory that a repeating publish needs beyond those of a one-time delayed publish. They cover
+ * the schedule object, its map entry, one outdated entry in the timer heap, and its entry in the leader's
+ * queue of due schedules.
  */
 const SCHEDULE_COST = 148;
 
 /**
- * Returns the estimated memory of a delayed publish, in bytes. Like `willCost`, it includes the retained
- * message that the publish may create.
+ * Returns the estimated memory of a delayed publish, in bytes. If it has the retain flag (`retains`), the
+ * estimate includes the overhead of the retained message that it will create.
  */
 export function delayCost(
   { topic, key, schedule }: Pick<DelayRecord, "topic" | "key" | "schedule">,

@@ -28,8 +28,8 @@ export interface DelayedView {
   readonly payloadBytes: number;
   readonly schedule?: Schedule | undefined;
   /**
-   * Returns why the publish would be dropped if it were due now, or `null` if it would succeed or is no
-   * longer pending.
+   * Returns why this delayed publish would be dropped if it were due now. `hasTopic` says whether its topic
+   * exists. Returns `null` if it would succeed or is no longer pending.
    */
   stopReason(access: AccessRules, hasTopic: boolean): StopReason | null;
 }

@@ -26,8 +26,8 @@ const DELAY_PREFIX = "d/";
 const NEXT_NUMBER_KEY = recordKey("d", 0);
 
 /**
- * The factor by which replacing a delayed publish may exceed the quota, so that a renewal with a longer
- * payload is not rejected.
+ * The quota for delayed publishes is multiplied by this factor for a publish that replaces a pending one. A
+ * client can thus still update its delayed message with a slightly longer payload when the quota is full.
  */
 const REPLACEMENT_ALLOWANCE = 1.125;
 
@@ -87,7 +87,8 @@ export class PendingPublish implements DelayedView {
   }
 
   /**
-   * The complete encoded body. Each access makes a copy if the body is small or shares its identity prefix.
+   * The encoded content of the delayed publish: the publisher's identity, the options and the messages. The
+   * content may be held in a more compact form, so each access may allocate a new buffer.
    */
   get body(): Uint8Array {
     const own = typeof this.#body === "string" ? fromLatin1(this.#body) : this.#body;
@@ -125,8 +126,8 @@ export class PendingPublish implements DelayedView {
   }
 
   /**
-   * Marks the publish as no longer pending and frees its body, because the heap of due times may reference
-   * this object for a long time.
+   * Marks the delayed publish as no longer pending. Its content is released explicitly, because an outdated
+   * entry in the timer heap may keep this object from being garbage collected for a long time.
    */
   end(): void {
     this.dueMs = 0;
@@ -136,8 +137,8 @@ export class PendingPublish implements DelayedView {
 }
 
 /**
- * A one-time publish that is due at a date. It is a subclass because a flag field would cost memory in every
- * delayed publish.
+ * A one-time delayed publish that is due at a wall-clock time ("at 09:00") rather than after a duration. The
+ * empty subclass serves as a flag, because a boolean field would cost memory in every delayed publish.
  */
 class DatedPublish extends PendingPublish {}
 
@@ -177,8 +178,8 @@ function waitingOf(number: number, record: DelayRecord, body: DelayBody): Pendin
 }
 
 /**
- * The pending delayed publishes of one topic, by key. The map's own memory is charged to the user of the
- * first publish.
+ * The pending delayed publishes of one topic, by the key with which each can be replaced or cancelled. The
+ * map's own memory counts against the quota of `user`, who added the first entry.
  */
 class OfTopic extends Map<string, PendingPublish> {
   user = "";
@@ -248,8 +249,10 @@ export class DelayedPublishes {
   /**
    * The bytes of memory that delayed publishes do not use now but may need later, for two reasons:
    *
-   * - Publishes can share one copy of the publisher's identity in memory, but each stored record has its own.
-   * - A repeating publish may have to create its retained message again, while keeping its own copy.
+   * - Several publishes can share their publisher's identity in memory. When they are encoded for storage,
+   *   each needs its own copy.
+   * - A repeating publish with the retain flag may create a retained message, which is a second copy of its
+   *   payload.
    */
   get reservedBytes(): number {
     return this.#sharedBytes + this.#awaitedBytes;
@@ -284,7 +287,10 @@ export class DelayedPublishes {
     return this.#due.nextMs();
   }
 
-  /** Returns the earliest one-time publish that is due at `nowMs`. The caller must then `remove` it. */
+  /**
+   * Takes the earliest one-time delayed publish that is due at `nowMs` off the timer heap, and returns it. It
+   * stays in this collection until the caller passes it to `remove`.
+   */
   takeDue(nowMs: number): PendingPublish | undefined {
     return this.#due.take(nowMs);
   }
@@ -301,8 +307,10 @@ export class DelayedPublishes {
 
   /**
    * Adds a delayed publish, replacing any with the same topic and key. The caller must have checked the
-   * quota. With `continues`, a repeating publish keeps the id of the one that it replaces. The leader may
-   * already have proposed the next run under that id, and that proposal stays valid.
+   * quota.
+   *
+   * If `continues` is true, the new schedule keeps the id of the schedule that it replaces. The leader may
+   * already have proposed a command that runs the schedule with that id, and a new id would invalidate it.
    */
   put(record: DelayRecord, body: DelayBody, continues = false): void {
     const replaced = this.find(record.topic, record.key);
@@ -310,7 +318,8 @@ export class DelayedPublishes {
     const waiting = waitingOf(continued?.number ?? this.#nextNumber, record, body);
     if (continued === undefined) this.#nextNumber += 1;
     else {
-      // Take over the old schedule's stored record, so that it is overwritten instead of deleted.
+      // The new schedule has the old one's id, and thus the same record on disk. Mark the old schedule as not
+      // stored, so that removing it below does not delete that record.
       waiting.isStored = continued.isStored;
       continued.isStored = false;
     }
@@ -449,8 +458,9 @@ export class DelayedPublishes {
   }
 
   #tidySchedules(): void {
-    // Call `nextMs` for its side effect of dropping stale heap entries. Only the leader takes from the heap,
-    // so they would accumulate on other nodes.
+    // Call `nextMs` only because it discards outdated entries from the top of the timer heap. The leader
+    // discards them as it looks for due schedules, but followers never look, so the entries would pile up
+    // there.
     this.dueSchedules.nextMs();
     this.dueSchedules.tidy(this.schedules.values(), this.schedules.size);
   }

@@ -4,14 +4,14 @@ import type { Schedule } from "./commands.js";
 
 const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;
 /**
- * The delay from which an occurrence counts as late. It equals the shortest allowed interval, so a schedule
- * that is not late cannot have missed a second occurrence.
+ * A scheduled publish counts as late once it is overdue by this much. The value equals the shortest interval
+ * that a schedule may have, so a schedule that is not late has at most one run due.
  */
 const LATE_MS = 1_000;
 /**
- * After the wall clock is set back by up to this much, a schedule skips the runs that it has already
- * published. Without this limit, one run under a clock that was a year ahead would suspend the schedule for a
- * year.
+ * When the wall clock is set back, a schedule skips the times for which it has already run, but only if its
+ * last run is less than this far in the future. Otherwise a single run with a clock that was a year ahead
+ * would suspend the schedule for a year.
  */
 const REMEMBERED_MS = 3 * 3_600_000;
 
@@ -20,8 +20,9 @@ export function isLate(dueMs: number, nowMs: number): boolean {
 }
 
 /**
- * A sentinel due time for a cron schedule whose next time the leader must recompute. Nothing is published for
- * it.
+ * A special due time that means that a cron schedule's next run is unknown, because the wall clock was set
+ * back. It lies in the past, so the leader finds the schedule due and computes the real time. No message is
+ * published in that step.
  */
 export const UNTIMED = 1;
 
@@ -65,8 +66,9 @@ function isPostponed({ startMs }: Schedule, dateMs: number): boolean {
 }
 
 /**
- * Returns whether a schedule inherits the next occurrence of the schedule that it replaces. A program may
- * register its schedules at every startup, and that must not postpone, repeat or drop an occurrence.
+ * Returns whether a schedule that replaces `old` should keep the time of `old`'s next run. Client programs
+ * often register the same schedules again whenever they start, and that must not postpone, repeat or drop a
+ * run.
  */
 export function continues(
   old: Timed & { readonly hasOccurred: boolean },
@@ -79,8 +81,9 @@ export function continues(
   if (before.startMs === schedule.startMs) return true;
   const isPending = old.dueMs <= nowMs;
   if ("cron" in schedule) {
-    // The new schedule's first run became due while its command was being committed. The schedule that it
-    // replaces may already have published that run, which must not be published twice.
+    // The new schedule's first run became due while its command was being committed. The old schedule has the
+    // same cron expression, so it may already have published that run. If so, keep the old schedule's next
+    // due time, to avoid publishing the run twice.
     if (dueMs <= nowMs) return isPending || old.hasOccurred;
     return isPending && !isPostponed(schedule, dateMs);
   }

@@ -4,8 +4,8 @@
  */
 
 /**
- * Registers a connection of the submitting process as present on a topic. The first such connection causes
- * the topic's retained message to be published.
+ * Marks a client connection as online in a presence topic. Such a topic has a retained "online" message for
+ * as long as any of its connections is open. The first connection causes that message to be published.
  */
 export interface HoldPresenceCommand {
   readonly kind: "hold-presence";

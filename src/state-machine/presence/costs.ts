@@ -6,8 +6,9 @@ import type { RetainedMessages } from "../topics/retained.js";
 import type { Topics } from "../topics/topics.js";
 
 /**
- * The fixed memory cost of a presence or client event message, in bytes. It includes the entry in the topic
- * tree, but not the variable strings in the payload.
+ * The fixed bytes of memory for a retained message in which the broker reports whether a client is online. It
+ * includes the entry in the topic tree. Strings of variable length in the payload, such as the user name, are
+ * counted separately.
  */
 export const MESSAGE_COST = COSTS.retained + COSTS.leaf + COSTS.branch + 200;
 

@@ -1,9 +1,9 @@
 /**
- * Tracks presences, which are topics whose retained message lasts as long as a connection, and the
- * connections that hold them. Added in cluster version 6. The state records are:
+ * Tracks presence topics and their client connections. A presence topic has a retained "online" message for
+ * as long as any of its connections is open. Added in cluster version 6. The state records are:
  *
  *     v/<number>  topic endsAtMs count (node incarnation hold graceMs)...
- *     v/0         no fields; it exists while the cluster announces its clients
+ *     v/0         no fields; it exists while connect and disconnect events are turned on
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import { DueTimes } from "../due-times.js";
@@ -36,12 +36,15 @@ interface Holder extends SessionOwner {
 export class Presence {
   readonly number: number;
   readonly topic: string;
-  /** The connections that keep this presence alive, in order of arrival. */
+  /**
+   * The client connections that are registered as online on this topic, oldest first. The topic keeps its
+   * retained "online" message while there are any.
+   */
   readonly holders = new Set<Holder>();
   /**
    * The earliest time at which the topic's retained "online" message may be cleared, on the cluster's
-   * replicated clock. Each connection that closes has a grace period in which to come back, and this is when
-   * the last of them ends.
+   * replicated clock. Each client that disconnects gets a grace period to reconnect, and this is the end of
+   * the latest such period.
    */
   endsAtMs = 0;
   /**
@@ -77,20 +80,23 @@ export class PresenceTable {
   #announcesClients = false;
   readonly #byTopic = new Map<string, Presence>();
   /**
-   * The client connections that are registered as online in a presence topic, grouped by node. The inner key
-   * combines the node's current run with the id of the registration (see `keyOf`).
+   * The client connections that are registered as online in a presence topic, grouped by the node that serves
+   * them. The inner key combines the node's restart count with the id that the node gave the registration.
    */
   readonly #byNode = new Map<string, Map<string, Holder>>();
   readonly #due = new DueTimes<Presence>();
-  /** The presences changed since the last checkpoint, keyed by number. `null` marks a removed presence. */
+  /**
+   * The presence topics (topics that show whether a client is online) that have changed since the state was
+   * last saved to disk, keyed by id. `null` marks one that was removed.
+   */
   readonly #changed = new Map<number, Presence | null>();
   #holders = 0;
   #topicBytes = 0;
   readonly #stretched: (durationMs: number) => number;
 
   /**
-   * `stretched` lengthens a duration while the cluster's replicated clock runs fast to catch up, so that a
-   * client's grace period for reconnecting does not end early. See `State.stretched`.
+   * `stretched` converts a real duration to one on the cluster's replicated clock, which sometimes runs fast
+   * to catch up with real time. It keeps a client's grace period for reconnecting from ending early.
    */
   constructor(stretched: (durationMs: number) => number) {
     this.#stretched = stretched;
@@ -123,8 +129,9 @@ export class PresenceTable {
   }
 
   /**
-   * Queues an event under `$clients/` that says that a client has connected (`reason` is `null`) or
-   * disconnected. Call it while the session is still marked as connected.
+   * Queues a message under `$clients/` that says that a client has connected (`reason` is `null`) or
+   * disconnected. The message names the client's node, so call this while the session is still marked as
+   * connected. `makesTopic` allows the client's status topic to be created.
    */
   noteClient(
     { clientId, identity, owner, isPersistent }: Session,
@@ -155,7 +162,10 @@ export class PresenceTable {
     return this.#due.nextMs();
   }
 
-  /** Removes and returns the earliest presence whose grace period has ended. */
+  /**
+   * Removes and returns the next topic whose retained "online" message must be cleared, because its clients
+   * have disconnected and their time to reconnect has run out by `nowMs`.
+   */
   takeDue(nowMs: number): Presence | undefined {
     const presence = this.#due.take(nowMs);
     if (presence === undefined) return undefined;
@@ -193,8 +203,8 @@ export class PresenceTable {
   }
 
   /**
-   * Releases the presences held by a node's connections, or by all connections if `node` is `null`. Returns
-   * whether there were any.
+   * Marks all client connections of `node` as no longer online in their presence topics. If `node` is `null`,
+   * it does so for every node. Returns whether there were any such connections.
    */
   releaseAll(node: string | null, nowMs: number): boolean {
     const before = this.#holders;

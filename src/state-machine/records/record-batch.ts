@@ -15,8 +15,9 @@ export interface RecordChange {
 
 const CAPACITY_HINT = 16 * 1024;
 /**
- * The number of bytes that count as one extra record towards a batch's limit. Copying them takes about as
- * long as encoding a small record.
+ * A batch of state records is limited by record count (`recordsMax`), and each time it grows by this many
+ * bytes, one extra record is counted. Copying this many bytes takes about as long as encoding one small
+ * record.
  */
 const BYTES_OF_A_RECORD = 1024;
 
@@ -30,8 +31,8 @@ export class RecordBatch {
   #starts: number[] = [];
   #written = 0;
   /**
-   * The number of records at which the batch is full. Writers with many records stop there and keep the rest
-   * for the next batch.
+   * The number of state records at which this batch counts as full. Code that has more changed records to
+   * save stops adding them, and keeps the rest for the next batch.
    */
   recordsMax = Number.POSITIVE_INFINITY;
   /**

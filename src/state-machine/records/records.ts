@@ -52,8 +52,8 @@ export const RECORD_VERSION_WINDOW = 6;
  */
 const RECORD_VERSION_RENEWED = 3;
 /**
- * The format version of the metadata record from cluster version 2. Releases that do not support it stop
- * loading the state.
+ * The format version of the metadata record when it includes the cluster version, as it does from cluster
+ * version 2. An older release does not know this format, and so refuses to load the state.
  */
 const RECORD_VERSION_CLUSTER_VERSION = 4;
 /**
@@ -67,8 +67,8 @@ export const RECORD_VERSION_LAG = 5;
  */
 export const RECORD_VERSION_LATE = 3;
 /**
- * The record format version for a topic that was created explicitly rather than by a publish. The difference
- * matters from cluster version 2.
+ * The record format version for a topic that was created explicitly rather than by a publish. From cluster
+ * version 2, only topics that a publish created are removed automatically when they become empty.
  */
 export const RECORD_VERSION_NAMED = 3;
 /**
@@ -154,9 +154,9 @@ export function isFirstVersion(value: Uint8Array): boolean {
 }
 
 /**
- * Checks the format version of a state record that may name the user who owns it, and returns a reader for
- * the rest. It accepts `RECORD_VERSION_USERS`, and the versions without a user up to `newestWithout`. The
- * versions in between were never used for such records.
+ * Checks the format version of a stored record, such as a topic or a retained message, and returns a reader
+ * for the rest of it. It accepts the old formats without an owning user (versions up to `newestWithout`), and
+ * the format with one (`RECORD_VERSION_USERS`).
  */
 export function openUsersRecord(value: Uint8Array, newestWithout = RECORD_VERSION): ByteReader {
   return openRecord(value, (value[0] ?? 0) < RECORD_VERSION_USERS ? newestWithout : RECORD_VERSION_USERS);
@@ -169,13 +169,16 @@ export function openUsersRecord(value: Uint8Array, newestWithout = RECORD_VERSIO
 export interface FormerTag {
   readonly tag: string;
   /**
-   * The position of the newest message in the backup that was restored. An event id with this old tag and a
-   * higher position refers to a message that the restore lost.
+   * The stream position of the newest message in the backup that was restored. An event id that has the
+   * suffix `tag` and a higher position refers to a message published after the backup, which is lost.
    */
   readonly through: number;
 }
 
-/** Returns the stream tag that was in effect when the message at this position was published. */
+/**
+ * Returns the suffix of the event id for the message at stream position `position`. The suffix changes with
+ * each restore from a backup, and a message keeps the one with which it was published.
+ */
 export function tagAt(
   { streamTag, formerTags }: Pick<Meta, "streamTag" | "formerTags">,
   position: number,
@@ -183,10 +186,16 @@ export function tagAt(
   return formerTags.find(({ through }) => position <= through)?.tag ?? streamTag;
 }
 
-/** The maximum number of former stream tags to keep. The oldest are dropped first. */
+/**
+ * The maximum number of earlier event id suffixes to remember. Each restore from a backup adds one, and the
+ * oldest is dropped first.
+ */
 export const FORMER_TAGS_MAX = 64;
 
-/** The state's counters and identity, stored under `META_KEY`. */
+/**
+ * The state machine's global values, such as the applied log index, the clock and the next ids to allocate.
+ * They are stored in one record under `META_KEY`.
+ */
 export interface Meta {
   readonly appliedIndex: number;
   readonly timeMs: number;
@@ -194,12 +203,16 @@ export interface Meta {
   readonly nextTopicId: number;
   readonly nextIdempotencyNumber: number;
   /**
-   * The tag that identifies this message stream in event ids, or "" until the `genesis` command is applied.
+   * The random suffix of this cluster's event ids, which tells them apart from ids of another cluster or from
+   * before a restore. It is "" until the first leader has chosen it.
    */
   readonly streamTag: string;
   readonly nextSessionNumber: number;
   readonly nextSource: number;
-  /** The tags that identified the message stream before restores, oldest first. */
+  /**
+   * The suffixes that event ids had earlier, oldest first. Each restore from a backup starts a new suffix,
+   * and the old ones are kept so that clients can still resume from old event ids.
+   */
   readonly formerTags: readonly FormerTag[];
   readonly clusterVersion: number;
   readonly lagMs?: number | undefined;

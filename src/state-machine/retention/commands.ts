@@ -6,13 +6,14 @@ export const WHEN_FULL = ["drop", "refuse"] as const;
 export interface RetentionRule {
   readonly filter: string;
   /**
-   * The maximum age of a message, or `Infinity` to keep messages forever. `Infinity` differs from omitting
-   * the age: every message that is deleted to stay within `bytes` then counts as deleted too early.
+   * The maximum age of a message, or `Infinity` to keep messages forever. If an age is set, even `Infinity`,
+   * deleting a younger message to stay within `bytes` is reported as a problem. If the age is omitted, such
+   * deletions are normally expected.
    */
   readonly ageMs?: number | undefined;
   /**
-   * The rule's budget: the maximum bytes on disk for all matching topics together, separate from the node's
-   * own limit.
+   * The maximum bytes on disk for all topics that match the retention rule, taken together. It is separate
+   * from the node's own retention limit.
    */
   readonly bytes?: number | undefined;
   /** The number of most recent messages to keep in each topic. */

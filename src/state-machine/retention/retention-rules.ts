@@ -21,7 +21,10 @@ import { RuleSet } from "./rule-set.js";
 interface Entry {
   readonly number: number;
   readonly rule: RetentionRule;
-  /** The estimated disk usage of the rule's topics. See `BudgetUse` for this and `addedBytes`. */
+  /**
+   * The estimated bytes on disk of the topics under this retention rule. `addedBytes` is a running total of
+   * the bytes published to them.
+   */
   usedBytes: number;
   addedBytes: number;
 }
@@ -55,8 +58,8 @@ export class RetentionRules {
   }
 
   /**
-   * An immutable snapshot of the rules. Each change produces a new set, in which unchanged rules keep their
-   * object identity.
+   * An immutable snapshot of all retention rules. Any change produces a new snapshot. An unchanged rule is
+   * the same object in both, so `===` tells whether a rule has changed.
    */
   get current(): RuleSet {
     this.#current ??= new RuleSet(Array.from(this.#byFilter.values(), ({ rule }) => rule));
@@ -75,8 +78,9 @@ export class RetentionRules {
   }
 
   /**
-   * Returns whether a rule currently rejects publishes because its budget is full. The size of the next
-   * message is ignored, so that a small message cannot overtake a large one that was rejected.
+   * Returns whether a retention rule currently rejects publishes, because its topics have reached its byte
+   * limit. All messages are then rejected, whatever their size. If small ones were still accepted, they would
+   * be stored ahead of an earlier, larger message that has to be retried.
    */
   isRefusing({ filter, whenFull, bytes = 0 }: RetentionRule): boolean {
     return whenFull === "refuse" && (this.#byFilter.get(filter)?.usedBytes ?? 0) >= bytes;
@@ -107,8 +111,8 @@ export class RetentionRules {
   }
 
   /**
-   * Updates a rule's budget usage from the leader's measurement. The measurement is ignored if the rule has
-   * since been removed.
+   * Replaces the estimated disk usage of a retention rule's topics with the leader's measurement, plus the
+   * bytes published since it was taken. Does nothing if the rule has been removed in the meantime.
    */
   measured({ filter, usedBytes, addedBytes }: BudgetUse): void {
     const entry = this.#byFilter.get(filter);

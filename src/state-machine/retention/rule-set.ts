@@ -11,8 +11,9 @@ import type { RetentionRule } from "./commands.js";
  */
 export interface RuleMatch {
   /**
-   * Identifies the `RuleSet` that produced this result. It is a symbol, so that an idle topic does not keep
-   * an old set in memory.
+   * Identifies the version of the retention rules (`RuleSet`) for which this cached lookup is valid. It is a
+   * symbol because a reference to the `RuleSet` would keep outdated rules in memory until the topic's next
+   * lookup.
    */
   readonly set: symbol;
   readonly rule: RetentionRule | undefined;

@@ -69,8 +69,8 @@ export interface OpenSessionCommand {
    */
   readonly identity?: Identity;
   /**
-   * Set if the node has no capacity for another topic, so that no status topic under `$clients/` is created
-   * for this client. Added in cluster version 6.
+   * If set, no topic under `$clients/` is created for this client's connect and disconnect events. The node
+   * sets it when it has no capacity for another topic. Added in cluster version 6.
    */
   readonly withoutTopic?: true;
   /**
@@ -79,10 +79,10 @@ export interface OpenSessionCommand {
    */
   readonly arrivedMs?: number;
   /**
-   * The timestamp of the last log entry that the node had applied when it submitted this CONNECT. If the
-   * leader changes before the commit, the cluster's clock may resume from an earlier time, which makes
-   * `arrivedMs` unreliable. The CONNECT then cannot take over a connection that another node accepted after
-   * `seenMs`.
+   * The timestamp of the last log entry that the node had applied when it submitted this CONNECT. It helps to
+   * keep a delayed CONNECT from taking over a newer connection of the same client. `arrivedMs` normally
+   * decides which is newer, but a new leader may restart the clock from an earlier time, and this timestamp
+   * is then used instead.
    */
   readonly seenMs?: number;
 }
@@ -164,9 +164,11 @@ export interface ReleaseCommand extends OfSession {
  */
 export interface SessionProgress extends OfSession {
   /**
-   * Says which of the session's messages are being acknowledged. 0 means those of its ordinary subscriptions.
-   * Any other value is the id of a shared subscription, or of the delivery of retained messages for one
-   * SUBSCRIBE (`RetainedPass`).
+   * Says which of the session's messages are being acknowledged:
+   *
+   * - 0: those from its ordinary subscriptions.
+   * - The id of a shared subscription: those from that subscription.
+   * - The id of a `RetainedPass`: the retained messages that were sent in response to one SUBSCRIBE.
    */
   readonly source: number;
   /**
@@ -226,8 +228,8 @@ export interface OpenExchange {
   readonly packetId: number;
   readonly qos: 1 | 2;
   /**
-   * The Subscription Identifier that this copy of the message carries: 0 for none, or `null` for the
-   * identifiers of all matching subscriptions.
+   * The Subscription Identifier to send in this PUBLISH packet. 0 means that the packet has none. `null`
+   * means that it has the identifiers of all the client's subscriptions that match the topic.
    */
   readonly subscriptionId: number | null;
   /** Whether the client has sent PUBREC. */

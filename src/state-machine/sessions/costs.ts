@@ -5,7 +5,8 @@ import type { SubscriptionOptions, Will } from "./commands.js";
 
 /**
  * Returns the estimated memory of a will message, in bytes. It includes the topic and retained message that
- * the will may create, because a will cannot be rejected once it is due.
+ * publishing the will may create. That memory must be reserved at CONNECT, because it is too late to reject
+ * the will once the client is gone.
  */
 export function willCost(will: Will | null): number {
   if (will === null) return 0;
@@ -36,8 +37,8 @@ export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[])
   let bytes = 0;
   for (const { filter, share, subscriptionId, within } of subscriptions) {
     bytes += COSTS.subscription + textCost(filter);
-    // Subscriptions with equal options normally share one options object. One with a Subscription Identifier
-    // or with filters restricted by permissions rarely can, so count an object of its own.
+    // Subscriptions with equal options share one options object. A Subscription Identifier or a list of
+    // permitted filters (`within`) usually makes the options unique, so add the memory of a separate object.
     if (subscriptionId !== 0 || within !== undefined) bytes += COSTS.subscription;
     if (share !== "") bytes += COSTS.member + textCost(share);
     if (within !== undefined) for (const part of within) bytes += textCost(part);
@@ -51,8 +52,9 @@ export function passCost({
   readonly subscriptions: readonly Pick<SubscriptionOptions, "filter" | "within">[];
 }): number {
   let bytes = COSTS.pass;
-  // Count the text of a long topic filter here too. If a client subscribes to it repeatedly, each SUBSCRIBE
-  // starts a delivery of retained messages that keeps its own copy of the text.
+  // Count the text of each topic filter, even though the subscription already counts it. Every SUBSCRIBE
+  // keeps its own copy until its retained messages are delivered, so repeating a SUBSCRIBE with a long filter
+  // uses more memory each time.
   for (const { filter, within } of subscriptions) {
     bytes += Math.max(COSTS.passFilter, textCost(filter));
     if (within !== undefined) for (const part of within) bytes += textCost(part);

@@ -32,8 +32,9 @@ export class DeliveryProgress implements DeliveryState {
   }
 
   /**
-   * The stream position up to which acknowledgements need not be tracked individually in `done` and
-   * `received`. Every message up to here is either delivered or in the session's list of in-flight messages.
+   * The stream position up to which the state of every message is known without the lists `done` and
+   * `received`. Each such message is either fully delivered or listed in `Session.inflight`, so those two
+   * lists hold only later positions.
    */
   protected get floor(): number {
     return Math.max(this.through, this.inflightThrough);
@@ -102,13 +103,14 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
   }
 
   /**
-   * Records that the retained message at stream position `position` was replaced or deleted while it was due
-   * to be sent to the client at QoS 2. The client may already have it and still need a PUBREL. Returns
-   * whether anything was recorded.
+   * Records that the retained QoS 2 message at stream position `position` was replaced or deleted before the
+   * client acknowledged it. If the message was already sent, its QoS 2 handshake must still be completed.
+   * Returns false if nothing had to be recorded.
    */
   lose(position: number): boolean {
-    // When stored messages are being replayed, there is no need to remember a deleted retained message. Every
-    // unacknowledged message of a replay is already in the session's list of in-flight messages.
+    // Record nothing if this subscription also replays older stored messages. A replay lists every sent,
+    // unacknowledged message in `Session.inflight`, which is enough to complete the QoS 2 handshake for a
+    // deleted message.
     if (this.historyAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;

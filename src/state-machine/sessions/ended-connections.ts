@@ -18,13 +18,14 @@ import { corruptStateError, openRecord, RECORD_VERSION, type StateRecord } from 
 export const ENDED_CONNECTIONS_PREFIX = "l/";
 
 /**
- * How long a closed connection is remembered. It is longer than a publish can be in transit: a partitioned
- * node accepts publishes only for a few seconds, and each has a deadline.
+ * How long a closed connection is remembered, so that its last publishes can still be applied if they reach
+ * the Raft log late. None can arrive later than this: a partitioned node stops accepting publishes within
+ * seconds, and each accepted publish has a deadline.
  */
 const REMEMBERED_MS = 20_000;
 /**
- * The maximum number of closed connections remembered per client id. It is needed because two devices with
- * the same client id disconnect each other endlessly.
+ * The maximum number of closed connections remembered per client id. Two devices with the same client id keep
+ * disconnecting each other, and would otherwise fill memory with closed connections.
  */
 const CONNECTIONS_PER_CLIENT_MAX = 16;
 
@@ -41,7 +42,10 @@ interface Connection {
 interface Ended extends Connection {
   /** When this closed connection is forgotten, on the cluster's replicated clock, or 0 once it has been. */
   dueMs: number;
-  /** The topic of the connection's will message, or "" until that message is published. */
+  /**
+   * The topic to which this closed connection's will message was published, or "" if none has been. A late
+   * publish from the connection to that topic is rejected, so that it cannot follow the will.
+   */
   willTopic: string;
 }
 
@@ -81,8 +85,9 @@ export class EndedConnections {
   }
 
   /**
-   * Returns the closed connection if a late publish from it may still be applied. A publish to the topic of
-   * its already published will message may not.
+   * Decides whether to accept a publish that reached the Raft log after its connection was closed. If so, it
+   * returns that connection. It returns `undefined` if the connection is no longer remembered, or if its will
+   * was already published to `topic`, because the will must come last.
    */
   latePublisher(session: number, epoch: number, topic: string): Connection | undefined {
     const ended = this.#byKey.get(keyOf(session, epoch));
@@ -90,8 +95,8 @@ export class EndedConnections {
   }
 
   /**
-   * Records that a connection has published. The client's earlier connections are forgotten, so that their
-   * late publishes are rejected.
+   * Records that a client has published on `connection`. From now on, publishes that are still in transit
+   * from the client's earlier connections are rejected, because they would be stored out of order.
    */
   recordPublish(connection: Connection): void {
     const earlier = this.#byClient.size === 0 ? undefined : this.#byClient.get(connection.clientId);

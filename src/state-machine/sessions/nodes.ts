@@ -1,7 +1,9 @@
 /**
- * Holds the replicated state of each node: its current incarnation, MQTT address and connections (`Nodes`),
- * and its last applied proposal (`Origins`). A member counts as up until a command declares it down. Edges
- * are numerous and short-lived, so they are stored only from their registration until they are declared down.
+ * Holds the replicated information about each node. `Nodes` has its restart count, MQTT address and client
+ * connections. `Origins` has its last applied Raft proposal.
+ *
+ * A Raft member counts as up until a command declares it down. Edge nodes, which serve clients without being
+ * members, come and go in large numbers, so their entries are deleted when they are declared down.
  */
 import { type Applied, isEdge, type SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
@@ -175,7 +177,8 @@ export class Origins {
   }
 
   /**
-   * Returns the incarnation and sequence number of a node's last applied proposal, or zeros if there is none.
+   * Identifies the last applied Raft proposal from the node `origin`, by the node's restart count and the
+   * proposal's sequence number. Both are 0 if there is none.
    */
   lastOf(origin: string): OriginRecord {
     return this.#byName.get(origin) ?? NEVER;

@@ -1,7 +1,7 @@
 /**
- * Tracks the unfinished deliveries of retained messages (passes) of all sessions. A pass must be notified
- * when a retained message is removed, because its client may have received that message and still be waiting
- * for PUBREL.
+ * Tracks, for all sessions, each SUBSCRIBE whose retained messages are still being delivered. When a retained
+ * QoS 2 message is deleted, these deliveries are told about it. The message may already have been sent, and
+ * its QoS 2 handshake must then still be completed.
  */
 import { firstIndex } from "../../../common/search.js";
 import { limits } from "../../base/limits/limits.js";
@@ -53,8 +53,8 @@ export class OpenPasses {
   }
 
   /**
-   * Removes unsubscribed filters from the session's unfinished replays of history. A later subscription to
-   * the same filter would otherwise receive the rest of the old replay too.
+   * Stops replaying stored messages to a session for the topic filters that it has unsubscribed from.
+   * Otherwise the old replay would continue if the client subscribed to the same filter again.
    */
   unsubscribe(session: SessionState, filters: ReadonlySet<string>): void {
     for (const pass of session.passes) {
@@ -92,8 +92,8 @@ export class OpenPasses {
     if (message.qos < 2) return;
     const passes = this.#oldestFirst;
     /**
-     * The sessions that already remember the maximum number of deleted, unacknowledged retained messages. The
-     * loop records nothing more for them.
+     * Each session lists the retained QoS 2 messages that were deleted before its client acknowledged them.
+     * These are the sessions whose list turned out to be full, which the loop below then skips.
      */
     const full = new Set<SessionState>();
     for (let i = firstIndex(passes, ({ pass }) => pass.asOf >= message.position); i < passes.length; i += 1) {
@@ -125,12 +125,12 @@ export class OpenPasses {
 }
 
 /**
- * Enforces the limit (`unsettledMax`) on how many deleted, unacknowledged retained messages a session
- * remembers, by dropping the last one. Returns the delivery that it belonged to, or `null` if nothing was
- * dropped.
+ * Limits a session's list of retained QoS 2 messages that were deleted before the client acknowledged them.
+ * If it has more than `unsettledMax` entries, the last is dropped. Returns the element of `passes` that held
+ * that entry, or `null` if nothing was dropped.
  *
- * The client cannot have received the dropped message: messages are sent in order, and a connection never has
- * more than `unsettledMax` unacknowledged ones.
+ * This is safe, because the dropped message cannot have been sent yet. Messages are sent in order, and at
+ * most `unsettledMax` are unacknowledged at a time.
  */
 function forgetBeyond({ passes }: SessionState): PassProgress | null {
   let count = 0;

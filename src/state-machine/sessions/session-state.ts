@@ -1,6 +1,6 @@
 /**
- * The mutable state of one session. Most sessions are idle, so empty fields share constants. Every change
- * must be followed by `Sessions.touch`.
+ * The mutable state of one MQTT session. To save memory, all sessions share the same constants for empty
+ * lists and sets. Call `Sessions.touch` after every change, so that the change is saved to disk.
  */
 import { type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
 import { ownedCopy } from "../../base/codec/owned-copy.js";

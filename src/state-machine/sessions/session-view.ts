@@ -29,9 +29,9 @@ export interface DeliveryState {
    */
   readonly through: number;
   /**
-   * A cumulative acknowledgement with exceptions. All messages up to this stream position have been
-   * delivered, except those that `Session.inflight` lists as unacknowledged. It is 0 unless it reaches
-   * further than `through`, which allows no exceptions.
+   * All messages up to this stream position have been delivered, except those that `Session.inflight` lists
+   * as unacknowledged. For example, if only message 7 of the first 10 is unacknowledged, this is 10 and
+   * `through` is 6. It is 0 whenever it would not be greater than `through`.
    */
   readonly inflightThrough: number;
   /**
@@ -81,8 +81,8 @@ export interface SharedMembership {
   /** The id of the shared subscription. */
   readonly source: number;
   /**
-   * The maximum number of unacknowledged QoS 1 and 2 messages for this member, or `Infinity` if only the
-   * general per-member limit applies.
+   * The maximum number of unacknowledged QoS 1 and 2 messages that the shared subscription may assign to this
+   * session. `Infinity` means that only the broker's fixed limit for every subscriber applies.
    */
   readonly window: number;
 }
@@ -146,8 +146,9 @@ export interface Session {
   /** The newest stream position when the last connection ended. */
   readonly closedAt: number;
   /**
-   * The stream position up to which messages may already have been sent, so that they need the DUP flag at
-   * QoS 1 and 2. It is set to the newest position if the exact value is unknown, as after a node failure.
+   * Messages up to this stream position may already have been sent to the client, so at QoS 1 and 2 they are
+   * resent with the DUP flag. If it is unknown what was sent, as after a node failure, this is set to the
+   * newest position in the stream.
    */
   readonly sentThrough: number;
   /** The packet identifiers of the client's QoS 2 publishes for which no PUBREL has arrived yet. */

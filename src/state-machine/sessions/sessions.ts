@@ -1,6 +1,6 @@
 /**
- * The sessions by number and by client id, with their deadlines. Numbers are never reused, so a command for
- * an ended session cannot reach a new one.
+ * Holds all MQTT sessions, indexed by session id and by client id, with their timers for expiry and will
+ * delay. Session ids are never reused, so a late command for an ended session cannot affect a new one.
  */
 
 import { firstIndex } from "../../../common/search.js";
@@ -70,7 +70,9 @@ export class Sessions {
     return this.#memoryBytes;
   }
 
-  /** The number that the next session gets; set once, after the sessions are loaded. */
+  /**
+   * The id that the next new session gets. The setter is used only to restore it when the state is loaded.
+   */
   get nextNumber(): number {
     return this.#nextNumber;
   }
@@ -103,7 +105,10 @@ export class Sessions {
     return page;
   }
 
-  /** Creates a session. No other session may have this client id. */
+  /**
+   * Creates an MQTT session. No other session may have this client id. Messages up to stream position
+   * `through` count as already delivered to it.
+   */
   create(clientId: string, isPersistent: boolean, createdAtMs: number, through: number): SessionState {
     const session = new SessionState(this.#nextNumber, clientId, isPersistent, createdAtMs, through);
     this.#nextNumber += 1;
@@ -193,7 +198,11 @@ export class Sessions {
     return this.#due.take(nowMs);
   }
 
-  /** Marks records for the next checkpoint: `CHANGED_SESSION`, `CHANGED_PROGRESS` or both. */
+  /**
+   * Marks a session as changed, so that it is written the next time the state is saved to disk. `what` says
+   * which part changed: the session itself (`CHANGED_SESSION`), its acknowledgements (`CHANGED_PROGRESS`) or
+   * both.
+   */
   touch(session: SessionState, what: number): void {
     if ((session.marks & (CHANGED_SESSION | CHANGED_PROGRESS)) === 0) this.#changed.push(session);
     session.marks |= what;

@@ -48,8 +48,8 @@ export class SharedBacklog {
   }
 
   /**
-   * The id for the next chunk of the shared subscription's message queue, which is stored in chunks. When the
-   * state is loaded, it is set once, before the chunks are.
+   * A shared subscription's message queue is stored in numbered chunks, and this is the number for the next
+   * new chunk. When loading the state, set it before loading the chunks.
    */
   get nextChunk(): number {
     return this.#nextChunk;
@@ -138,8 +138,8 @@ export class SharedBacklog {
   }
 
   /**
-   * Inserts a message before the end of the backlog. It searches from the front, where messages returned by a
-   * subscriber usually belong.
+   * Inserts a message into the shared subscription's queue in order of stream position. Such a message was
+   * taken back from a subscriber and is usually among the oldest, so the search starts at the front.
    */
   #insert(item: UnassignedMessage): void {
     const at = this.#chunks.findIndex((chunk) => lastPosition(chunk) > item.position);

@@ -39,8 +39,9 @@ export interface SharedTally {
   readonly backlogMax: number;
   readonly waitingMax: number;
   /**
-   * Returns whether the message limits that all shared subscriptions have in common restrict the
-   * subscriptions with the most messages first. They do from cluster version 7.
+   * Returns whether the overall message limits for shared subscriptions are enforced fairly, as they are from
+   * cluster version 7. When such a limit is reached, the subscriptions with the most messages are then
+   * restricted first, so that they cannot starve the others.
    */
   readonly isFair: () => boolean;
   /**
@@ -56,8 +57,9 @@ export interface SharedTally {
    */
   lost: number;
   /**
-   * The number of QoS 1 and 2 messages dropped because their session or the last subscription ended
-   * (MQTT-4.8.2-5).
+   * The number of QoS 1 and 2 messages that shared subscriptions dropped because a subscriber left. Either
+   * the session that a message was assigned to ended (MQTT-4.8.2-5), or the last subscriber left while the
+   * message was queued.
    */
   ended: number;
   /**
@@ -76,7 +78,10 @@ export class SharedGroup {
   readonly #tally: SharedTally;
   readonly #members = new Map<number, SharedMember>();
   #subscribers = 0;
-  /** The number of subscribers with a QoS above 0. Messages are queued only if there is at least one. */
+  /**
+   * The number of this shared subscription's subscribers with QoS 1 or 2. If it is 0, a message that no
+   * subscriber can take immediately is dropped instead of queued.
+   */
   #acknowledging = 0;
   /** The numbers of the sessions whose member record the next checkpoint must update. */
   readonly #changedMembers = new Set<number>();
@@ -100,7 +105,10 @@ export class SharedGroup {
     return this.#members.size === 0;
   }
 
-  /** The user who is charged for the backlog, which is the user of the oldest member session. */
+  /**
+   * The user against whose quota this shared subscription's queued messages count. It is the user of the
+   * subscriber with the oldest session.
+   */
   get user(): string {
     let oldest: SessionState | undefined;
     for (const { session } of this.#members.values())
@@ -147,8 +155,9 @@ export class SharedGroup {
   }
 
   /**
-   * Assigns backlog messages to the last subscriber before it unsubscribes, because the backlog is dropped
-   * afterwards. It ignores the subscriber's flow control window, but not the per-member limit.
+   * Hands queued messages to the shared subscription's last subscriber just before it unsubscribes, because
+   * the queue is discarded afterwards. The subscriber's own limit on unacknowledged messages is lifted for
+   * this. The broker's limit for every subscriber (`outstandingMax`) still applies.
    */
   fillLast(member: SharedMember, head: number, effects: EffectList): void {
     if (!member.isSubscribed || this.#subscribers > 1 || member.window === NO_WINDOW) return;
@@ -157,8 +166,8 @@ export class SharedGroup {
   }
 
   /**
-   * Updates a member's place in the round robin. A member takes part while it is subscribed, is connected and
-   * has capacity for more messages.
+   * Adds a subscriber to the shared subscription's round robin, or removes it. It takes part while it is
+   * subscribed, is connected, and is below its limit on unacknowledged messages.
    */
   updateTurn(member: SharedMember): void {
     const { qos, isSubscribed, session, window } = member;
@@ -181,8 +190,9 @@ export class SharedGroup {
   }
 
   /**
-   * Moves a member's unacknowledged QoS 1 messages back to the backlog, if any subscriber is left. QoS 2
-   * messages stay with the member (MQTT-4.8.2-4).
+   * Returns a subscriber's unacknowledged QoS 1 messages to the shared subscription's queue, so that others
+   * can receive them. Does nothing if no subscriber is left. QoS 2 messages must not go to another subscriber
+   * (MQTT-4.8.2-4), so they stay.
    */
   releaseAll(member: SharedMember): void {
     if (!this.hasSubscribers) return;
@@ -224,7 +234,10 @@ export class SharedGroup {
     else this.#wait({ ...item, qos });
   }
 
-  /** Assigns messages from the backlog for as long as a subscriber has capacity. */
+  /**
+   * Assigns the shared subscription's queued messages to its subscribers, oldest first, until the queue is
+   * empty or no subscriber can take more. `head` is the position of the newest message in the stream.
+   */
   drain(head: number, effects: EffectList): void {
     for (let item = this.backlog.first; item !== undefined; item = this.backlog.first) {
       if (!this.#give(item, head, this.#acknowledging > 0, effects)) return;
@@ -293,8 +306,8 @@ export class SharedGroup {
 
   /**
    * Assigns a message to the shared subscription's next subscriber in round-robin order, or returns false if
-   * none can accept it. With `acknowledges`, subscribers with QoS 0 are skipped. `asOf` is the position of
-   * the newest message in the stream.
+   * none can accept it. If `acknowledges` is true, only subscribers with QoS 1 or 2 are considered. `asOf` is
+   * the newest stream position, which is stored to record when the assignment happened.
    */
   #give(
     item: Omit<UnassignedMessage, "qos"> & { readonly qos: 0 | 1 | 2 },
@@ -355,8 +368,8 @@ export class SharedGroup {
   }
 
   /**
-   * Adds a message to the backlog. If a limit is reached, the oldest waiting message is dropped, as with
-   * retention.
+   * Queues a message until a subscriber of the shared subscription can take it. If the queue is full, its
+   * oldest message is dropped to make space.
    */
   #wait(item: UnassignedMessage): void {
     const tally = this.#tally;
@@ -380,7 +393,7 @@ export class SharedGroup {
     this.updateTurn(member);
   }
 
-  /** Drops the backlog if the last subscriber has left. */
+  /** Discards the shared subscription's queued messages if its last subscriber has left. */
   #afterLeave(): void {
     if (this.hasSubscribers) return;
     this.#tally.waiting -= this.backlog.size;

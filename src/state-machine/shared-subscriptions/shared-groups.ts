@@ -1,7 +1,7 @@
 /**
- * Manages all shared subscriptions (groups): it routes messages to them and tracks which sessions are
- * members. Backlogs are assigned at the end of each batch of commands, so that a member is not given messages
- * just before it leaves.
+ * Manages all MQTT shared subscriptions: it routes messages to them and tracks their subscribers. Queued
+ * messages are handed out at the end of each batch of commands, so that they do not go to a subscriber that
+ * disconnects later in the same batch.
  */
 
 import { maxMinFairCap } from "../../base/limits/limits.js";
@@ -56,8 +56,8 @@ export class SharedGroups {
   readonly #byTopic = new Map<number, readonly SharedGroup[]>();
   readonly #changed = new Set<SharedGroup>();
   /**
-   * The shared subscriptions in which a member may have gained capacity, so that backlog messages can be
-   * assigned.
+   * The shared subscriptions in which a subscriber may now be able to take more messages. Their queued
+   * messages are handed out at the end of the current batch of commands.
    */
   readonly #toDrain = new Set<SharedGroup>();
   /**
@@ -72,8 +72,9 @@ export class SharedGroups {
   #wasFull = false;
 
   /**
-   * `takeNumber` allocates the id of each new shared subscription. Acknowledgements refer to deliveries of
-   * retained messages by the same kind of id, so the two must never collide.
+   * `takeNumber` allocates the id of each new shared subscription. It must use the same counter as the ids
+   * for deliveries of retained messages, because an acknowledgement names either one in the same field
+   * (`source`).
    */
   constructor(ceilings: SharedGroupLimits, takeNumber: () => number, clusterVersion: () => number) {
     this.#tally = {
@@ -139,8 +140,8 @@ export class SharedGroups {
   }
 
   /**
-   * If the session is the last subscriber of a shared subscription, assigns it queued messages, which would
-   * be dropped once it leaves. Call it before applying an UNSUBSCRIBE.
+   * Call this before a session unsubscribes from a shared subscription. If the session is the last
+   * subscriber, it is handed the queued messages now, because the queue is discarded once it has left.
    */
   beforeLeave(
     session: SessionState,
@@ -162,8 +163,9 @@ export class SharedGroups {
   }
 
   /**
-   * Reassigns a session's QoS 1 messages from the shared subscriptions that it may no longer read. Returns
-   * whether it is a member of any such subscription.
+   * Handles a session's loss of permission to read shared subscriptions. For each one whose filter fails
+   * `mayRead`, the session's unacknowledged QoS 1 messages are queued again for other subscribers. Returns
+   * whether there was any such subscription.
    */
   takeBack(session: SessionState, mayRead: (filter: string) => boolean): boolean {
     const lost = this.#membersOf(session).filter(({ group }) => !mayRead(group.filter));
@@ -216,8 +218,9 @@ export class SharedGroups {
   }
 
   /**
-   * Applies a subscriber's acknowledgements and flow control updates. Positions that are not assigned to it
-   * are ignored.
+   * Applies a session's acknowledgements for the shared subscription with the id `source`, and any new limit
+   * on its unacknowledged messages (`window`). Acknowledgements of messages that are not assigned to the
+   * session are ignored.
    */
   progress(session: SessionState, { source, received, done, window, begun }: SessionProgress): void {
     const group = this.#byNumber.get(source);
@@ -231,8 +234,9 @@ export class SharedGroups {
   }
 
   /**
-   * Takes messages back from disconnected subscribers and assigns the backlogs. It runs at the end of each
-   * batch of commands.
+   * Runs at the end of each batch of commands. It returns the unacknowledged QoS 1 messages of disconnected
+   * subscribers to their shared subscriptions' queues. It then hands queued messages to the subscribers that
+   * can take them.
    */
   settle(head: number, effects: EffectList): void {
     if (this.#left.size + this.#toDrain.size === 0 && !this.#wasFull) return;
@@ -249,8 +253,8 @@ export class SharedGroups {
     if (this.#wasFull && held < heldMax) {
       for (const group of this.#byNumber.values()) if (group.backlog.size > 0) this.#toDrain.add(group);
     }
-    // Process the shared subscriptions in the same order on every node, because the first may use up the
-    // remaining global capacity.
+    // Sort the shared subscriptions by id, so that every node processes them in the same order. They share
+    // one limit on unacknowledged messages, so the order decides which of them get to hand out messages.
     const waiting = [...this.#toDrain].filter(({ backlog }) => backlog.size > 0);
     for (const group of waiting.sort((a, b) => a.number - b.number)) {
       this.#changed.add(group);
@@ -290,8 +294,8 @@ export class SharedGroups {
   }
 
   /**
-   * Registers a shared subscription, or returns false if it is a duplicate. They must be loaded in order of
-   * their numbers, before their members and backlogs.
+   * Registers a shared subscription that was loaded from disk, or returns false if it is a duplicate. Load
+   * shared subscriptions in order of id, and before their subscribers and queued messages.
    */
   loadGroup(group: SharedGroup): boolean {
     const key = keyOf(group.share, group.filter);

@@ -16,7 +16,10 @@ export class SharedMember implements HoldingMembership {
   /** Whether the member is still subscribed. An unsubscribed member gets no new messages. */
   isSubscribed = false;
   window = NO_WINDOW;
-  /** Whether the member's record is already queued for the next checkpoint. */
+  /**
+   * Whether this subscriber is already on the list of those to write the next time the state is saved to
+   * disk.
+   */
   isChanged = false;
   /** The assigned messages that await PUBACK or PUBREC, keyed by position, in order of assignment. */
   readonly #sent = new Map<number, HeldItem>();
@@ -66,7 +69,10 @@ export class SharedMember implements HoldingMembership {
     return true;
   }
 
-  /** Removes a completed delivery. Returns whether the message was assigned to this member. */
+  /**
+   * Forgets the message at stream position `position`, which this subscriber has fully acknowledged. Returns
+   * false if the message was not assigned to this subscriber.
+   */
   drop(position: number): boolean {
     return this.#sent.delete(position) || this.#received.delete(position);
   }
@@ -142,8 +148,8 @@ export class SharedRing {
    */
   #acknowledging = 0;
   /**
-   * The members whose flow control window is full. They can still receive QoS 0 messages, which flow control
-   * does not count (MQTT 5.0, 4.9).
+   * The shared subscription's subscribers that have reached their limit on unacknowledged messages. They can
+   * still receive QoS 0 messages, to which that limit does not apply (MQTT 5.0, 4.9).
    */
   readonly #busy: SharedMember[] = [];
 
@@ -160,7 +166,8 @@ export class SharedRing {
   }
 
   /**
-   * Returns the next member in the round robin. If `acknowledges` is true, members with QoS 0 are skipped.
+   * Chooses the shared subscription's next subscriber in round-robin order. If `acknowledges` is true, only
+   * subscribers with QoS 1 or 2 are considered.
    */
   next(acknowledges: boolean): SharedMember | undefined {
     const members = this.#members;

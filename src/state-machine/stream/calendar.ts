@@ -33,8 +33,9 @@ interface Era {
 }
 
 /**
- * A period between outages or wall-clock corrections (an `Era`), with its dates adjusted for all corrections
- * that were made later.
+ * One row of the table that converts stored timestamps to wall-clock dates. It covers a period without
+ * outages or clock corrections, in which the date is the timestamp plus `offsetMs`. That offset takes later
+ * corrections of the wall clock into account.
  */
 interface Placed {
   readonly fromMs: number;
@@ -76,9 +77,9 @@ const ERAS_KEPT = 16;
  */
 const CLOCKS_AGREE_MS = 2_000;
 /**
- * If the wall clock jumps back and later forward by at least this fraction of that amount, the second jump
- * counts as undoing the first. It can be smaller than the first if the clock was fast to begin with, or is
- * set only roughly.
+ * A forward jump of the wall clock counts as undoing an earlier backward jump if it is at least this fraction
+ * of that jump's size. The two need not be equal, because the clock may have been fast to begin with, or may
+ * have been reset only roughly.
  */
 export const UNDO_JUMP_RATIO = 0.9;
 const FIRST: Era = { fromMs: 0, idleMs: 0, offsetMs: 0 };
@@ -130,9 +131,11 @@ export class Calendar {
   }
 
   /**
-   * Returns the timestamp before which messages are older than `ageMs`. A message must be that old both on
-   * the cluster's replicated clock and by wall-clock date, because either can overstate its age. Dates do so
-   * after the wall clock is set forward. The replicated clock does so if the wall clock was ahead at startup.
+   * Returns the timestamp before which messages are older than `ageMs`. A message must be that old by two
+   * measures, because each alone can make it seem too old:
+   *
+   * - Wall-clock dates, which jump when the wall clock is set forward.
+   * - The cluster's replicated clock, which jumps too far if the wall clock is ahead when the cluster starts.
    */
   cutoffOf(nowMs: number, ageMs: number): number {
     return Math.min(nowMs - ageMs, this.logTimeOf(this.dateOf(nowMs) - ageMs));
@@ -164,9 +167,9 @@ export class Calendar {
   }
 
   /**
-   * Notes that the cluster's replicated clock moved from `fromMs` to `toMs`. A long gap is an outage, and
-   * starts a new period in the history that converts timestamps to dates. The first call also starts a
-   * period, so that dates can be corrected even if the wall clock was wrong from the beginning.
+   * Notes that the cluster's replicated clock moved from `fromMs` to `toMs`. A long gap means that the
+   * cluster was down, so the start of a new period of uptime is recorded. The very first call records one
+   * too. If the wall clock later turns out to have been wrong, message dates are corrected period by period.
    */
   advance(fromMs: number, toMs: number): void {
     const idleMs = toMs - fromMs;
@@ -196,7 +199,7 @@ export class Calendar {
     out.put(KEY);
   }
 
-  /** Loads the calendar's record, or returns false for any other record. See `Loader.take`. */
+  /** Loads the stored history of outages and wall-clock corrections. Returns false for any other record. */
   take({ key, value }: StateRecord): boolean {
     if (key !== KEY) return false;
     const reader = openRecord(value, RECORD_VERSION);
@@ -236,9 +239,11 @@ export function readOffset(reader: ByteReader): number {
 
 /**
  * Builds the table that converts stored timestamps to wall-clock dates. `eras` are the periods between
- * outages and clock corrections. If the clock was set back, two periods claim the same dates, and the overlap
- * is resolved by trusting the current clock. Each call starts from the originally recorded dates, so a wrong
- * clock shifts history only while it is wrong.
+ * outages and clock corrections.
+ *
+ * If the wall clock was set back, two periods cover the same dates. The current clock is assumed to be right,
+ * and past periods are shifted to remove the overlap. `eras` is never modified, so if the current clock is
+ * itself corrected later, the next call undoes the shift.
  */
 function place(eras: readonly Era[]): Placed[] {
   const placed = eras.map(({ fromMs, offsetMs }, at) => {
@@ -249,8 +254,9 @@ function place(eras: readonly Era[]): Placed[] {
   const newestFirst = placed.toReversed();
   newestFirst.reduce((next, era, at) => {
     let overlapMs = endOf(era) - startOf(next);
-    // This period's dates overlap those of the next, so move later periods forward if their wall clock was
-    // behind. Repeat while an overlap is left, because the clock may have been corrected in several steps.
+    // The wall clock was set back after this period, so the next period's dates overlap this one's. If
+    // setting it back was a mistake that was later undone, move the wrongly dated periods forward. Repeat
+    // while an overlap is left, because the mistake may have been undone in several steps.
     while (overlapMs > 0) {
       const behind = erasBehind(newestFirst, at, overlapMs);
       if (behind === null) break;
@@ -270,12 +276,15 @@ function place(eras: readonly Era[]): Placed[] {
 }
 
 /**
- * Detects that the wall clock was wrongly set back and later put right. The clock jumped back by `overlapMs`
- * after the period at index `at`. Returns the following periods that ran with the wrong clock and how far to
- * move their dates forward, or `null` unless both of these hold:
+ * Finds the periods of cluster uptime during which the wall clock was wrongly behind. The clock jumped back
+ * by `overlapMs` at the end of `newestFirst[at]`. That jump counts as a mistake if both of these hold:
  *
- * - A later forward jump left a gap in the dates into which they can move.
- * - They lasted less time than the earlier periods whose dates they overlap.
+ * - The clock later jumped forward by about as much or more.
+ * - The cluster ran for less time between the two jumps than it had already run on the dates that the first
+ *   jump went back over.
+ *
+ * Returns the periods between the jumps and how far to move their dates forward, or `null` if it was no
+ * mistake.
  */
 function erasBehind(
   newestFirst: readonly Placed[],
@@ -285,8 +294,9 @@ function erasBehind(
   const eras = [] as Placed[];
   const [first] = newestFirst.slice(at - 1, at);
   let leftMs = 0;
-  // Add up how long the cluster had already run at dates later than the one to which the wall clock was set
-  // back. Check every earlier period: one in between may add nothing because its own clock was behind too.
+  // The wall clock was set back, say from 12:00 to 09:00. Add up how long the cluster had run with its clock
+  // past 09:00. Do not stop at the first earlier period that is dated before 09:00, because its clock may
+  // have been wrong too.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {

@@ -1,22 +1,26 @@
-/** Defines the commands that affect the whole message stream: its tag, its time and the cluster version. */
+/**
+ * Defines the commands that affect the whole cluster. They set the suffix of event ids, advance or correct
+ * the replicated clock, and raise the cluster version.
+ */
 
 /**
- * Sets the tag that identifies the message stream in event ids. Once a tag is set, the command has an effect
- * only if `renews` names that tag.
+ * Sets the random suffix (`streamTag`) that distinguishes this cluster's event ids from those of any other.
+ * If a suffix is already set, the command replaces it only if `renews` equals that suffix.
  */
 export interface GenesisCommand {
   readonly kind: "genesis";
   /** The new stream tag: four characters from [a-z0-9] that become part of every event id. */
   readonly streamTag: string;
   /**
-   * Set when a node starts from an older copy of its data directory, and so needs a new tag for its event
-   * ids. It names the old tag, and the command has no effect unless that tag is still in use.
+   * The event id suffix to replace. The command is ignored unless this is the current suffix. A node that
+   * starts from an older copy of its data reuses message positions, so it needs a new suffix to keep event
+   * ids unique.
    */
   readonly renews?: string;
   /**
-   * The position of the newest message in the restored backup. Event ids keep the old tag up to this
-   * position. Later messages get the new tag, including delayed messages that were published between startup
-   * and this command. Added in cluster version 7.
+   * The position of the newest message in the restored backup. Messages up to here keep the old suffix in
+   * their event ids. All later ones get the new suffix, even those published before this command, such as
+   * delayed messages that were due at startup. Added in cluster version 7.
    */
   readonly through?: number;
 }

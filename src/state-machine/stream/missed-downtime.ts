@@ -1,10 +1,12 @@
 /**
- * Tracks outages that the cluster noticed only after it had restarted, because the nodes' wall clocks had
- * stopped too. Moving the cluster's replicated clock forward at that point would cut short the timers started
- * since the restart. The timers from before the outage are shortened instead.
+ * Tracks outages whose length the cluster learned only some time after restarting, because the nodes' wall
+ * clocks stood still while they were off.
  *
- * Stored messages are not rewritten; `current` adjusts their expiry when they are read. Added in cluster
- * version 9. The state record is:
+ * Timers from before such an outage must count the missed time, but timers started since the restart must
+ * not. The cluster's clock therefore stays as it is, and the older timers are shortened. Stored messages are
+ * not rewritten; `current` shortens their expiry when they are read.
+ *
+ * Added in cluster version 9. The state record is:
  *
  *     downtime   count (stoppedMs lengthMs)...
  */

@@ -47,9 +47,9 @@ export interface PublishCommand {
   /** Number of the session that publishes, for No Local (MQTT 5.0, 3.8.3.1); 0 without a session. */
   readonly publisher: number;
   /**
-   * Says which of the MQTT session's successive connections sent this publish. It keeps a publish that was
-   * slow to commit from being stored after those of the client's next connection. It is encoded only if the
-   * batch of commands has a deadline.
+   * Says which of the MQTT session's successive connections sent this publish. If the client has since
+   * reconnected and published again, this publish is rejected, so that the client's messages stay in order.
+   * The field is written to the Raft log only if its batch of commands has a deadline.
    */
   readonly epoch?: number | undefined;
   /**
@@ -85,11 +85,11 @@ export interface UpdateTopicCommand {
 export interface DeleteTopicCommand {
   readonly kind: "delete-topic";
   /**
-   * The name of the topic to delete.
+   * The name of the topic to delete. Dead letters that were made from its messages are erased too.
    *
-   * If the topic does not exist, the command fails. It still erases the dead letters that came from a topic
-   * of this name, which may have been removed automatically when it became empty. A prefix followed by
-   * `ANY_SUFFIX` erases them for all such topics with that prefix.
+   * Dead letters can outlive their topic, because an empty topic is removed automatically. They are therefore
+   * erased even if the topic does not exist, although the command then reports a failure. A name that ends in
+   * `ANY_SUFFIX` erases the dead letters of all removed topics with that prefix.
    */
   readonly topic: string;
 }
@@ -101,8 +101,8 @@ export interface EmptyTopic {
 }
 
 /**
- * Removes topics that have no stored messages left. A topic stays if it has other state or has received a
- * message in the meantime.
+ * Removes auto-created topics whose messages have all been deleted by retention. A listed topic is kept if it
+ * is still in use, for example by a retained message, or has received a message since the list was made.
  */
 export interface EndTopicsCommand {
   readonly kind: "end-topics";

@@ -1,7 +1,9 @@
 /**
- * Remembers topics that were removed long ago for being empty, as a hash of the name and the position of the
- * last message. (`PastTopics` keeps the recent ones by name.) A client that asks for a nonexistent topic can
- * thus learn whether its messages are gone or yet to come. Added in cluster version 7. The state records are:
+ * Remembers topics that were removed long ago for being empty. When a client reads a topic that does not
+ * exist, this tells whether the topic once had messages or never had any. Only a hash of the name and the
+ * position of the last message are kept; `PastTopics` keeps recently removed topics by name.
+ *
+ * Added in cluster version 7. The state records are:
  *
  *     f/<bucket>   (hash position)...   in 4 and 6 bytes, the oldest first
  */
@@ -18,8 +20,8 @@ import {
 } from "../records/records.js";
 
 /**
- * The number of hash buckets. Together they hold about the last million topic names in 10 MiB, with a false
- * positive rate of 1 in 16 million.
+ * The number of buckets in the hash table of removed topics' names. The table holds about the last million
+ * names in 10 MiB. It stores only hashes, so 1 in 16 million unknown names is mistaken for a removed topic.
  */
 const BUCKETS = 4_096;
 const NAMES_PER_BUCKET_MAX = 256;

@@ -18,8 +18,9 @@ import { encodeIdempotency, type IdempotencyRecord, idempotencyRecordKey } from 
 const EXPIRED_PER_ENVELOPE_MAX = 512;
 
 /**
- * Idempotency keys are stored by topic id. This id is used for delayed publishes and transactions, whose
- * topics may not exist yet. If such a request has a topic, the topic's name is prefixed to the key instead.
+ * The placeholder topic id under which the idempotency keys of delayed publishes and transactions are stored.
+ * Keys are normally stored under their topic's id, but these requests may name topics that do not exist yet.
+ * To keep topics apart, a delayed publish prefixes its key with the topic's name.
  */
 export const NO_TOPIC_ID = 0;
 
@@ -43,7 +44,10 @@ export class IdempotencyTable {
    * all newer keys.
    */
   #unwritten: KeyEntry | undefined;
-  /** The record keys of removed entries, which the next checkpoint must delete. */
+  /**
+   * The storage keys of the idempotency records that were removed from memory. They are deleted from disk the
+   * next time the state is saved.
+   */
   readonly #forgotten: string[] = [];
 
   constructor(keysMax: number, ageMs: number, holdings: Holdings, groupsRecords: () => boolean) {

@@ -14,10 +14,12 @@ export function keyEntryNameOf(topicId: number, key: string): string {
 }
 
 /**
- * An idempotency key with its stored result and list links. It is a class to save memory. V8 gives each
- * object copy that adds a property its own hidden class, which costs 300 bytes. Also, once a field of an
- * object literal has held a large number, such as a due time, V8 boxes small numbers in it too, which it does
- * not do in a declared field.
+ * An idempotency key, with the result of its original request and its linked-list pointers. It is a class
+ * because plain objects would use more memory in V8:
+ *
+ * - Copying an object and adding a property gives each copy its own hidden class, which costs 300 bytes.
+ * - Once a field of an object literal has held a large number, such as a timestamp, even small numbers in
+ *   that field are allocated on the heap.
  */
 export class KeyEntry implements IdempotencyRecord {
   /** The idempotency key's sequence number. Keys are numbered in the order in which they were stored. */

@@ -16,7 +16,10 @@ import { TopicTree } from "./topic-tree.js";
  */
 export const PAST_TOPICS_MAX = 10_000;
 
-/** The number of the record that summarizes all removed topics whose names are no longer remembered. */
+/**
+ * The id of one special record on disk. It holds the highest message offset and stream position among all
+ * topics that were removed too long ago to be remembered by name.
+ */
 const FORGOTTEN = 0;
 const NOTHING: PastTopic = Object.freeze({ name: "", nextOffset: 0, newestPosition: 0 });
 

@@ -38,8 +38,9 @@ interface Expiring extends Due {
 const FULL_SCAN_DIVISOR = 8;
 
 /**
- * Once retained messages reach this fraction of their count or byte limit, expired ones are deleted eagerly,
- * so that they do not count against per-user quotas. Below this fraction, no user can have reached its quota.
+ * Once retained messages reach this fraction of their count or byte limit, expired ones are deleted promptly
+ * instead of when their space is needed. They would otherwise use up their users' quotas. That does not
+ * matter earlier, because the quotas reject nothing below this fraction.
  */
 const EAGER_EXPIRY_RATIO = 0.8;
 /**
@@ -72,8 +73,9 @@ export class RetainedMessages {
   readonly #watchers = new Set<(message: StoredMessage) => void>();
 
   /**
-   * `ceiling` returns the limits, which depend on the cluster version. `onGone` is called for each replaced
-   * or deleted message.
+   * `ceiling` returns the current limits on the number and total size of retained messages, which depend on
+   * the cluster version. `onGone` is called for each retained message that is replaced or deleted. `holdings`
+   * receives each user's usage.
    */
   constructor(ceiling: () => RetainedLimits, onGone: (message: StoredMessage) => void, holdings: Holdings) {
     this.#holdings = holdings;
@@ -86,8 +88,8 @@ export class RetainedMessages {
   }
 
   /**
-   * Returns whether any retained message may have expired. It is also true if that message has since been
-   * replaced.
+   * Returns whether the expiry time of any retained message has passed by `nowMs`. It can be a false
+   * positive, because the expiry time of a replaced message stays in the timer heap.
    */
   mayHaveExpired(nowMs: number): boolean {
     const dueMs = this.#expiring.nextMs();
@@ -344,8 +346,8 @@ export class RetainedMessages {
   }
 
   /**
-   * Removes and returns a topic's retained message. The topic stays in the tree, because a replacement may
-   * follow.
+   * Removes and returns a topic's retained message. The topic is left in the index of topics with retained
+   * messages (`#topics`), because the caller may be about to store a new message for it.
    */
   #drop(topicId: number): RetainedMessage | undefined {
     const present = this.#byTopic.get(topicId);

@@ -22,7 +22,10 @@ export interface UsageReporterOptions extends Pick<UsageSharing, "limited" | "ro
 interface Claim {
   readonly wanted: Counts;
   readonly decide: (elsewhere: Counts) => void;
-  /** Whether this request is being retried after it exceeded the user's limit once. */
+  /**
+   * Whether this is the second check of a request for new connections or subscriptions. A request that
+   * exceeds the user's limit is checked once more after a short delay.
+   */
   readonly isRepeated: boolean;
 }
 
@@ -34,8 +37,9 @@ type Round = readonly (readonly [UserAccount, readonly Claim[]])[];
  */
 const SPENT_REPORT_MS = 20;
 /**
- * The delay before rechecking a request that exceeded a limit. A reconnecting client may reach a new worker
- * before its previous worker has reported the disconnect.
+ * How long to wait before checking again when a new connection or subscription exceeds the user's limit. A
+ * reconnecting client counts twice until its previous worker process has reported the disconnect, so the
+ * first check may fail wrongly.
  */
 const SECOND_LOOK_MS = 100;
 const RETRY_MS = 250;
@@ -61,9 +65,9 @@ export class UsageReporter implements UsageSharing {
   readonly #awaited = new Map<UserAccount, number>();
   readonly #lastElsewhere = new WeakMap<UserAccount, Counts>();
   /**
-   * Whether a batch of usage reports awaits its response from the node's main process. Only one batch is sent
-   * at a time, so that the next one already counts the connections and subscriptions that this response
-   * allows.
+   * Whether this process has sent usage reports to the node's main process and is waiting for the response.
+   * The response may allow new connections and subscriptions. The next reports must include those, so they
+   * are not sent until it arrives.
    */
   #isSending = false;
   #isUrgent = false;

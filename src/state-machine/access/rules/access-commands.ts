@@ -40,8 +40,8 @@ export function applyChangeAccess(
   const sessions = [...state.sessions.all()].filter(({ identity }) =>
     state.access.touchedSince(state.access.revision - 1, identity),
   );
-  // Restrict every session to its new permissions before disconnecting any, because a disconnect may publish
-  // a will message.
+  // Apply the new permissions to all sessions before disconnecting any client. A disconnect may publish a
+  // will message, which must not reach a session that has just lost permission to read it.
   const revoked = sessions.filter((session) => !mayStayConnected(state, session) && session.owner !== null);
   for (const session of revoked) displace(state, session, "revoked", effects);
   loseConnections(state, revoked, effects);

@@ -24,8 +24,9 @@ export const ACCESS = {
       isAuthorized: isAdmin,
       growth: {
         disk: ({ changes }) => (changes.some(addsRule) ? "takes" : "none"),
-        // Count new rules as temporary growth, which is accepted for longer when memory is low. An operator
-        // may need a new user or grant in order to delete data.
+        // A node that is low on memory rejects permanent data before temporary ("passing") data. Count new
+        // users and grants as temporary, because an operator may need to add one in order to delete data and
+        // free memory.
         check: (_, { changes }, needs) =>
           needs.grow("passing", COSTS.accessRule * changes.filter(addsRule).length),
       },

@@ -54,8 +54,9 @@ export function withRule<Command extends { readonly name: string }>(
 }
 
 /**
- * Adds a page of existing topics to an alarm rule. Pages for an earlier revision of the rule are ignored,
- * because the node that changed the rule submits new ones.
+ * Makes a new or edited alarm rule start monitoring the existing topics that the command lists. The command
+ * is ignored if the rule has been edited again since, because the node that made that edit submits a new
+ * list.
  */
 export function applyWatch(
   { alarms, topics, timeMs }: State,
@@ -107,9 +108,9 @@ export function applyForget(
 }
 
 /**
- * Raises the alarms that are due and publishes queued alarm messages. It runs after a batch's commands, so
- * that a message in the same batch can still prevent an alarm. Time with a full disk does not count as
- * silence, because messages are rejected then.
+ * Raises the alarms that are due and publishes the queued alarm messages. It runs after all commands of a log
+ * entry, so that a publish in that entry can still prevent an alarm. While the disks are full, devices cannot
+ * publish, so it pauses the alarm timers instead.
  */
 export function sendAlarms(state: State, effects: EffectList): void {
   const { alarms } = state;
@@ -126,8 +127,8 @@ export function sendAlarms(state: State, effects: EffectList): void {
 
 function send(state: State, { topic: name, user }: UnsentAlarms, text: string, effects: EffectList): void {
   const { topics } = state;
-  // Create the alarm topic directly, because no command may create topics under `$alarms/`. Ignore the topic
-  // limit, since an alarm must not be lost.
+  // Create the alarm's topic here, because the ordinary publish code does not create topics under `$alarms/`.
+  // Do so even if the limit on topics is reached, since an alarm must not be lost.
   const present = topics.byName(name);
   const topic = present ?? createTopic(state, name, NO_RETENTION, user);
   if (present === undefined) effects.topicCreated(topic.ref);
@@ -152,8 +153,9 @@ function send(state: State, { topic: name, user }: UnsentAlarms, text: string, e
       effects,
     );
   if (isRaising(text) && publish(true).kind === "published") return;
-  // The alarm was cleared, or the limit on retained messages is reached. Remove any old retained message and
-  // publish without the retain flag.
+  // This notification is not retained: either it clears the alarm, or the limit on retained messages is
+  // reached. Delete the alarm's previous retained message, which is now out of date, and publish without the
+  // retain flag.
   state.retained.delete(topic.id);
   publish(false);
 }

@@ -52,7 +52,9 @@ function dropWorkers(state: State, consumer: ConsumerState, removed: ReadonlySet
 export function pausePushes({ consumers, timeMs }: State, changed: (consumer: ConsumerState) => void): void {
   for (const consumer of consumers.all()) {
     changed(consumer);
-    // Drop the waiting pull requests, because a new node may have the same id and incarnation as an old one.
+    // Drop the workers' waiting requests for jobs, which were made to the old cluster. A node of the restored
+    // cluster may have the same id and restart count as an old one, and would be sent jobs that nobody is
+    // waiting for.
     consumer.pulls = [];
     if (!consumer.isPushed) continue;
     consumer.disown();

@@ -277,8 +277,9 @@ export function applyReceive(
     consumer.note(describeRejectedMessage(command.topic, problem).toWellFormed(), state.timeMs);
     return DONE;
   };
-  // Store a bridge's incoming message even if the bridge is paused. If a short pause rejected this message,
-  // the next one would be stored before it. Missing permissions do reject it.
+  // Reject a bridge's incoming message if the bridge has lost its permissions, but not if it is merely
+  // paused. A brief pause could reject one message and accept the next, so the two would be stored out of
+  // order.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
   let result = applyPublish(state, bridgePublishOf(command), effects);
@@ -331,13 +332,14 @@ export function applyReport(
   if (!isSameOwner(consumer.owner, origin)) return CHANGED;
   const { endpoint, reason, revision } = command;
   if (endpoint === "refused") consumer.counts.refused += 1;
-  // Ignore a report for an older revision, because it may describe an endpoint that has since been replaced.
+  // Ignore an endpoint status that was reported before the consumer's settings last changed. The consumer may
+  // push to a different endpoint now.
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
-  // An unreachable endpoint is not the fault of any message, so reset the timer after which a failing job
-  // becomes a dead letter. Keep the timer if a bridge was connected until now, since a message may have
-  // caused the disconnect.
+  // A job that keeps failing eventually becomes a dead letter. Reset that timer if the endpoint is
+  // unreachable, which is not the job's fault. The exception is an MQTT bridge that has just lost its
+  // connection, because the job's message may have caused the disconnect.
   if (endpoint === "down" && consumer.link === null) consumer.failingSinceMs = 0;
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;

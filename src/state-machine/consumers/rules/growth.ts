@@ -15,8 +15,9 @@ export const PUT_CONSUMER_GROWTH: GrowthRules<PutConsumerCommand> = {
   check({ consumers }, command, needs) {
     const present = consumers.byName(command.name);
     const bytes = consumerCost(command) - (present === undefined ? 0 : consumerCost(present));
-    // Be lenient with updates when memory is low, because changing the endpoint may be the way to drain the
-    // jobs that fill the memory.
+    // A node that is low on memory rejects permanent ("lasting") data before temporary ("passing") data.
+    // Count an edit of an existing consumer as temporary. The memory may be full of its undelivered jobs, and
+    // an operator may have to fix its endpoint to get them delivered.
     if (present === undefined || bytes > JITTER_BYTES)
       needs.grow(present === undefined ? "lasting" : "passing", bytes);
   },
@@ -28,8 +29,8 @@ export const BURY_GROWTH: GrowthRules<BuryCommand> = {
     const topic = consumers.byNumber(consumer)?.deadTopic;
     if (topic === undefined || letter === null) return;
     const messages = [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 } as const];
-    // Do not count the dead-letter topic against a node's own topic limit, which must not prevent a dead
-    // letter.
+    // Add only the write and its memory to `needs`, and do not ask for a place under the node's limit on
+    // topics. The dead-letter topic must be created even if that limit is reached.
     needs.writes.push({ topic, autoCreate: false, messages, isBrokerInitiated: true });
     if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
   },

@@ -97,9 +97,9 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
     if (state.clusterVersion >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
   }
   const endsMs = state.timeMs + state.stretched(delayMs);
-  // If the command has a relative delay, let its absolute time `atMs` postpone the publish only slightly.
-  // `atMs` comes from the submitting node's clock, which may be far ahead if the cluster has since restarted
-  // with an earlier time.
+  // If the command has both `delayMs` and `atMs`, then `atMs` is only a small correction for clock
+  // differences, so cap its effect. If the cluster's clock has restarted from an earlier time since `atMs`
+  // was computed, `atMs` would otherwise postpone the publish far too long.
   const isCorrection = delayMs > 0 && state.clusterVersion >= DEADLINES_SINCE;
   // Return at least 1, because a due time of 0 means "never".
   return Math.max(

@@ -7,12 +7,15 @@ import type { State } from "../../state.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";
 
-/** The smallest backward clock correction after which a schedule's next date is recomputed. */
+/**
+ * If the wall clock is set back by at least this much, each schedule's next run is computed afresh from the
+ * corrected time. After a smaller correction, the next run keeps its planned wall-clock time.
+ */
 const RETIMED_FROM_MS = 60_000;
 /**
- * The largest forward clock correction that also moves schedules with a plain interval. Such a small step
- * makes up for the milliseconds that the cluster's clock loses in an election. Ignoring it would make those
- * schedules a little later after each election.
+ * Schedules such as "every 10 s" normally ignore wall-clock corrections, but follow a forward correction of
+ * up to this size. The cluster's clock loses a few milliseconds in each election, and such small corrections
+ * restore them. Ignoring those would make the schedules drift later with every election.
  */
 const CATCH_UP_MS_MAX = 1_000;
 
@@ -38,15 +41,17 @@ export function waitsForDate({ calendar }: State, waiting: PendingPublish, stepM
   if (!(waiting instanceof RepeatingPublish)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
-  // `startMs` holds either a wall-clock start time or an initial delay. Treat it as a wall-clock time if the
-  // schedule's next run is a whole number of intervals away from it.
+  // `startMs` is either a wall-clock start time or an initial delay, and no flag says which. A schedule with
+  // a start time runs at `startMs + n * everyMs` on the wall clock, so test whether its next run has that
+  // form.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 
 function dueMsAfter({ timeMs, dateMs }: State, waiting: PendingPublish, stepMs: number): number {
   const dueMs = Math.max(UNTIMED + 1, waiting.dueMs - stepMs);
   if (!(waiting instanceof RepeatingPublish) || stepMs > -RETIMED_FROM_MS || dueMs <= timeMs) return dueMs;
-  // Recompute the schedule's next time, which was computed with the wrong clock and could be a year away.
+  // The wall clock was set back, so compute the schedule's next run again. If the clock had been a year
+  // ahead, the planned run would otherwise be a year away.
   const { schedule } = waiting;
   const { startMs } = schedule;
   if (startMs > dateMs && !waiting.hasOccurred) return dueMs;

@@ -89,8 +89,9 @@ export function checkDelay(state: State, command: DelayWithActor, needs: Needs):
   const replaced = delays.find(topic, key);
   const count = messages.length - (replaced?.count ?? 0);
   const more = bodyBytes - (replaced?.bodyBytes ?? 0);
-  // Allow a replacement of about the same size even on a full node. Clients renew a delayed message as a
-  // watchdog, so a rejection would trigger a false alarm.
+  // Let a client replace its delayed message with one of about the same size, even if the node is near its
+  // limits. Clients keep postponing a delayed alert to show that they are alive. If the replacement were
+  // rejected, the alert would be published.
   const isWork = replaced !== undefined && more <= JITTER_BYTES;
   const bytes =
     memoryOf(command, bodyBytes, replaced) + (delays.hasTopic(topic) ? 0 : delayedTopicCost(topic));

@@ -10,8 +10,8 @@ import { publishDue, publishWaiting } from "./delay-commands.js";
 import { waitsForDate } from "./follow-dates.js";
 
 /**
- * The amount of one-time delayed messages after which a `recur` command stops publishing more. It bounds how
- * long the command blocks the event loop.
+ * Limits how many overdue one-time delayed messages are published by a single `recur` command, the command
+ * that runs due schedules. This bounds how long the command blocks the event loop.
  */
 const DELAYS_PER_COMMAND = { messages: 1_024, bytes: 1024 * 1024 } as const;
 
@@ -30,8 +30,9 @@ export function clusterVersionOfRecur({ delaysThroughMs }: RecurCommand): number
 }
 
 /**
- * Publishes the due occurrences of schedules, ordered by each schedule's last missed time. If one schedule
- * opens a valve and another closes it, the valve thus ends in the same state as without an outage.
+ * Publishes the messages of the repeating schedules that are due. After an outage, each schedule runs once,
+ * in the order of their most recent missed runs. If one schedule opens a valve and another closes it, the
+ * valve thus ends up as it would have without the outage.
  */
 export function applyRecur(state: State, command: RecurCommand, effects: EffectList): CommandResult {
   if (state.clusterVersion < clusterVersionOfRecur(command)) return UPGRADE_PENDING;
@@ -52,7 +53,8 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
   for (const { waiting, lastMs, followingMs } of all) {
     if (isOrdered && !publishDelays(lastMs)) return DONE;
     if (waiting.dueMs === UNTIMED) delays.moveOn(waiting, followingMs);
-    // Check that the schedule is still due, because a command may list it twice.
+    // Skip the schedule if it is no longer due. The command may list it twice, and the first entry has then
+    // already run it.
     if (waiting.dueMs > state.timeMs || exceedsBudget(state, waiting)) continue;
     occur(state, waiting, lastMs, effects);
     delays.moveOn(waiting, followingMs);
@@ -68,8 +70,9 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
 function occur(state: State, waiting: RepeatingPublish, dueMs: number, effects: EffectList): void {
   const { clusterVersion, calendar, delays } = state;
   const { schedule } = waiting;
-  // Detect a schedule that simply repeats at an interval, with no explicit start time. It is not tied to the
-  // wall clock, although `waitsForDate` may say so by coincidence.
+  // Detect a schedule such as "every 10 s" that has no explicit start time. It does not follow the wall
+  // clock, so it must not skip runs when that clock is set back. `waitsForDate` alone is not enough, because
+  // it can return true for such a schedule by coincidence.
   const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
   if (clusterVersion >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);
@@ -87,8 +90,9 @@ function pendingOccurrenceOf(
   const waiting = delays.schedules.get(number);
   if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) return null;
   const { schedule } = waiting;
-  // The leader computed `nextMs`, the cron schedule's following run. If that time has passed too, publish
-  // nothing now, because a second late message would follow at once. The leader will propose this run again.
+  // `nextMs` is the cron schedule's run after this one, as computed by the leader. If that run is overdue
+  // too, ignore this one: several missed runs should produce only one message. The leader then proposes the
+  // run again with an updated `nextMs`.
   if ("cron" in schedule)
     return nextMs > timeMs ? { waiting, lastMs: Math.min(lastMs, timeMs), followingMs: nextMs } : null;
   const { everyMs } = schedule;
@@ -106,9 +110,9 @@ function hasExpired(waiting: RepeatingPublish, dueMs: number, nowMs: number): bo
 }
 
 /**
- * Returns whether overdue one-time publishes must wait for the leader's next `recur` command. After an
- * outage, they would otherwise be published before earlier occurrences of schedules, whose times only the
- * leader can compute.
+ * Returns whether overdue one-time delayed messages must wait for the leader's next `recur` command, which
+ * runs the due repeating schedules. After an outage, both kinds must be published in order of due time. Only
+ * the leader computes when the schedules' missed runs were due, so the order is not known until then.
  */
 export function holdsDelays({ clusterVersion, delays, timeMs }: State): boolean {
   if (clusterVersion < LATE_OCCURRENCES_SINCE || delays.schedules.size === 0) return false;
@@ -117,8 +121,9 @@ export function holdsDelays({ clusterVersion, delays, timeMs }: State): boolean 
 }
 
 /**
- * Returns whether a full retention budget blocks a schedule. One-time delayed publishes may exceed a budget,
- * but a schedule would exceed it without limit.
+ * Returns whether a repeating publish is blocked because its topic's retention rule has reached its byte
+ * limit and rejects publishes. A one-time delayed publish is allowed past that limit, but a repeating one
+ * would keep adding data forever.
  */
 function exceedsBudget({ retention }: State, { topic }: RepeatingPublish): boolean {
   const rule = retention.mayRefuse ? retention.current.matching(topic)[0] : undefined;
@@ -126,8 +131,8 @@ function exceedsBudget({ retention }: State, { topic }: RepeatingPublish): boole
 }
 
 /**
- * The interface through which the leader finds the repeating publishes that are due. Removing one from the
- * queue of due times is a local operation, which does not change the replicated state.
+ * Lets the leader find the repeating publishes that are due, so that it can propose a command to run them.
+ * `takeDue` and `putBack` change only this node's timer queue, not the replicated state.
  */
 export interface SchedulesView {
   byNumber(number: number): RepeatingPublish | undefined;
@@ -135,7 +140,10 @@ export interface SchedulesView {
    * Returns the earliest due time among the schedules that `takeDue` has not returned, or 0 if there is none.
    */
   nextDueMs(): number;
-  /** Removes and returns a schedule that is due. Each occurrence is returned at least once. */
+  /**
+   * Takes a schedule that is due at `nowMs` off this node's timer queue, and returns it. The schedule itself
+   * is not deleted. No run is missed, but the same run may be returned more than once.
+   */
   takeDue(nowMs: number): RepeatingPublish | undefined;
   putBack(schedule: RepeatingPublish): void;
   exceedsBudget(schedule: RepeatingPublish): boolean;

@@ -1,6 +1,6 @@
 /**
- * Estimates, for admission control, the resources needed by a presence and by client connect and disconnect
- * events.
+ * Estimates the memory and disk space for the retained messages that report whether clients are online, so
+ * that a node can reject a command that does not fit.
  */
 import type { GrowthRules } from "../../feature.js";
 import { COSTS, newTopicCost, textCost } from "../../footprint.js";

@@ -19,16 +19,17 @@ import { NO_RETENTION } from "../../topics/topic-records.js";
 import type { AnnounceClientsCommand, HoldPresenceCommand, ReleasePresenceCommand } from "../commands.js";
 
 /**
- * The maximum number of presences that expire per log entry, which bounds how long the entry blocks the event
- * loop. The rest wait for the next entry.
+ * The maximum number of retained "online" messages of disconnected clients that are cleared per log entry. It
+ * bounds how long the entry blocks the event loop. The rest wait for the next entry.
  */
 const DUE_PER_ENVELOPE_MAX = 4_096;
 const NO_PAYLOAD = new Uint8Array(0);
 const ENCODER = new TextEncoder();
 
 /**
- * Registers a connection as present on a topic. The command is idempotent, so a node may resubmit it whenever
- * it is unsure of the outcome.
+ * Marks a client connection as online in a presence topic, and publishes the topic's retained "online"
+ * message if needed. The command is idempotent, so a node may resubmit it whenever it is unsure of the
+ * outcome.
  */
 export function applyHold(
   state: State,
@@ -36,14 +37,16 @@ export function applyHold(
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
-  // Register the process, so that its failure is detected even if its `node-up` command has not been applied.
+  // Add the submitting node to the table of running nodes, in case its startup command has not been applied
+  // yet. Otherwise a crash of that node would go unnoticed, and its client would stay "online".
   const { owner } = ensureNode(state, envelope.origin, envelope.incarnation, effects);
   const { presences, timeMs } = state;
   const { topic, hold, graceMs, info, autoCreate } = command;
   if (state.clusterVersion < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (presences.has(owner, hold)) return DONE;
   const present = presences.byTopic(topic);
-  // Publish the retained message for a new presence, or again if someone has deleted it in the meantime.
+  // Publish the topic's retained "online" message if the topic was not marked as online yet, or if someone
+  // has deleted that message.
   if (present === undefined || !state.retained.has(state.topics.byName(topic)?.id ?? 0, timeMs)) {
     const user = command.actor?.identity?.user ?? "";
     const result = retain(state, topic, { user, since: state.dateMs, info }, effects, { autoCreate, user });
@@ -65,8 +68,9 @@ export function applyReleasePresence(
 }
 
 /**
- * Clears the retained message of each presence whose grace period has ended. No permission is checked,
- * because a presence must not outlive its connections.
+ * Clears the retained "online" message of each topic whose clients have disconnected and not returned in
+ * time. No write permission is checked, because a client that has lost its permission would otherwise appear
+ * online forever.
  */
 export function endDuePresences(state: State, effects: EffectList): void {
   for (let i = 0; i < DUE_PER_ENVELOPE_MAX; i += 1) {
@@ -86,14 +90,16 @@ export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsComm
   if (isOn === presences.announcesClients) return DONE;
   presences.announcesClients = isOn;
   if (isOn) for (const session of sessions.page(0, sessions.size)) presences.noteClient(session, null, true);
-  // Pass time 0, so that expired messages are matched too.
+  // Delete all retained status messages under `$clients/`. `matching` skips messages that have expired by the
+  // given time, so pass 0 to include those too.
   else for (const { topic } of retained.matching([`${CLIENTS_PREFIX}#`], 0)) retained.delete(topic.id);
   return DONE;
 }
 
 /**
- * Publishes the queued connect and disconnect events. It runs after each command, when all sessions are
- * consistent. An event that would exceed a limit is dropped.
+ * Publishes the queued client connect and disconnect events under `$clients/`. It runs after each command, so
+ * that nothing is published while a session is only partly updated. An event is dropped if it would exceed a
+ * limit, such as that on topics or retained messages.
  */
 export function announceClients(state: State, effects: EffectList): void {
   const { timeMs, dateMs: time, topics } = state;
@@ -109,8 +115,8 @@ export function announceClients(state: State, effects: EffectList): void {
     // connection, and their events would accumulate forever.
     const expiresAtMs = reason !== null && isPassing ? timeMs + limits.goneClientMs : 0;
     const value = { clientId, connected: reason === null, user, node, time, reason };
-    // If the limit on retained messages rejects the event, clear the previous event, which is now wrong. An
-    // empty message is always within the limit.
+    // If the client's new status cannot be stored because retained messages are at their limit, delete its
+    // previous status, which is now wrong. The deletion needs no space, so the limit cannot reject it.
     if (retain(state, topic, value, effects, { expiresAtMs, user }).kind === "failed")
       retain(state, topic, null, effects);
   }

@@ -11,8 +11,9 @@ import { REPLY_CODEC } from "../codec.js";
 import type { ReplyCommand } from "../commands.js";
 
 /**
- * Emits a reply as an effect, and returns a publish result because the responder expects one. A reply has no
- * stream position, so the result uses that of the newest message.
+ * Passes a reply on to the processes where requesters wait for it, without storing it. The responder sent the
+ * reply as a publish, so it gets a publish result. That result needs a stream position, and the newest stored
+ * message's position stands in.
  */
 export function applyReply(
   state: State,
@@ -44,8 +45,8 @@ export const REQUESTS = {
       // A reply needs no permission, because only a client that could read the request knows the reply topic.
       isAuthorized: () => true,
       growth: { ...NO_GROWTH, disk: () => "takes" },
-      // Submit a reply even after a stall. A late reply is harmless, and a client would not resend one with
-      // QoS 0.
+      // Accept a reply even if it sat unread in a socket while this process was frozen. A late reply does no
+      // harm, whereas a rejected QoS 0 reply would never be sent again.
       outlivesStall: () => true,
       outlivesDeadline: () => false,
       apply: applyReply,

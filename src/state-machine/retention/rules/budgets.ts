@@ -9,8 +9,9 @@ import type { State } from "../../state.js";
 import type { Topic } from "../../topics/topics.js";
 
 /**
- * The approximate storage overhead of a publish that is written alone. Each message adds `MESSAGE_BYTES`.
- * Both values affect replicated results, so they must be the same on all nodes.
+ * The estimated bytes on disk that a publish takes beyond its payloads and properties. Each of its messages
+ * adds `MESSAGE_BYTES`. The estimates decide when a retention rule rejects publishes, so they must be the
+ * same on all nodes.
  */
 const PUBLISH_BYTES = 96;
 const MESSAGE_BYTES = 8;

@@ -19,8 +19,9 @@ export const RETENTION = {
       isAuthorized: isAdmin,
       growth: {
         ...FREES_DISK,
-        // Count the memory of a new retention rule as temporary, so that a node that is low on memory keeps
-        // accepting the command for longer. A rule that empties topics is a way to free memory.
+        // A node that is low on memory rejects permanent data before temporary ("passing") data. Count a new
+        // retention rule as temporary, because an operator may need the rule to empty topics and so free
+        // memory.
         check({ retention }, { rule: { filter } }, needs) {
           if (retention.get(filter) === undefined) needs.grow("passing", retentionRuleCost(filter));
         },

@@ -17,9 +17,9 @@ import { willPublishOf } from "./session-lifecycle.js";
 import { subscriptionKeyOf } from "./subscription-commands.js";
 
 /**
- * Repeating a SUBSCRIBE needs no memory check while the session's unfinished deliveries of retained messages
- * use less than this many bytes. Each SUBSCRIBE may start such a delivery, but they accumulate only if the
- * client acknowledges nothing.
+ * The memory that a session's repeated SUBSCRIBE packets may use before the node checks its memory limit.
+ * Each SUBSCRIBE uses a little until its retained messages are acknowledged, so the total keeps growing only
+ * if the client acknowledges nothing.
  */
 const FEW_PASSES_BYTES = 16 * 1024;
 
@@ -46,9 +46,9 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
     { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
     { pool: "willBytes", more, used: sessions.willBytes, max: willBytesMax },
   );
-  // Treat resuming a persistent session as routine operation (`isWork`), for which a user has a higher quota
-  // than for new data. A device that reconnects and sets its will message again can then still fetch its
-  // queued messages.
+  // Apply the higher quota for routine operation (`isWork`) if the client resumes a persistent session. Its
+  // CONNECT may set a will message, which counts against the quota. A user at the normal quota could
+  // otherwise not reconnect to fetch its queued messages.
   for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isPersistent === true });
 }
 
@@ -70,25 +70,27 @@ function memoryOfOpen(
   if (isNewlyPersistent) return { kind: "lasting", bytes };
   if (will === null || isHarmless(state, will))
     return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
-  // If the will message would create a new topic, count its memory as permanent, because the topic outlives
-  // the connection. A client that kept reconnecting with new will topics could otherwise use up the memory
-  // that is reserved for connections.
+  // If the will message would create a new topic, count the memory as permanent ("lasting"), because the
+  // topic outlives the connection. A node that is low on memory rejects permanent data first, and saves the
+  // rest for connections. A client could otherwise use up that rest by reconnecting with ever new will
+  // topics.
   const leavesTopic = !known?.isPersistent && state.topics.byName(will.topic) === undefined;
   const more = bytes - freedBytes(state, known?.will ?? null);
   return more > 0 ? { kind: leavesTopic ? "lasting" : "session", bytes: more } : null;
 }
 
 /**
- * Returns the bytes that a will message counts against the memory limit. Its body is counted twice; see
- * `chargedBytesOf`.
+ * Returns the bytes that a will message counts against the memory limit. Its payload and properties are
+ * counted twice, because a second copy exists while the state is written to disk.
  */
 function chargedWillBytes(will: Will | null): number {
   return willCost(will) + willBytesOf(will);
 }
 
 /**
- * Returns the memory freed when a takeover publishes the previous connection's will message. The topic and
- * retained message that it creates stay, so they are subtracted.
+ * Returns the bytes of memory that are freed when a client reconnects and its previous will message is
+ * published. That is the will's own memory, minus that of any topic or retained message that publishing it
+ * creates.
  */
 function freedBytes(state: State, will: Will | null): number {
   if (will === null) return 0;
@@ -98,8 +100,8 @@ function freedBytes(state: State, will: Will | null): number {
 }
 
 /**
- * Returns whether a will message leaves the state about the same size: it is short, its topic exists, and it
- * at most replaces a retained message.
+ * Returns whether publishing a will message would add almost no memory. That is so if the message is short,
+ * its topic already exists, and it is either not retained or replaces an existing retained message.
  */
 function isHarmless({ topics, retained, timeMs }: State, will: Will): boolean {
   const topic = topics.byName(will.topic);
@@ -118,8 +120,9 @@ function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): 
   const standing = new Map(
     session.subscriptions.filter((it) => it.stands).map((it) => [subscriptionKeyOf(it.filter, it.share), it]),
   );
-  // Only new and changed subscriptions need memory; many clients repeat the same ones on every connection. A
-  // subscription with changed options needs it because the old version is kept for a while too.
+  // Count memory only for new and changed subscriptions, because many clients repeat the same ones on every
+  // connection. Changing a subscription's options takes memory too: the old options are kept until the
+  // messages published before the change have been delivered.
   const added = asked.filter(({ filter, share }) => !standing.has(subscriptionKeyOf(filter, share)));
   const changed = asked.filter((options) => {
     const present = standing.get(subscriptionKeyOf(options.filter, options.share));

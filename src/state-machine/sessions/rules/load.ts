@@ -57,9 +57,9 @@ export class SessionLoader implements Loader {
   #takeSession(loaded: LoadedSession): void {
     const { clientId, subscriptions, will } = loaded.session;
     this.#sessions.push(loaded);
-    // Count the decoded session towards the memory limit while it waits for the other records to be read.
-    // Leave out its will payload, which is outside the V8 heap and is counted once the session is fully
-    // loaded.
+    // The decoded session is buffered until all records have been read, so count its memory against the limit
+    // now. Leave out the will's payload: this call counts V8 heap memory, and the payload is outside the
+    // heap. It is counted when loading finishes.
     this.#loading.waits(
       sessionCost(clientId) + subscriptionsCost(subscriptions) + willCost(will) - willBytesOf(will),
     );

@@ -48,8 +48,9 @@ function hasPulls({ consumers }: State, node: string): boolean {
 }
 
 /**
- * Registers an edge node. An edge has no disk on which to count its startups, so the state machine assigns it
- * a unique number as its incarnation.
+ * Registers an edge node, which serves clients but is not a Raft member. Members tell their successive runs
+ * apart by a restart counter on disk. An edge node has no disk, so it is given a unique number for this run
+ * here.
  */
 export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): CommandResult {
   if (!isEdge(name)) return { kind: "failed", code: "invalid_request", detail: "the edge name is not valid" };
@@ -71,7 +72,10 @@ export function ensureNode(state: State, node: string, incarnation: number, effe
   return state.nodes.start(node, incarnation, "");
 }
 
-/** Closes the connections and presences of a node's previous process, after the node has restarted. */
+/**
+ * Cleans up after a node has restarted. The clients that were connected to it before the restart are marked
+ * as disconnected, both in their MQTT sessions and in presence topics.
+ */
 function endProcess(state: State, node: NodeState, effects: EffectList): void {
   const sessions = sessionsOf(node);
   for (const session of sessions) state.presences.noteClient(session, "node_down");

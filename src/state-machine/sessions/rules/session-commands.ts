@@ -45,8 +45,9 @@ const TOO_MANY_WILLS: CommandResult = Object.freeze({
     "the will of this client's last connection has to come first, and too many wills are being published; connect again",
 });
 /**
- * The tolerance for comparing the arrival times of CONNECT packets. The clocks of two nodes differ by less
- * than this, and no client abandons a CONNECT this quickly.
+ * The tolerance for deciding which of two CONNECT packets with the same client id is newer. It is larger than
+ * the clock difference between two nodes. It is also shorter than any client waits before retrying a CONNECT,
+ * so an abandoned attempt is still recognized as the older one.
  */
 const ARRIVAL_SLACK_MS = 500;
 
@@ -61,16 +62,16 @@ export function applyOpen(
   envelope: Envelope,
 ): CommandResult {
   const { clientId, identity = OPEN_IDENTITY, arrivedMs = state.timeMs } = command;
-  // Register the node before looking up the session, because a new incarnation closes the node's earlier
-  // connections and may end this session.
+  // Register the submitting node before looking up the client's session. If the node has restarted,
+  // registering it closes its old connections, which may delete that very session.
   const node = ensureNode(state, envelope.origin, envelope.incarnation, effects);
   const known = state.sessions.byClientId(clientId);
   if (!state.access.admits(identity))
     return { kind: "failed", code: identity.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, identity, command.cleanStart)) return FOREIGN_SESSION;
-  // Reject a CONNECT whose arrival time is ahead of the cluster's clock. This happens if it was queued at its
-  // node while the cluster restarted with an earlier time. There is then no way to tell whether it is newer
-  // than the client's other connections.
+  // Reject a CONNECT whose arrival time is in the future. This happens if the cluster's clock restarted from
+  // an earlier time while the CONNECT was queued. Its arrival time cannot be compared with others then, so it
+  // might wrongly take over a newer connection of the same client.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
   const isSameClock = isSameOwner(known?.owner ?? null, node.owner);
@@ -111,13 +112,13 @@ export function applyOpen(
 }
 
 /**
- * Returns the cutoff time for a session takeover. This CONNECT may replace the client's connection on another
- * node only if that connection arrived by the cutoff.
+ * Keeps a delayed CONNECT from taking over a newer connection of the same client on another node. Returns a
+ * cutoff time: only a connection that arrived by then may be taken over. It is the later of two times:
  *
- * The cutoff is the CONNECT's own arrival time, minus how far its node's clock may be ahead of the others:
- * `state.lagMs`, or any amount after a leader change. It need not go back beyond `seenMs`, the timestamp of
- * the last log entry that the node had applied, which precedes the arrival on every clock. `seenMs` gets no
- * tolerance, because an outage that the cluster's clock did not count may follow directly after it.
+ * - The CONNECT's arrival time, minus how far its node's clock may be ahead, plus a tolerance. After a leader
+ *   change the clock may be ahead by any amount, so this time is not used.
+ * - `seenMs`, the timestamp of the last log entry that the node had applied. No tolerance is added: if the
+ *   cluster's clock stood still during an outage, a slightly later timestamp may be much later in real time.
  */
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
@@ -143,9 +144,10 @@ function isOfAnother(known: SessionState, identity: Identity): boolean {
 }
 
 /**
- * Returns whether a client may replace another user's session: that user is blocked or removed, or the client
- * id equals the client's own user name. Without this, any user could lock devices out forever by leaving
- * persistent sessions under their client ids.
+ * Returns whether a connecting client may replace `known`, another user's session with the same client id. It
+ * may if that user is blocked or removed, or if the client id equals the connecting client's own user name.
+ * Otherwise any user could lock a device out forever, by leaving a persistent session under the device's
+ * client id.
  */
 function mayEvict(state: State, known: SessionState, identity: Identity): boolean {
   if (state.clusterVersion < REVOCATIONS_SINCE) return false;
@@ -155,11 +157,12 @@ function mayEvict(state: State, known: SessionState, identity: Identity): boolea
 
 function mayTake(state: State, known: SessionState, identity: Identity, cleanStart: boolean): boolean {
   if (known.identity.user !== "") return !isOfAnother(known, identity) || mayEvict(state, known, identity);
-  // Anyone may take over an anonymous client's session. Otherwise an anonymous client could block a device's
-  // client id.
+  // Anyone may take over an anonymous client's session. Otherwise an anonymous client could lock a real
+  // device out by connecting first with the device's client id.
   if (known.identity.by !== "open" || known.subscriptions.length === 0) return true;
-  // The session was created before access control was turned on. Keep its backlog for a client that may read
-  // it.
+  // The session was created before access control was turned on, so it belongs to no user. Let only a client
+  // with permission to read its subscriptions resume it, so that its undelivered messages are not lost to a
+  // client that may not read them.
   const permissions = state.access.permissionsOf(identity, known.clientId);
   if (identity.user === "") return known.subscriptions.every(({ filter }) => permissions.mayRead(filter));
   return cleanStart || known.subscriptions.some(({ filter }) => permissions.within(filter)?.length !== 0);

@@ -166,9 +166,12 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
 }
 
 /**
- * Returns whether a will message must be deferred: the disks are full, this log entry has reached its limit
- * on will bytes, or earlier wills are waiting and must not be overtaken. The limit exists because one small
- * command, such as a node's startup, can make every will due.
+ * Returns whether a will message must be queued instead of published now. It must in three cases:
+ *
+ * - The disks are full.
+ * - This log entry has already published its maximum bytes of wills. One entry, such as a node's restart, can
+ *   trigger the wills of all that node's clients.
+ * - Earlier wills are still queued, and must be published first.
  */
 function mustWait({ clusterVersion, delays }: State, { lacksCapacity, willBytes }: EffectList): boolean {
   return (
@@ -178,8 +181,9 @@ function mustWait({ clusterVersion, delays }: State, { lacksCapacity, willBytes 
 }
 
 /**
- * Converts a will message into a delayed publish that is already due, so that its session can end. The quota
- * is not checked, since the message is already in memory.
+ * Queues a will message that cannot be published now, by storing it as a delayed publish that is already due.
+ * The session can then be deleted without losing the will. The quota for delayed publishes is not checked,
+ * because the will was already in memory.
  */
 function delayWill(
   { delays, timeMs }: State,

@@ -25,8 +25,9 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   const { historyAfter } = command;
-  // Stored messages can be replayed only to a session that keeps a replicated list of its in-flight messages,
-  // because the replay is tracked in that list. Sessions from old cluster versions may not have one yet.
+  // A subscription that asks for older stored messages (`historyAfter`) tracks their delivery in
+  // `session.inflight`, the list of unacknowledged messages. Reject the request if the cluster version is too
+  // old for this, or if the session dates from an older version and has no such list yet.
   if (historyAfter !== undefined && (state.clusterVersion < HISTORY_SINCE || session.inflight === null))
     return UPGRADE_PENDING;
   const change = new SubscriptionChange(state, session, historyAfter);
@@ -86,7 +87,10 @@ function fits({ filter, share, within }: StoredSubscription, permissions: Permis
     : (within === undefined) === permissions.mayRead(filter);
 }
 
-/** Drops a session's ended subscriptions once all messages that they match have been delivered. */
+/**
+ * Deletes the subscriptions that the client has removed or replaced, once they are no longer needed. Each is
+ * kept until the messages published before its removal have been delivered.
+ */
 export function forgetPassed(state: State, session: SessionState): void {
   const { through } = session.live;
   const isPassed = ({ end }: StoredSubscription): boolean => end !== 0 && end <= through;
@@ -130,11 +134,15 @@ class SubscriptionChange {
    * copies kept for delivering retained messages count too.
    */
   #narrowedBytes: number;
-  /** This command's subscriptions that ask for retained or stored messages, by filter. */
+  /**
+   * The subscriptions in this SUBSCRIBE for which retained messages or older stored messages must be sent,
+   * keyed by topic filter.
+   */
   readonly #asking = new Map<string, SubscriptionOptions>();
   /**
-   * The number of the session's subscriptions, from before this command, whose retained or replayed messages
-   * are still being sent. A replay whose subscriptions have all been removed still counts as one.
+   * How many of the session's earlier subscriptions are still receiving the retained or stored messages that
+   * follow a SUBSCRIBE. The number is used to enforce a limit. Each unfinished SUBSCRIBE counts at least
+   * once, even if the client has since unsubscribed from all its filters.
    */
   readonly #waiting: number;
   /**
@@ -196,10 +204,12 @@ class SubscriptionChange {
   }
 
   /**
-   * Restricts a subscription to the topics that the client may now read. The old version is kept for messages
-   * that are already published, so that a resumed session derives the same packet identifiers. If the session
-   * has no space for both versions, the subscription is changed in place, and can then lose topics but not
-   * gain any.
+   * Restricts a subscription to the topics that the client may now read.
+   *
+   * The previous version of the subscription is kept for messages that are already published. Packet
+   * identifiers can depend on which messages match, and must stay the same when the session resumes. If the
+   * session has no space for a second version, the subscription is edited in place, and topics are only
+   * removed from it, never added.
    */
   narrow(present: StoredSubscription, permissions: Permissions): void {
     const options = permissions.narrow({ ...present.terms, filter: present.filter });
@@ -213,8 +223,9 @@ class SubscriptionChange {
   }
 
   /**
-   * Suspends or resumes a shared subscription after a permission change. A suspended subscription stays
-   * stored and matches nothing, because a client that resumes its session does not subscribe again.
+   * Suspends a session's shared subscription when the client loses permission to read it, or resumes it when
+   * the permission returns. The subscription is not deleted, because a client that resumes its session does
+   * not send SUBSCRIBE again and would never get it back.
    */
   toggleShare(present: StoredSubscription): void {
     const { filter, share, terms } = present;
@@ -252,8 +263,9 @@ class SubscriptionChange {
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isPersistent) return "invalid_request";
-    // Only a limited number of a session's subscriptions may be waiting for their retained messages. Accept a
-    // repeated subscription even at that limit if its filter is one of them.
+    // There is a limit on how many of a session's subscriptions may be waiting for their retained messages. A
+    // repeated subscription is accepted even at that limit if the retained messages for its filter are
+    // already being sent.
     const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
     if (!this.#mayAsk && this.#asksForPass(options, present !== undefined) && !isServed())
       return "too_many_subscriptions";

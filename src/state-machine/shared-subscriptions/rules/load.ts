@@ -79,9 +79,9 @@ export class SharedLoader implements Loader {
     const { sessions, shares } = this.#state;
     for (const session of sessions.all()) {
       for (const subscription of session.subscriptions) {
-        // Skip ordinary subscriptions, and shared ones that the client has lost permission to read, which
-        // have `within` set. The session rejoins such a shared subscription when the permission is granted
-        // again.
+        // Skip subscriptions that are not shared. Also skip a shared one with `within` set, which means that
+        // the client has lost permission to read it. The session rejoins that one when the permission is
+        // granted again.
         if (subscription.share === "" || subscription.within !== undefined) continue;
         if (!shares.loadSubscription(session, subscription)) {
           throw corruptStateError(

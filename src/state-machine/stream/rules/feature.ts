@@ -49,8 +49,9 @@ export const STREAM = {
       apply: () => DONE,
     },
     "adopt-behaviour": {
-      // The command that raises the cluster version itself requires version 2. To upgrade from version 1, the
-      // leader bypasses this check once every member can decode the command.
+      // This command raises the cluster version, and was itself added in version 2. A cluster at version 1
+      // could thus never use it, so the leader skips the version check for it once every member can decode
+      // it.
       since: () => FIRST_CLUSTER_VERSION + 1,
       codec: ADOPT_CODEC,
       isAuthorized: isAdmin,

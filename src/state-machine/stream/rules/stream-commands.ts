@@ -34,9 +34,9 @@ export function applyCorrectDates(state: State, { offsetMs }: CorrectDatesComman
 const STREAM_TAG = /^[a-z0-9]{4}$/;
 
 /**
- * Sets or replaces the tag in the stream's event ids. A node that starts from an older copy of its data
- * directory reuses positions, so it needs a new tag. Former tags are kept, so that a reader can still resume
- * from an old event id.
+ * Sets or replaces the random suffix of event ids. A node that starts from an older copy of its data reuses
+ * message positions, so it needs a new suffix to keep event ids unique. Earlier suffixes are remembered, so
+ * that a subscriber can still resume from an old event id.
  */
 export function applyGenesis(
   state: State,

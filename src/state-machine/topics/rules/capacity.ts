@@ -15,8 +15,9 @@ import { isValidName, topicsFit } from "./topic-commands.js";
 const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
 
 /**
- * Returns an error if any write goes to a full retention budget, and otherwise `null`. It changes no state,
- * so a node may call it before submitting the command.
+ * Returns an error if a command writes to a topic whose retention rule has reached its byte limit and rejects
+ * publishes. Otherwise it returns `null`. It changes no state, so a node may call it before proposing the
+ * command.
  */
 export function checkRetentionBudgets(state: State, needs: Needs): Failed | null {
   for (const write of needs.writes) if (exceedsBudget(state, write)) return named(BUDGET_FULL, write, needs);
@@ -34,8 +35,9 @@ export function checkCapacity(state: State, needs: Needs): Failed | null {
     const isMissing = topics.byName(write.topic) === undefined;
     const ofTopic = isMissing ? refusalOfNewTopic(state, write) : null;
     const ofDelay = write.delay?.refusal ?? null;
-    // If both the topic and the due time are invalid, a transaction reports the topic and a single delayed
-    // publish reports the due time. Earlier releases did the same, so this order must stay.
+    // Choose the error to return if both the topic and the due time are invalid. A transaction gets the
+    // topic's error, and a single delayed publish gets the due time's. Do not change this: nodes that run
+    // earlier releases must compute the same result.
     const refusal =
       (needs.hasParts ? (ofTopic ?? ofDelay) : (ofDelay ?? ofTopic)) ??
       (exceedsBudget(state, write) ? BUDGET_FULL : null);
@@ -60,8 +62,9 @@ function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Fai
 }
 
 /**
- * Returns whether a command's delayed publishes fit within the quota. As in `retainedFit`, space that one
- * write frees is not credited to another, so the order of the writes does not matter.
+ * Returns whether a command's delayed publishes fit within the cluster's limits on delayed messages. If one
+ * of them replaces a larger pending publish, the freed space is not counted as available to the others. They
+ * therefore fit in whatever order they are stored.
  */
 function delaysFit({ delays }: State, { writes }: Needs): boolean {
   let count = 0;
@@ -86,8 +89,9 @@ function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: 
     const message = delay === undefined ? lastRetained(messages) : undefined;
     if (message === undefined || message.payload.byteLength === 0) continue;
     const id = topics.byName(topic)?.id;
-    // A command that is not a transaction sets only one retained message. Check it directly, which lets it
-    // reuse the space of the topic's current retained message even if that has expired.
+    // A command that is not a transaction sets at most one retained message, so there is nothing to add up.
+    // Check that message alone. Unlike the sum below, this check counts the space of the retained message
+    // being replaced as free even if that message has expired.
     if (!hasParts) return retained.ensureCapacity(id, message, timeMs);
     const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
     if (presentBytes === 0) more.messages += 1;

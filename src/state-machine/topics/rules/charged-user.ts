@@ -14,8 +14,8 @@ export interface Charged {
 }
 
 /**
- * Returns the user to charge for a command. It is always "" before cluster version 7, whose records cannot
- * store a user.
+ * Returns the user against whose quota the data that a command creates is counted. Before cluster version 7
+ * it returns "", because the on-disk format has no field for the user.
  */
 export function chargedUser(state: State, { onBehalfOf, actor, publisher = 0 }: Charged): string {
   if (state.clusterVersion < FAIR_QUOTAS_SINCE) return "";
