@@ -6,8 +6,8 @@ import { restartSized } from "./base/restart-sized.js";
 // Ignore SIGUSR1. By default it starts Node's debugger, through which any local user could run code in this
 // process.
 process.on("SIGUSR1", () => undefined);
-// Apply the Node.js options for `serve`, which is also the default command, and for `doctor`, which reports
-// the heap size that a node would get.
+// For `serve` (also the default command), re-execute this process with Node.js options that suit the machine,
+// such as the heap size. Do the same for `doctor`, so that it reports the heap size that `serve` would get.
 if (/^(?:serve$|doctor$|--(?!help$|version$))/.test(process.argv[2] ?? "serve")) restartSized();
 endOnBrokenOutput();
 const { runProgram } = await import("./program.js");

@@ -49,8 +49,8 @@ async function main(argv: readonly string[]): Promise<number> {
   const [word = "serve", ...rest] = argv;
   if (word === "--help" || word === "-h") return help([]);
   if (word === "--version" || word === "-v" || word === "version") {
-    // Print only the release number on standard output, because scripts compare it. The newest cluster
-    // version (the version of the replicated logic) that this release supports goes to standard error.
+    // Print only the release number on standard output, because scripts compare it. Print the highest cluster
+    // version that this release supports on standard error instead.
     const failure = await new Promise((written) => process.stdout.write(`${version()}\n`, written));
     if (!failure) process.stderr.write(`behaviour ${NEWEST_CLUSTER_VERSION}\n`);
     return 0;

@@ -127,8 +127,8 @@ function lostWords({ messages, bytes, topics }: RuleChange["removes"]): string {
 }
 
 /**
- * Returns whether to ask for confirmation. Both standard input and standard error must be terminals, because
- * a script may redirect only one of them.
+ * Returns whether the CLI may ask the user to confirm a retention change. The question is written to standard
+ * error and the answer is read from standard input, so both must be terminals.
  */
 function mayAsk(given: RetentionOptions): boolean {
   return given.yes !== true && given["dry-run"] !== true && process.stdin.isTTY && process.stderr.isTTY;
@@ -149,7 +149,8 @@ async function carryOut(
 ): Promise<void> {
   if (mayAsk(given)) {
     // Preview the retention change, and ask for confirmation if it removes more than half of the messages. An
-    // older node reports no total, so any removal then needs confirmation.
+    // older node does not report the total (`messages`). It then defaults to 0, so that any removal needs
+    // confirmation.
     const { removes, messages = 0 } = await change({ dryRun: true });
     if (2 * removes.messages > messages)
       await confirm(`This removes ${lostWords(removes)} for good. Go ahead?`);

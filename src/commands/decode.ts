@@ -12,7 +12,10 @@ import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.js";
 import { codeTable } from "./code-table.js";
 import * as format from "./format.js";
 
-/** The size of the shortest encoded command. It is used to reject an impossible command count. */
+/**
+ * The size of the shortest encoded command. The decoder uses it to reject a log entry that claims to contain
+ * more commands than could fit in its bytes.
+ */
 const COMMAND_BYTES_MIN = 1;
 
 const CODES = codeTable(COMMAND_RULES.map(({ codec }) => codec));

@@ -52,9 +52,9 @@ export class EnvelopeEncoder {
   }
 
   /**
-   * Starts encoding a new batch of commands, discarding any unfinished one. `origin` identifies the proposing
-   * node, in at most 128 characters, and `incarnation` identifies that node's current run. The commands are
-   * rejected if they miss `deadline`.
+   * Starts encoding a new batch of commands for the Raft log, discarding any unfinished one. `origin` is the
+   * id of the proposing node, in at most 128 characters. `incarnation` is a number that increases whenever
+   * that node restarts. The state machine rejects the commands if they reach the log after `deadline`.
    */
   begin(origin: string, incarnation: number, deadline?: Deadline): void {
     if (origin.length > format.ORIGIN_LENGTH_MAX) throw new FatalError("invalid_command", "origin too long");
@@ -80,10 +80,11 @@ export class EnvelopeEncoder {
   }
 
   /**
-   * Appends a command to the current batch, copying its payloads, and returns the batch's size in bytes.
+   * Appends a command to the batch being encoded, copying its payloads, and returns the batch's size in
+   * bytes.
    *
-   * Throws `FatalError` `invalid_command`, leaving the batch unchanged, for a publish without messages or a
-   * number out of range. By default, numbers must be non-negative safe integers.
+   * Throws `FatalError` `invalid_command` for a publish without messages, or for a number that its field
+   * cannot hold. Most numeric fields hold non-negative safe integers. The batch is unchanged after an error.
    */
   add(command: Command): number {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
@@ -125,7 +126,8 @@ export class EnvelopeEncoder {
   }
 
   /**
-   * Encodes a publish command. This hot path uses `PUBLISH_RULES` directly instead of looking up the codec.
+   * Encodes a publish command. Publishing is the hot path, so this method skips the codec lookup that other
+   * commands go through.
    */
   #encodePublish(command: PublishCommand): void {
     const { codec, since } = PUBLISH_RULES;

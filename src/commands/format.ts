@@ -20,9 +20,9 @@
 import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 
 /**
- * Returns the version of the log entry format that a cluster version uses. Cluster versions 1 to 4 use
- * formats 2 to 5, because format 1 dates from before sessions were added. Cluster version 5 added no commands
- * and kept format 5, so from there on the numbers are equal.
+ * Returns the version of the log entry format that a cluster version uses. Up to cluster version 4, the
+ * format's number is one higher, because format 1 is older than cluster version 1. Cluster version 5 did not
+ * change the format, so from there on the two numbers are equal.
  */
 export function envelopeVersionOf(clusterVersion: number): number {
   return clusterVersion < 5 ? clusterVersion + 1 : clusterVersion;
@@ -38,15 +38,17 @@ export const TIME_AT = 14;
 export const INCARNATION_AT = 22;
 export const HEADER_BYTES = 30;
 /**
- * A flag in the header of a command batch. If it is set, the header has two more fields: the batch's
- * deadline, and how far its timestamp may be behind after cluster downtime.
+ * A flag in the header of a Raft log entry, which says that the header has two more fields. The first is the
+ * deadline after which the entry's commands are rejected. The second is by how much the entry's timestamp may
+ * be too low, because the length of a cluster outage is not known exactly.
  */
 export const HAS_DEADLINE = 0x01;
 export const FOLLOWS = 0x02;
 export const OUTLIVED_LEADER = 0x04;
 /**
- * A flag that the leader sets in a log entry's header when disk space is short. Delayed messages and other
- * timed work that is due then wait for a later entry. This flag may be set without `HAS_DEADLINE`.
+ * A flag that the leader sets in a log entry's header when disk space is short. Applying an entry normally
+ * also does any timed work that has become due, such as publishing delayed messages. This flag postpones that
+ * work to a later entry. It does not require `HAS_DEADLINE`.
  */
 export const LACKS_CAPACITY = 0x08;
 export const DEADLINE_AT = 30;

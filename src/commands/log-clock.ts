@@ -1,18 +1,18 @@
 /**
- * Maintains the cluster's replicated clock, called log time, on which all durations are measured.
+ * Maintains the cluster's replicated clock, called log time, on which all timeouts and delays are measured.
  *
  * 1. The clock advances with the leader's monotonic clock. The leader writes it into every log entry.
  * 2. The other nodes copy it from the leader. Their copies never change the leader's time.
  * 3. A new leader continues from its own copy, if it received that from the previous leader.
- * 4. Otherwise, and after a system suspend, the leader timestamps nothing until it has polled the voters'
- *    wall clocks. The clock then jumps over the downtime that a majority confirms. There is no other jump,
- *    and no slewing.
- * 5. The downtime may have been longer than a majority confirms. That possible excess is called the lag. Log
- *    entries record it, and later jumps exclude it.
+ * 4. Otherwise, and after a system suspend, the leader does not know how much time has passed. Before it
+ *    timestamps anything, it polls the voters' wall clocks, and adds the downtime that a majority confirms.
+ *    The clock never jumps for another reason, and never changes speed.
+ * 5. The real downtime may have been longer than the majority confirms. Log entries record that uncertainty
+ *    (`lagMs`), so that it is not mistaken for downtime after the next outage.
  * 6. The calendar date is this clock plus an offset. The leader corrects the offset to match a majority's
- *    wall clocks.
- * 7. Such a correction changes no duration, unless it shows that the wall clocks were behind at startup and
- *    hid some downtime. That downtime counts against durations that began before the shutdown
+ *    wall clocks, which normally affects no timeout.
+ * 7. A correction can reveal that the wall clocks were behind at startup, so that too little downtime was
+ *    added. Timeouts that began before the shutdown are then shortened by the missing time
  *    (state-machine/stream/missed-downtime.ts).
  */
 
@@ -42,13 +42,14 @@ export interface LogClockOptions {
   readonly applied: () => AppliedState;
   readonly isReadyLeader: () => boolean;
   /**
-   * Returns whether the cluster version is new enough for the leader to correct the cluster's calendar date
-   * when it differs from the voters' wall clocks.
+   * Returns whether the cluster version supports the `correct-dates` command, with which the leader sets the
+   * cluster's date to match the voters' wall clocks.
    */
   readonly hasCalendar: () => boolean;
   /**
-   * Returns how far the leader's last clock correction moved the cluster's calendar date backwards. Returns 0
-   * once the date has again reached its value from before that correction.
+   * Returns how far the leader has recently set the cluster's date back to match the voters' wall clocks. For
+   * example, after a change from 12:00 to 11:00, it returns one hour until the date reaches 12:00 again, and
+   * then 0.
    */
   readonly setBackMs: () => number;
   /** Called when the wall clock jumps. `jumpMs` is positive for a jump forward. */
@@ -56,25 +57,26 @@ export interface LogClockOptions {
 }
 
 /**
- * The time information that a Raft member sends to the edge nodes that replicate from it. It has the reading
- * of the cluster's replicated clock, and the earliest and latest that the real date can be.
+ * The current time, as a Raft member sends it to an edge node (a node that serves clients without taking part
+ * in Raft). It contains the cluster's replicated clock, and a lower and upper bound on the wall clock time.
  */
 export interface ClockReport extends LogTime, TimeBounds {
   /**
-   * The earliest time at which the member can have taken this clock reading, on the receiving edge node's
-   * monotonic clock. The edge uses it to bound the reading's age. Release 1.0.0 does not send it.
+   * A time on the receiver's own monotonic clock, before which this clock reading cannot have been taken. It
+   * tells the receiver how old the reading is at most. It is missing if the sender runs release 1.0.0.
    */
   readonly notBeforeMs?: number;
 }
 
 /**
- * What a leader remembers about the whole cluster's last shutdown and restart. It is needed if a later clock
- * correction shows that the cluster was down for longer than it first seemed.
+ * What the leader remembers about the last time that the whole cluster was down. The outage's length was
+ * measured with wall clocks. If those turn out to have been behind, this record is used to work out how much
+ * downtime was missed.
  */
 interface ClusterOutage extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
   /**
-   * How far the calendar date could at most be ahead of the cluster's replicated clock before the outage. If
-   * a later clock correction finds a larger gap, the excess is downtime that was not counted at the restart.
+   * An upper bound on wall clock time minus the cluster's replicated clock, from before the outage. If that
+   * difference is later found to be larger, the replicated clock has missed that much of the downtime.
    */
   readonly offsetMs: number;
   readonly resumedMs: number;
@@ -92,9 +94,9 @@ const PRECISION_MS = 40;
  */
 const CHECK_PERIOD_MS = 1_000;
 /**
- * The conditions under which a forward correction of the cluster's date means that its last outage was longer
- * than measured, as when NTP sets the clocks only after boot. The correction must be at least `msMin`, and
- * come within `withinMs` of the restart.
+ * Thresholds for detecting that a cluster outage was longer than measured. After a reboot, wall clocks can be
+ * behind until NTP sets them, which makes the outage look too short. So if the date moves forward by at least
+ * `msMin`, within `withinMs` of the restart, that step counts as more downtime.
  */
 const MISSED_DOWNTIME = { msMin: 60_000, withinMs: 3_600_000 } as const;
 /**
@@ -104,14 +106,14 @@ const PLAUSIBLE_MS = 1_735_689_600_000;
 
 export class LogClock implements Clock {
   /**
-   * Called when the voters' wall clocks need to be polled again, after a leader change or a local clock jump.
-   * The callback must not read this `LogClock`.
+   * Called when this node should ask the Raft voters for their wall clock times again: after a leader change,
+   * or when its own clock has jumped. The callback must not read this `LogClock`.
    */
   onNeedsPoll: (() => void) | null = null;
   readonly #options: LogClockOptions;
   /**
-   * The value that the cluster's replicated clock had when the local monotonic clock read `#monotonicMs`. It
-   * is 0 until a log entry has been applied.
+   * This node's latest reading of the cluster's replicated clock. The current time is this value plus the
+   * local monotonic time that has passed since `#monotonicMs`. It is 0 until a log entry has been applied.
    */
   #timeMs = 0;
   #monotonicMs: number;
@@ -127,20 +129,21 @@ export class LogClock implements Clock {
    */
   #suspendedMs = 0;
   /**
-   * The timestamp of the last applied log entry. `#entrySeenMs` is the local monotonic time at which this
-   * clock first saw that timestamp.
+   * The timestamp in the last Raft log entry that this node has applied. The next field records when the node
+   * first saw it, on the local monotonic clock.
    */
   #entryMs = 0;
   #entrySeenMs = 0;
   /**
-   * An upper bound on how far the real date is ahead of the cluster's replicated clock. It is the known
-   * offset between them, plus any downtime that a majority of voters could not confirm. Correcting the date
-   * does not change it. It is `null` if no downtime is unconfirmed.
+   * An upper bound on wall clock time minus the cluster's replicated clock. The exact difference is uncertain
+   * if the voters' wall clocks disagreed on how long the cluster was down. It is `null` if there is no such
+   * uncertainty. A correction of the cluster's date leaves this bound unchanged.
    */
   #offsetMaxMs: number | null = null;
   /**
-   * The earliest and latest that the real date can be, according to the voters' wall clocks. Both are stored
-   * relative to the local monotonic clock, so that they keep advancing even when no quorum can be polled.
+   * A lower and upper bound on the wall clock time, from the last poll of the Raft voters' clocks. Each is
+   * stored as an offset from the local monotonic clock. Adding that clock gives the current bounds, even when
+   * no new poll is possible.
    */
   #wallOffsets: TimeBounds | null = null;
   #isAlone = false;
@@ -189,8 +192,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Whether this node has synchronized with the cluster's replicated clock since startup. Until then, it can
-   * only count on from the timestamp of an old log entry.
+   * Whether this node has synchronized with the cluster's replicated clock since startup. Until then, its
+   * time may be far behind, because it is only extrapolated from the last log entry's timestamp.
    */
   get isSet(): boolean {
     return this.#term !== null;
@@ -218,16 +221,18 @@ export class LogClock implements Clock {
    */
   logTime(): TermTime | null {
     const timeMs = this.nowMs();
-    // Check now whether the machine was suspended, instead of waiting for the periodic check. Otherwise this
-    // timestamp would be too old, and a timeout counted from it would expire early.
+    // Check for a system suspend now, instead of waiting for the periodic check. This clock stands still
+    // during a suspend, so it could otherwise give a log entry a timestamp in the past. Timeouts counted from
+    // that timestamp would expire early.
     if (this.#wallGainMs() > SLACK_MS) this.#checkClocks();
     if (this.#term === null || this.#suspendedMs > 0) return null;
     return { timeMs, lagMs: this.#lagMs, offsetMs: this.#offsetMs, term: this.#term };
   }
 
   /**
-   * Returns the date according to the voters' wall clocks, for timestamps exchanged with other systems, such
-   * as a token's expiry. It follows corrections of those clocks even without a leader.
+   * Returns the current Unix time according to the Raft voters' wall clocks. Use it for times that are shared
+   * with other systems, such as a token's expiry. If the voters' clocks are adjusted, the result follows them
+   * even while there is no leader.
    */
   calendarMs(): number {
     const ownMs = this.#options.clock.nowMs();
@@ -239,15 +244,15 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Synchronizes this node's copy of the cluster's replicated clock with the leader's reading `timeMs`, which
-   * is at most `ageMs` old. The copy moves as little as possible to agree with that reading. Returns whether
-   * it moved by more than `PRECISION_MS`.
+   * Synchronizes this node's copy of the cluster's replicated clock with the leader's. The leader read
+   * `timeMs` at most `ageMs` ago, so its clock is now between `timeMs` and `timeMs + ageMs`. The copy is
+   * clamped to that range. Returns whether that moved it by more than `PRECISION_MS`.
    */
   heard({ timeMs, ageMs, term, lagMs, offsetMs = 0 }: LeaderTime): boolean {
     this.#advance();
     const beforeMs = this.#timeMs;
-    // Clamp the local time to the range in which the leader's clock must now be. Allow one extra millisecond,
-    // because the leader rounds its time down.
+    // The leader read `timeMs` at most `ageMs` ago, so clamp this node's clock to between `timeMs` and
+    // `timeMs + ageMs`. Allow one extra millisecond, because the leader rounds its time down.
     this.#confirm(Math.min(Math.max(beforeMs, timeMs), timeMs + ageMs + 1), term);
     this.#offsetMaxMs = lagMs > 0 ? offsetMs + lagMs : null;
     this.#stop = null;
@@ -255,9 +260,9 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Records the result of polling the voters' wall clocks. After downtime, a leader uses it to move the
-   * cluster's replicated clock forward. Returns the size of that jump in milliseconds, which is always 0 on
-   * other nodes.
+   * Records the wall clock times that the Raft voters have reported. If this node is the leader and the
+   * cluster has been down, it moves the replicated clock forward by the downtime that those times show.
+   * Returns that jump in milliseconds, or 0 if this node is not the leader.
    */
   polled(poll: ClockPoll): number {
     const hasTime = (this.logTime()?.term ?? -1) >= poll.term;
@@ -266,8 +271,9 @@ export class LogClock implements Clock {
     this.#isAlone = poll.isAlone;
     if (!this.#options.isReadyLeader()) return 0;
     if (!hasTime) this.resume(poll);
-    // A new leader's copy of the replicated clock is behind the old leader's by the network delay. Record how
-    // far it trails the voters' wall clocks, so that this error does not accumulate over many elections.
+    // A new leader's clock is slightly behind the old leader's, because it was copied over the network.
+    // Record how far it is behind the voters' wall clocks, so that the cluster's date can be corrected.
+    // Otherwise the cluster would lose a little more time with every election.
     else if (this.#needsPoll) this.#offsetMaxMs ??= poll.earliestMs - this.#timeMs;
     this.#needsPoll = false;
     const lagMs = Math.min(this.#lagMs, poll.latestMs - this.#timeMs - this.#offsetMs);
@@ -276,9 +282,10 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Restarts the cluster's replicated clock on the leader, moving it forward by the downtime. The downtime is
-   * measured with the voters' wall clocks, which put the date between `earliestMs` and `latestMs`. If voters
-   * kept their copies of the replicated clock running, their reading (`runningMs`) caps the jump.
+   * Moves the cluster's replicated clock forward by the time that the cluster was down. The leader measures
+   * that time with the voters' wall clocks, which put the present between `earliestMs` and `latestMs`. If
+   * some voters stayed up, `runningMs` is their reading of the replicated clock, and the jump goes no further
+   * than that.
    */
   resume({ earliestMs, latestMs, runningMs = null, term = 0 }: TimeBounds & Partial<ClockPoll>): void {
     this.#advance();
@@ -287,8 +294,9 @@ export class LogClock implements Clock {
     const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
     const continuedMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
     const confirmedMs = Math.min(earliestMs - offsetMs, continuedMs ?? Number.POSITIVE_INFINITY);
-    // Check whether the wall clocks were set back before the outage and put right during it. That forward
-    // step cannot be told apart from downtime, so no downtime is counted in that case.
+    // Do not mistake a repair of the wall clocks for downtime. For example, they may have been set back an
+    // hour before the outage, and put right during it, which looks like an hour of downtime. So count no
+    // downtime if it is large enough to be the undoing of such a recent step back.
     const backMs = continuedMs === null ? this.#options.setBackMs() : 0;
     const isCorrected = backMs > 0 && confirmedMs - leastMs >= UNDO_JUMP_RATIO * backMs - 2 * SLACK_MS;
     this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
@@ -317,9 +325,9 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Checks whether a correction of the cluster's date shows that its last outage was longer than measured, as
-   * when NTP sets the clocks only after boot. If so, returns the command that counts the extra downtime
-   * against running timeouts. Otherwise returns `null`.
+   * Detects that the cluster's last outage was longer than measured. That happens if the wall clocks were
+   * behind at boot, and shows when the cluster's date is later corrected forward (`offsetMs`). Returns the
+   * command that shortens running timeouts by the missed downtime, or `null` if there is none.
    */
   missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
     if (this.#stop === null || this.#options.applied().clusterVersion < MAJORITY_TIME_SINCE) return null;
@@ -358,8 +366,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns the earliest and latest that the real date can be now, according to the voters' wall clocks.
-   * Until a majority of voters has been polled, the range is estimated from the cluster's replicated clock.
+   * Returns a lower and an upper bound on the current Unix time, based on the Raft voters' wall clocks. Until
+   * a majority of voters has reported its time, the bounds are estimated from the cluster's replicated clock.
    */
   #dates(): TimeBounds {
     if (this.#wallOffsets !== null) return shifted(this.#wallOffsets, this.#monotonicMs);

@@ -1,14 +1,14 @@
 /**
- * Functions that patch the time, deadline and flags in the header of an already encoded envelope (a batch of
- * commands).
+ * Functions that change the timestamp, deadline or flags of a batch of commands that is already encoded for
+ * the Raft log. They rewrite only its header, without decoding the commands.
  */
 import type { LogTime } from "../../common/log-time.js";
 import { ADMISSION_SINCE } from "../state-machine/cluster-version.js";
 import * as format from "./format.js";
 
 /**
- * Returns an encoded batch of commands with the leader's timestamp in its header, in place of the proposing
- * node's. Any change is made to a copy, because the original bytes may already be in the Raft log.
+ * Returns the encoded batch of commands `payload` with its timestamp replaced by the leader's time. `payload`
+ * itself is never modified, because the same bytes may already be in the Raft log.
  */
 export function withLeaderTime(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Array {
   const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
@@ -24,9 +24,9 @@ export function withLeaderTime(payload: Uint8Array, { timeMs, lagMs }: LogTime):
 }
 
 /**
- * Returns a copy of an encoded batch of commands with its `lacksCapacity` flag set. The leader sets it when
- * disk space is short, so that delayed messages that are due wait for a later log entry. Requires cluster
- * version 8.
+ * Returns a copy of an encoded log entry, flagged to say that disk space is short. Applying an entry normally
+ * also publishes the delayed messages that have become due. The leader sets this flag to postpone them.
+ * Requires cluster version 8.
  */
 export function markLacksCapacity(payload: Uint8Array): Uint8Array {
   const copy = new Uint8Array(payload);
@@ -45,8 +45,9 @@ export function markOverdue(payload: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a copy of an encoded batch of commands, flagged as created before its node learned of the current
- * leader (`Deadline.hasOutlivedLeader`). A batch without a deadline is returned unchanged.
+ * Returns a copy of an encoded batch of commands, with a flag that says that the Raft leader changed while
+ * the batch was waiting to commit. The flag is part of the batch's deadline (`Deadline.hasOutlivedLeader`),
+ * so a batch without a deadline is returned unchanged.
  */
 export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
   const flags = payload[format.FLAGS_AT] ?? 0;

@@ -77,8 +77,8 @@ function checkListeners(checker: Checker): void {
 function checkTls(checker: Checker): void {
   const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = checker.config;
   for (const key of ["tlsKey", "tlsClientCa", "mqttsPort", "httpsPort"] as const) {
-    // A TLS setting requires `--tls-cert` only if it was changed from its default. A configuration file
-    // without TLS can then still list every setting with its default value.
+    // Reject a TLS setting without `--tls-cert`, unless its value is the default, 0 or "off". That exception
+    // lets a node without TLS use a configuration file that lists every setting with its default.
     const isAsked = ![SETTINGS[key].defaultValue, 0, "off"].includes(checker.config[key]);
     checker.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
   }
@@ -113,8 +113,8 @@ function checkSizes(checker: Checker): void {
 }
 
 /**
- * Rejects settings that conflict with running as an edge. Storage settings are allowed, so that members and
- * edges can share a configuration file.
+ * Rejects settings that conflict with `--edge-of`, which runs a node that takes no part in Raft. Such a node
+ * stores nothing, but accepts storage settings, so that it can share a configuration file with Raft members.
  */
 function checkEdge(checker: Checker): void {
   const { edgeOf, initialCluster, joinUrl, peerPort, workers } = checker.config;
@@ -217,8 +217,9 @@ function checkPeers(checker: Checker): void {
 }
 
 /**
- * Returns the setting that makes the Raft peer port reachable from other machines, for the error about a
- * missing cluster secret. `reachable` is a configured peer address that is not loopback, if there is one.
+ * Returns which setting to name in the error for a Raft peer port that other machines can reach without a
+ * cluster secret. That is the setting that contains the non-loopback address `reachable`, or `peerHost` if
+ * there is no such address.
  */
 function openKey(checker: Checker, reachable: string | undefined): SettingKey {
   if (reachable === undefined) return "peerHost";

@@ -26,8 +26,8 @@ const LF = 0x0a;
 const CR = 0x0d;
 
 /**
- * Converts line endings to LF in place, and returns the text. `String.replace` would allocate a piece per
- * line, exhausting the heap for millions of lines.
+ * Converts the line endings in `bytes` to LF in place, and returns the text. `String.replace` is avoided
+ * because it allocates a string per line, which exhausts the heap for millions of lines.
  */
 function withLineFeeds(bytes: Buffer): string {
   let length = 0;

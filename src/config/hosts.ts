@@ -1,6 +1,6 @@
 /**
- * Distinguishes loopback hosts from externally reachable ones. The secure defaults depend on this
- * distinction.
+ * Tells loopback addresses from those that other machines can reach. A node's security defaults depend on
+ * which it listens on. For example, a new node accepts anonymous clients by default only on loopback.
  */
 import { BlockList, isIP } from "node:net";
 

@@ -98,9 +98,9 @@ export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Set
 }
 
 /**
- * Returns two functions for a duration setting such as `90s`. `read` parses it to a number in units of
- * `unitMs`. `warning` describes a likely mistake in it. They are separate because only the caller of
- * `warning` knows which flag or file the value came from.
+ * Returns two functions for the text of a duration setting, such as `90s`. `read` parses it to a number in
+ * units of `unitMs`. `warning` describes a likely mistake, such as `6M` meant as months. It returns the text
+ * instead of logging it, so that the caller can add which flag or file the value came from.
  */
 function timeReader(
   rule: DurationRule,
@@ -218,8 +218,8 @@ function originIn(text: string): string | undefined {
   const { protocol, host, origin } = new URL(place);
   // Require a host with at most one `*` wildcard.
   if (host === "" || host.split("*").length > 2) return undefined;
-  // `URL` gives app schemes (`capacitor:`, `chrome-extension:`) an opaque origin, but the apps send scheme
-  // and host.
+  // For app schemes such as `capacitor:` and `chrome-extension:`, `URL.origin` is just "null". These apps
+  // send `scheme://host` in their Origin header, so build that form by hand.
   return (origin === "null" ? `${protocol}//${host.toLowerCase()}` : origin) + anyPort;
 }
 
@@ -279,8 +279,9 @@ export function networksOrClasses(): SettingKind<readonly string[]> {
 }
 
 /**
- * Returns the setting type for a list of MQTT topic filters. A trailing comma is rejected, because it
- * suggests that YAML has read the last filter of `secret/#, #` as a comment.
+ * Returns the setting type for a comma-separated list of MQTT topic filters. A trailing comma is rejected,
+ * because it suggests that a filter was lost. For example, YAML reads the last `#` in `secret/#, #` as a
+ * comment, leaving `secret/#,`.
  */
 export function topicFilters(): SettingKind<readonly string[]> {
   const kind = listOf("FILTERS", "topic filters separated by commas", isTopicFilter);

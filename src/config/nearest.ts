@@ -97,8 +97,9 @@ function meantWords(word: string, words: readonly string[]): readonly string[] {
 }
 
 /**
- * Returns an error message suffix such as `"; did you mean --mqtt-port?"`, or "" if there is no suggestion.
- * `prefix` is prepended to each suggested word.
+ * Suggests which of the known `words` the user meant by the unknown `word`. Returns an error message suffix
+ * such as `"; did you mean --mqtt-port?"`, or "" if none is similar. `prefix`, such as `--`, is put before
+ * each suggestion.
  */
 export function suggestion(word: string, words: readonly string[], prefix = ""): string {
   const meant = meantWords(word, words).map((known) => prefix + known);

@@ -68,9 +68,11 @@ export type PeerChoices = Pick<
 >;
 
 /**
- * Returns the settings of the peer listener, or `null` if the node has none. Missing values come from the
- * node's own entry in `--initial-cluster`. If it advertises a host name, the node listens on all interfaces,
- * because the name's address may not be local (containers, NAT).
+ * Returns where this node listens for its Raft peers, or `null` if it has no peer port. Values that are not
+ * set come from the node's own entry in `--initial-cluster`.
+ *
+ * If peers reach the node by a host name, it listens on all interfaces. In a container or behind NAT, that
+ * name may resolve to an address that the node cannot bind.
  */
 export function peerSettings(choices: PeerChoices): PeerSettings | null {
   const { nodeId, initialCluster, peerHost, peerPort, peerAdvertise } = choices;

@@ -79,8 +79,9 @@ function readProtectedFile(file: NamedFile): FileRead {
 }
 
 /**
- * Describes any bytes in the secret that an editor does not show, or returns `null`. They are not stripped,
- * because the secret would then differ from that of peers already running with the same file.
+ * Returns a warning phrase if the cluster secret contains invisible bytes, such as a byte order mark or
+ * trailing space, and otherwise `null`. Those bytes remain part of the secret. Running peers may already use
+ * the same file, and would reject a node that stripped them.
  */
 function hiddenPartOf(secret: Buffer): string | null {
   const encoding = markedEncoding(secret);
@@ -92,8 +93,8 @@ function hiddenPartOf(secret: Buffer): string | null {
 
 /**
  * Returns whether a secret file's permission bits (`mode`) let other accounts read it. `isOwn` says whether
- * the node's account owns the file. If it does not, group access is accepted, because that is how the node
- * reads a secret mounted by Kubernetes.
+ * the node's account owns the file. For a file with another owner, group read permission is ignored, because
+ * the node itself may rely on it, as with a secret mounted by Kubernetes.
  */
 export function isReadableByOthers(mode: number, isOwn: boolean): boolean {
   return (mode & (isOwn ? READABLE_BY_OTHERS : WORLD_READABLE)) !== 0;

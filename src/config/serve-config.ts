@@ -11,7 +11,8 @@ export interface Founder {
 }
 
 /**
- * The retention settings that a joining member inherits from the cluster, unless they were set explicitly.
+ * The settings that limit how many old messages a node keeps. A node that joins a cluster adopts the
+ * cluster's value for each one that its operator has not set.
  */
 export const RETENTION_KEYS = ["retentionAgeMs", "retentionBytes", "sessionBacklogBytes"] as const;
 export type RetentionKey = (typeof RETENTION_KEYS)[number];
@@ -42,16 +43,22 @@ export interface ServeConfig {
   /** Whether the node joins as a learner, which never votes. Requires `joinUrl`. */
   readonly isLearner: boolean;
   /**
-   * The peer listener's host, port and advertised address as configured. `peerSettings` (peer-address.ts)
-   * fills in the defaults.
+   * The address on which the node listens for its Raft peers. This field and the next two are `null` unless
+   * the operator has set them. `peerSettings` (peer-address.ts) fills in the defaults.
    */
   readonly peerHost: string | null;
   readonly peerPort: number | null;
   readonly peerAdvertise: string | null;
   readonly electionTimeoutMs: number;
-  /** The highest cluster version that this member lets the cluster adopt; `null` for no limit. */
+  /**
+   * The highest cluster version that this member lets the cluster upgrade to, or `null` for no limit.
+   * Operators set it so that they can still roll back to an older release.
+   */
   readonly clusterVersionMax: number | null;
-  /** The path of the file with the cluster secret, which secret-file.ts reads. */
+  /**
+   * The path of the file that contains the shared secret with which the cluster's nodes authenticate each
+   * other.
+   */
   readonly clusterSecretFile: string | null;
   readonly dataDir: string;
   readonly host: string;
@@ -71,15 +78,16 @@ export interface ServeConfig {
   readonly proxyProtocolFrom: readonly string[];
   readonly allowAnonymous: boolean;
   /**
-   * The URL of an external HTTP service that authenticates clients. `loginSecretFile` and `loginCa` are the
-   * paths of the secret and the CA certificate for calling it, which security/service/login-url.ts reads.
+   * The URL of an external HTTP service that authenticates clients. The next two fields name the files needed
+   * to call it: a secret shared with the service, and the CA certificate that verifies the service.
    */
   readonly loginUrl: string | null;
   readonly loginSecretFile: string | null;
   readonly loginCa: string | null;
   /**
-   * How long the node waits for the external service that authenticates clients. This timeout, `loginCacheMs`
-   * and `loginConcurrency` also apply to an embedded broker's `authenticate` callback.
+   * How long the node waits for the external service at `loginUrl` to accept or reject a client. If an
+   * application passes an `authenticate` callback to `startBroker` instead, this setting and the next two
+   * apply to that callback.
    */
   readonly loginTimeoutMs: number;
   readonly loginCacheMs: number;
@@ -126,7 +134,10 @@ export interface ServeConfig {
   readonly topicsMax: number;
   readonly retentionAgeMs: number;
   readonly retentionBytes: number;
-  /** The retention settings that a flag, a variable or the file has set; missing if there are none. */
+  /**
+   * The names of the retention settings that the operator has set explicitly, if any. A node that joins a
+   * cluster keeps these, and adopts the cluster's values for the others.
+   */
   readonly explicitRetention?: readonly RetentionKey[];
   readonly logSegmentBytes: number;
   readonly messageSegmentBytes: number;

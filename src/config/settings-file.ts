@@ -35,8 +35,8 @@ const OF_MOSQUITTO: Readonly<Record<string, string>> = {
   acl_file: "jangada access import --acl FILE",
 };
 /**
- * Matches mosquitto options that are not in the `OF_MOSQUITTO` table, but also show that the user has passed
- * a mosquitto.conf as the settings file.
+ * Matches some options that only mosquitto has. Finding one in the settings file shows that the user has
+ * passed a mosquitto.conf by mistake. Options with a Jangada equivalent are in `OF_MOSQUITTO` instead.
  */
 const MOSQUITTO_ONLY = /^(persistence|pid_file|log_dest|include_dir|per_listener_settings|connection)$/;
 
@@ -104,7 +104,7 @@ export function settingsIn(bytes: Uint8Array, path: string): [name: string, valu
 }
 
 /**
- * The marker for a bare `~` in a configuration file. It means null in YAML, but the user may have meant the
- * home directory.
+ * The value that stands for an unquoted `~` in a configuration file. YAML reads `~` as null, but the user may
+ * have meant the home directory. Keeping it distinct from `null` allows a warning about that.
  */
 export const TILDE = Symbol("~");

@@ -31,7 +31,10 @@ import { ADDRESS_CLASSES } from "./networks.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";
 import { DAY_MS } from "./units.js";
 
-/** The maximum values of Session Expiry Interval and Keep Alive in MQTT 5.0 (3.1.2.11.2, 3.1.2.10). */
+/**
+ * The largest Session Expiry Interval, which means that the session never expires (MQTT 5.0, 3.1.2.11.2). The
+ * next constant is the largest Keep Alive (3.1.2.10).
+ */
 const SESSION_NEVER_EXPIRES = 0xffff_ffff;
 const KEEP_ALIVE_SECONDS_MAX = 65_535;
 
@@ -51,13 +54,14 @@ export interface Setting<Value> {
 export type Settings = { readonly [Key in SettingKey]: Setting<ServeConfig[Key]> };
 
 /**
- * The smallest size that can be configured for the segment files that store data on disk. It is twice the
- * largest batch of messages (`limits.batchBytesMax`), plus space for a header.
+ * The smallest configurable size of a segment, one of the files into which the Raft log and the stored
+ * messages are split. It leaves room for two of the largest batches of messages, plus a header.
  */
 const SEGMENT_BYTES_MIN = 2 * limits.batchBytesMax + 1024 * 1024;
 /**
- * The maximum size of a segment file. Retention and compaction remove whole segments, so larger ones would be
- * too coarse.
+ * The largest configurable size of a segment, one of the files into which the Raft log and the stored
+ * messages are split. Old data is deleted a whole file at a time, so larger files would free disk space too
+ * rarely.
  */
 const SEGMENT_BYTES_MAX = 1024 ** 3;
 const SNAPSHOT_LOG_BYTES_MIN = 1024 * 1024;
@@ -460,7 +464,10 @@ export function variableOf(name: string): string {
   return VARIABLE_PREFIX + name.toUpperCase().replaceAll("-", "_");
 }
 
-/** Whether a variable has Jangada's prefix, even if it is misspelled. */
+/**
+ * Returns whether an environment variable's name starts with `JANGADA_`, whether or not it is a known
+ * setting.
+ */
 export function isOurVariable(variable: string): boolean {
   return variable.startsWith(VARIABLE_PREFIX);
 }

@@ -98,9 +98,9 @@ const SERVICE_VARIABLE = /_SERVICE_(HOST|PORT)(_.*)?$|_PORT_\d+_(TCP|UDP|SCTP)(_
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//;
 
 /**
- * Returns whether Kubernetes injected this environment variable to describe a Service. Such variables can
- * look like Jangada settings. For example, a Service named `jangada-mqtt` produces
- * `JANGADA_MQTT_PORT=tcp://...`, which only its value distinguishes from the real setting.
+ * Returns whether Kubernetes injected this environment variable to describe a Service. Such a variable can
+ * have the same name as a Jangada setting, so its value is checked too. For example, a Service named
+ * `jangada-mqtt` produces `JANGADA_MQTT_PORT=tcp://...`.
  */
 function isOfService(variable: string, value: string): boolean {
   return SERVICE_VARIABLE.test(variable) || (variable.endsWith("_PORT") && SERVICE_ADDRESS.test(value));
@@ -157,8 +157,9 @@ export function layerOfFile(bytes: Uint8Array, path: string): Layer {
         `${place}: a bare ~ means "not set" in YAML, so the default is used; write ~/jangada for a folder in the home directory`,
       );
     if (isUnset) continue;
-    // Reject values with invalid UTF-8, because guessing the code page could select the wrong directory.
-    // Invalid bytes in comments are harmless.
+    // Reject a setting whose value is not valid UTF-8, instead of guessing its encoding. The value may be a
+    // path, and a wrong guess would name a different directory. Invalid bytes in the file's comments are
+    // allowed.
     if ([value].flat().some((part) => typeof part === "string" && part.includes("\ufffd")))
       throw new ConfigError(
         `${place}: the value is not UTF-8 (a Windows code page?); save the file as UTF-8`,
@@ -170,8 +171,8 @@ export function layerOfFile(bytes: Uint8Array, path: string): Layer {
 }
 
 /**
- * Throws if a source sets the same setting twice, as with `auto-create` and `no-auto-create`. Environment
- * variables and file keys have no order that could decide between them.
+ * Throws if the environment or the configuration file gives the same setting twice, as with `auto-create` and
+ * `no-auto-create`. On the command line the last flag wins, but variables and file keys have no such order.
  */
 function refuseTwice(layer: Layer, { key }: NamedSetting, place: string): void {
   const other = layer.placeOf(key);

@@ -95,9 +95,9 @@ const MONTH_MS = 30 * DAY_MS;
  * Parses a duration such as `1500ms`, `90s`, `1h30m`, `7d`, `1w`, `1y` or `30 days` into milliseconds.
  * Returns `undefined` if it is invalid or exceeds `rule.mostMs`.
  *
- * Calls `onWarning` for an ambiguous duration such as `6M`, which is minutes here but months in other
- * programs. The callback gets a phrase ("is read as ..."), and should warn or throw. It is mandatory so that
- * no caller can miss a warning.
+ * Calls `onWarning` with an explanation if the duration is ambiguous. For example, `6M` is minutes here but
+ * months in other programs. The callback is required, so that every caller has to decide whether to warn or
+ * throw.
  */
 export function readDuration(written: string, rule: DurationRule, onWarning: Warn): number | undefined {
   const { plain, mostMs = Number.POSITIVE_INFINITY } = rule;
@@ -160,7 +160,7 @@ export function formatExactBytes(bytes: number): string {
 /** A rounded size for display: `12 bytes`, `111.2KiB`, one decimal at most. */
 export function approximateBytes(bytes: number): string {
   for (const [unit, factor] of SIZES) {
-    // A size that rounds up to the next unit is written in that unit.
+    // Use this unit also for a size just below it, so that rounding prints `1MiB` instead of `1024KiB`.
     if (bytes >= factor * (1 - 1 / 20_480) && bytes >= 1024)
       return `${Math.round((bytes * 10) / factor) / 10}${unit}`;
   }

@@ -16,7 +16,8 @@ export interface Zone {
 }
 
 /**
- * The cache of time zones. It is keyed by lower-case name, so that different spellings cannot make it grow.
+ * The time zones looked up so far. The key is the lower-case name, so that each zone is cached only once,
+ * however users capitalize it.
  */
 const zones = new Map<string, Zone>();
 

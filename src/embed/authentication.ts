@@ -88,16 +88,18 @@ function reasonOf({ message, stack = "" }: Error): string {
 }
 
 /**
- * Converts the result of `authenticate` to plain JSON data. It may contain database models, whose getters and
- * proxies a structured clone would drop or reject.
+ * Converts the result of the application's `authenticate` callback to plain JSON data, so that it can be sent
+ * to the broker's thread. The result may contain ORM objects, and `postMessage` would drop their getters or
+ * throw on their proxies.
  */
 function plain(result: unknown): unknown {
   return typeof result === "object" ? JSON.parse(JSON.stringify(result, stringifyNonFinite)) : result;
 }
 
 /**
- * A JSON replacer that turns NaN and invalid dates into strings, which the node rejects. JSON would turn them
- * into `null`, and an expiry of `null` means "never expires".
+ * A JSON replacer for the result of the application's `authenticate` callback. It turns NaN and invalid dates
+ * into strings, so that the broker rejects them. By default they would become `null`, and an invalid expiry
+ * time would then mean "never expires".
  */
 function stringifyNonFinite(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   const given = this[name];

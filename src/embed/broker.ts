@@ -1,6 +1,6 @@
 /**
- * The public types of `jangada/server`. They reference no Node types, so projects need no additional type
- * packages.
+ * The public types of `jangada/server`. They use no Node.js types, so that a project can import them without
+ * installing `@types/node`.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Jangada } from "jangada";

@@ -1,7 +1,9 @@
 /**
- * A minimal `fetch` with which `broker.client` connects directly to its broker. The application's global
- * `fetch` may use a proxy, which would see the administrator secret. It may also be a mock, a cache or a
- * browser emulation, and it blocks some ports.
+ * A minimal `fetch` with which `broker.client` connects directly to the embedded broker. The global `fetch`
+ * is not used, because:
+ * - It may go through a proxy, which would see the broker's administrator secret.
+ * - The application may have replaced it with a mock, a cache or a browser emulation.
+ * - It refuses to connect to certain ports.
  */
 import { Agent, type ClientRequest, type IncomingMessage } from "node:http";
 import type { Fetch } from "jangada";
@@ -28,8 +30,9 @@ export class DirectFetch {
     const all = { accept: "*/*", "user-agent": "node", ...type, ...headers };
     let response: IncomingMessage | undefined;
     const send = (request: ClientRequest): void => {
-      // The Jangada client aborts the signal of every request in the end, even a finished one. Drain a
-      // complete response instead of destroying the request, so that its connection can be reused.
+      // Destroy the request when `signal` is aborted, unless the whole response has arrived. The client
+      // library aborts `signal` as cleanup even after a successful request. Destroying that request would
+      // close a connection that could be reused.
       signal.addEventListener("abort", () => (response?.complete ? response.resume() : request.destroy()));
       // Send a string body as bytes. Given a string, Node would write the headers in the body's encoding,
       // UTF-8, instead of one byte per character.

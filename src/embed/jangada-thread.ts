@@ -53,8 +53,10 @@ const stopAsked = new Promise<void>((resolve) => {
 });
 
 /**
- * Returns the logger used when the application has none. It forwards only two warnings, once each: a proxy in
- * front of a node without authentication, and a failure of `authenticate`.
+ * Returns the logger for an embedded broker whose application has supplied none. It discards everything
+ * except two warnings, each of which becomes a process warning once:
+ * - The broker requires no authentication, but seems to be exposed through a proxy.
+ * - The application's `authenticate` callback has failed.
  */
 function quietLogger(): Logger {
   const told = new Set<string>();
@@ -112,9 +114,9 @@ function failureOf(thrown: unknown): ThreadFailure {
 }
 
 /**
- * Waits up to `VOTE_MS_MAX` until a node that has just joined is promoted from learner to voter. Tests often
- * start several nodes and stop one right away. If the others were still learners, the cluster could lose its
- * only voter.
+ * Waits up to `VOTE_MS_MAX` until a node that has just joined a cluster is promoted from learner to voter.
+ * Without this wait, a test that starts three nodes and at once stops the first could stop the cluster's only
+ * voter.
  */
 async function untilVoter({ role }: RunningNode): Promise<void> {
   const deadlineMs = performance.now() + VOTE_MS_MAX;
@@ -146,7 +148,7 @@ void run()
   })
   .then(() => {
     tell({ kind: "ended" });
-    // In a worker, `process.exit` ends only the thread. Exiting here is safe, whereas termination by the
-    // application could interrupt native code.
+    // End the broker's worker thread. In a worker, `process.exit` does not end the whole process. This is
+    // safer than having the application call `worker.terminate()`, which could interrupt native code.
     setImmediate(() => process.exit());
   });

@@ -10,7 +10,7 @@ export function log(logger: BrokerLogger, { level, facts, text }: LogLine): void
     if ("fatal" in logger) logger[level](facts, text);
     else logger[level === "fatal" ? "error" : level](text, facts);
   } catch {
-    // Ignore logger errors, such as a closed stream, because no application code is on the stack to catch
-    // them.
+    // Ignore an error thrown by the application's logger, as when its stream is closed. The application did
+    // not make this call and cannot catch the error, so it would become an uncaught exception.
   }
 }

@@ -22,22 +22,23 @@ export type Ready = Extract<FromThread, { readonly kind: "ready" }>;
 const MIB = 1024 * 1024;
 /**
  * The file name of the script that runs the broker's worker thread. build/publish.js places it next to this
- * module. The name is distinctive, so that if an application bundles this module, none of its own files is
- * mistaken for the script.
+ * module. A bundler may move this module among an application's own files, where a generic name such as
+ * `worker.js` could match the wrong file.
  */
 const SCRIPT = "jangada-thread.js";
 
 /**
- * Returns the path of the worker thread's script, or throws `BrokerError` with code `bundled` if it is
- * missing. The path is built in steps, so that bundlers do not try to bundle the worker.
+ * Returns the path of the script that runs the broker's worker thread. Throws `BrokerError` with code
+ * `bundled` if the script is missing. The path is not written as `new URL(..., import.meta.url)`, because
+ * bundlers recognize that pattern and would try to bundle the script.
  */
 export function threadScript(): string {
   // This module's URL is undefined if an application has bundled it as CommonJS, where `import.meta` is an
   // empty object.
   const url: string | undefined = import.meta.url;
   if (url?.startsWith("file:")) {
-    // Keep this a plain statement. Next.js file tracing finds the script by this line, and some of its
-    // tracers miss it inside a conditional expression.
+    // Do not move this `join` call into a conditional expression. Next.js analyzes this line to learn that it
+    // must deploy the worker script, and some of its analyzers would then miss it.
     const script = join(dirname(fileURLToPath(url)), SCRIPT);
     if (existsSync(script)) return script;
   }
@@ -123,9 +124,9 @@ export class NodeThread {
   stop(): void {
     if (this.#hasEnded || this.#deadline !== undefined) return;
     this.#tell({ kind: "stop" });
-    // Terminate the broker's thread if it does not stop in time. `setImmediate` lets its queued messages be
-    // handled first: if the application's event loop was blocked, this timer can fire before the message that
-    // says that the broker has stopped.
+    // Terminate the broker's thread if it does not stop in time. If the application's event loop was blocked,
+    // this timer can fire while the thread's "ended" message is already waiting. `setImmediate` lets that
+    // message be handled first, to avoid reporting a false timeout.
     this.#deadline = setTimeout(() => setImmediate(() => this.#giveUp()), limits.shutdownMs);
   }
 
@@ -165,8 +166,9 @@ function crashOf(cause: Error): BrokerError {
 function threadEnv(script: string): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _flags, WATCH_REPORT_DEPENDENCIES: _watch, ...env } = process.env;
   if (process.versions["pnp"] === undefined) return env;
-  // With Yarn Plug'n'Play, only the application's loader can locate packages. Resolve LMDB's native binary
-  // here, and pass its directory in LMDB_PREBUILD.
+  // Under Yarn Plug'n'Play, packages can be found only through Yarn's module loader, which the broker's
+  // thread does not run. So locate the native binary of the LMDB database here, and pass its directory to the
+  // thread in LMDB_PREBUILD.
   try {
     const binary = createRequire(script).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`);
     return { LMDB_PREBUILD: dirname(binary), ...env };

@@ -52,8 +52,8 @@ function settingOf(name: string, given: unknown): unknown {
   const isFile = given instanceof URL && given.protocol === "file:";
   const value = isFile ? fileURLToPath(given) : given instanceof URL ? given.href : given;
   if (PATHS.test(name)) {
-    // Reject file contents here, because the generic error message would print the value, which may be a
-    // private key.
+    // Catch the mistake of passing a file's contents instead of its path. Later validation would also fail,
+    // but its error message would quote the value, which may be a private key.
     if (ArrayBuffer.isView(value) || String(value).includes("-----BEGIN"))
       refuse(name, "must be the path of a file, not its content");
     return typeof value === "string" && value !== "" ? resolve(withHome(value)) : value;

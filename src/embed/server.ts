@@ -79,9 +79,8 @@ class RunningBroker extends EventEmitter {
   readonly client: Jangada;
   readonly #thread: NodeThread;
   /**
-   * Resolves when the broker has shut down and emitted its final events. The value is the error that
-   * `close()` should reject with. It is `null` if there was no error, or if it was already reported through
-   * the `error` event.
+   * Resolves once the broker has shut down, with the error that `close()` should throw. It resolves with
+   * `null` after a clean shutdown, and also if the error has already been emitted as an `error` event.
    */
   readonly #closed: Promise<BrokerError | null>;
   #isCloseAsked = false;
@@ -100,8 +99,9 @@ class RunningBroker extends EventEmitter {
       await this.client.close();
       direct.close();
       const isTold = failure !== null && !this.#isCloseAsked;
-      // Emit the events outside this promise chain, so that a listener's exception surfaces in the
-      // application and does not reject `close`.
+      // Emit the broker's `error` and `close` events in a separate microtask. If one of the application's
+      // listeners throws, that then becomes an ordinary uncaught exception, instead of making
+      // `broker.close()` reject.
       queueMicrotask(() => {
         if (isTold) this.#tell(failure, logger);
         this.emit("close");
@@ -122,8 +122,8 @@ class RunningBroker extends EventEmitter {
    */
   readonly close = async (): Promise<void> => {
     this.#isCloseAsked = true;
-    // Close the client first, so that its subscriptions end normally instead of reporting the shutdown as an
-    // error.
+    // Close `broker.client` before stopping the broker. Its subscriptions then end normally, instead of
+    // failing because the broker has gone away.
     await this.client.close();
     this.#thread.stop();
     const failure = await this.#closed;

@@ -1,7 +1,7 @@
 /**
- * Implements `serve --check`, a dry run of startup. It runs the startup steps on a temporary copy of the data
- * directory and stops before the node would listen or dial. Errors and warnings come from the normal startup
- * code; this file only reports what a real startup would do silently.
+ * Implements `serve --check`, a dry run of startup. It runs the real startup code on a temporary copy of the
+ * data directory, without using the network, and so gets the same errors and warnings. It also reports what a
+ * real startup would change, such as which messages retention would delete.
  */
 
 import { existsSync } from "node:fs";
@@ -54,8 +54,9 @@ export async function dryRunNode(
   try {
     front = new Front(config, { logger }, tls, "");
     if (!isEdge) return await keptAlive(checkDirectory(front, tell));
-    // Assume that the cluster requires authentication. An edge node stores no users, and `serve --check` does
-    // not contact the cluster to find out.
+    // Skip the warning that clients need no credentials, by assuming that the cluster requires them
+    // (`isClosed`). A node with `--edge-of` could learn the truth only from the cluster, which
+    // `serve --check` does not contact.
     front.warnAboutAuthentication({ isClosed: true });
     tell("an edge has no data directory, and its members were not asked");
     return { isInUse: false };
@@ -119,7 +120,8 @@ async function dryRunStartup(
       await core.member.dryRun();
       assertFitsWorkers(config, core);
       if (!existsSync(shadow.original)) attempt.tell(`${shadow.original} does not exist, and would be made`);
-      // Do not report an incomplete last write if a node is running: that write is simply still in progress.
+      // Report a partly written entry at the end of the Raft log, unless a node is running in this data
+      // directory. That node may simply be in the middle of writing the entry.
       if (!attempt.isInUse) reportTornTail(storage.log, attempt.logger);
       await storage.store.repairs?.examine();
       await reportRemovals(core, attempt);

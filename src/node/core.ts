@@ -1,8 +1,7 @@
 /**
  * Creates, starts and stops a node's core, which is everything except its MQTT and HTTP servers. The core
- * consists of Raft and storage (member.ts), and the services that clients use (serving.ts). Its external
- * dependencies are injected (ports.ts), so real nodes and the test simulator both run this code. This file
- * contains only wiring.
+ * consists of Raft and storage (member.ts), and the services that clients use (serving.ts). The clock, disk
+ * and network are injected (ports.ts), so that tests can run this code on simulated ones.
  */
 
 import { everyStep } from "../base/runtime/every-step.js";
@@ -38,8 +37,8 @@ export interface ReplicationHalf {
 }
 
 /**
- * The components that the functions for starting and stopping a node work on. Both Raft members and edge
- * nodes provide them.
+ * The parts of a node that `startCore` and `stopCore` need. `half` keeps the replicated state up to date, and
+ * `serving` serves clients from that state. Nodes that take no part in Raft have these parts too.
  */
 interface AnyCore {
   readonly ports: Pick<CorePorts, "clock" | "lifecycle"> & {

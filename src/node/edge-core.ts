@@ -1,7 +1,7 @@
 /**
- * The core of an edge, which is everything behind its protocol servers. It serves clients (serving.ts) from a
- * copy of the replicated state that a member keeps up to date. Real edges, workers and the simulator all run
- * this code.
+ * Everything in an edge node except its MQTT and HTTP servers. An edge node takes no part in Raft, and serves
+ * clients from a copy of the state that a Raft member streams to it. A node's worker processes and the test
+ * simulator also run this code.
  */
 import { JangadaError, PAUSED } from "../base/errors.js";
 import type { Cancel } from "../base/runtime/clock.js";
@@ -20,8 +20,8 @@ import type { MemberLimits, ServingPorts } from "./ports.js";
 import { createServing, type Serving, type Upstream } from "./serving.js";
 
 /**
- * The injected dependencies of an edge node, which serves clients from a copy of a Raft member's state.
- * `config.nodeId` is the edge's name (see `isEdge`), and must never have been used by another process.
+ * The injected dependencies of an edge node, which serves clients from a copy of a Raft member's state. Each
+ * edge process needs a `config.nodeId` that has never been used before, in the form that `isEdge` recognizes.
  */
 export interface EdgePorts
   extends Omit<ServingPorts, "incarnation">,
@@ -35,26 +35,26 @@ export interface EdgePorts
 
 const START_POLL_MS = 5;
 /**
- * The delay before a rejected proposal is retried. Raft rejects proposals throughout an election, so an
- * immediate retry would fail too.
+ * How long this node waits before it proposes commands again after Raft has rejected them. The usual cause is
+ * an election in progress, so an immediate retry would fail too.
  */
 const PROPOSE_AGAIN_MS = 50;
 /**
- * How long an edge node waits for confirmation that its state is current, before a linearizable read fails.
- * It is counted in heartbeats of the edge's connection to a Raft member. It is enough for an election and a
- * switch to another member, but expires if the quorum is lost.
+ * The timeout of a linearizable read on an edge node, which has to ask a Raft member whether its copy of the
+ * state is current. The unit is the heartbeat interval between the two. The timeout outlasts an election and
+ * a switch to another member, but ends the wait if the quorum is lost.
  */
 const BARRIER_BEATS = 10;
 /**
- * How long an edge node lets commands wait for a Raft leader, in heartbeats of its connection to a member.
- * This is enough time to give up on a member that has no leader, fail to reach a second member, and connect
- * to a third.
+ * How long an edge node, which forwards writes to a Raft member, keeps accepting them while it knows no
+ * leader. The unit is the heartbeat interval between edge and member. This leaves time to give up on one
+ * member, fail to reach a second, and connect to a third.
  */
 const LEADERLESS_BEATS = 12;
 /**
- * An edge node clears the state machine's list of changed records once per this many status messages from its
- * Raft member. Doing so only occasionally is cheaper, because a record that changes many times in between is
- * listed only once.
+ * How often an edge node discards the state machine's list of unsaved changes, which it never writes to disk.
+ * It does so once per this many status messages from the Raft member that it copies. Doing it more often
+ * would cost more, because a frequently changed record would be listed and discarded each time.
  */
 const STATUSES_PER_DROP = 6;
 
@@ -189,9 +189,9 @@ export class EdgeCore implements ReplicationHalf {
       disk: () => this.#diskStatus(),
       diskFreeSpace: () => this.#status?.diskRoom,
       memories: () => new Map(this.#status?.memories),
-      // Offer another node's address for redirecting MQTT clients only in a worker process. The clients of a
-      // standalone edge node connect through a load balancer, and must not be sent to the Raft members behind
-      // it.
+      // `otherNode` gives the address to which MQTT clients can be redirected. A Raft member's worker process
+      // uses the same address as that member. A standalone edge node gives none, because its clients must
+      // connect through their load balancer, and not directly to a Raft member.
       liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
       status: () => this.#nodeStatus(),
     };
@@ -246,14 +246,15 @@ export class EdgeCore implements ReplicationHalf {
   }
 
   /**
-   * Checks in the replicated state whether this edge node is registered with the cluster, and asks to be
-   * registered if it is not. The leader unregisters an edge that is unreachable for too long, and ends its
-   * MQTT connections. Each new registration gets a new `#incarnation` number.
+   * Keeps this edge node registered in the replicated state, without which it cannot submit commands. The
+   * leader removes the registration of an edge that is unreachable for too long, and ends its MQTT
+   * connections. This method detects that, and asks for a new registration, whose number it keeps in
+   * `#incarnation`.
    */
   #followState(): void {
     const { submitter, listener, clock } = this.serving;
-    // Read the cluster's replicated clock only for the side effect: it catches up with the timestamp of the
-    // log entry that was just applied.
+    // Bring this node's copy of the cluster's clock up to the timestamp of the log entry that was just
+    // applied. Reading the clock does that, so the result is not needed.
     clock.nowMs();
     const { incarnation } = this.mirror.machine.origins.lastOf(this.ports.config.nodeId);
     if (incarnation !== this.#incarnation) {

@@ -1,6 +1,6 @@
 /**
- * Assembles and starts an edge: a node without a disk, which receives the replicated state from a member.
- * This file contains only wiring.
+ * Assembles and starts an edge node. Such a node stores nothing and takes no part in Raft. It serves clients
+ * from a copy of the state that a Raft member streams to it.
  */
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
@@ -37,21 +37,23 @@ import { passwordsOfNode, reportUsageToNode, verdictsOfNode } from "./shared-lim
  */
 export interface Attachment {
   /**
-   * The name that this edge node or worker process uses as its node id (see `isEdge`). It must never have
-   * been used by another process.
+   * The node id by which the cluster knows this process, such as `edge-HOST-a1b2c3`. It must never have been
+   * used before, even by an earlier run on the same machine.
    */
   readonly name: string;
   readonly isWorker: boolean;
   readonly members: readonly string[];
   readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
   /**
-   * The secret that gives administrator access to this process. Unlike a Raft member, an edge node does not
-   * write its secret to a file, so no other program can use it.
+   * A secret with which a client can authenticate to this process as an administrator. A Raft member writes
+   * its secret to a file for the CLI. An edge node has no data directory, so no other program can learn its
+   * secret.
    */
   readonly localSecret: string;
   /**
-   * Handles edge nodes that connect to this process to replicate from it. It is set only in a worker process,
-   * which relays those connections to its node's main process.
+   * Handles incoming connections from edge nodes, which ask a Raft member for a copy of its state. It is set
+   * only in a member's worker process, which may receive such a connection and must relay it to the main
+   * process.
    */
   readonly edgeGate?: EdgeGate;
 }
@@ -165,7 +167,8 @@ function createEdgeCore(front: Front, { isWorker, members, connect }: Attachment
 
 async function startWithProgressLog(core: EdgeCore): Promise<void> {
   const { clock, logger, lifecycle, isWorker } = core.ports;
-  // Periodically log what startup is waiting for. A worker stays quiet, because its main process logs that.
+  // Periodically log what this node's startup is waiting for. Skip that in a worker process, because the
+  // node's main process already logs the same.
   const cancel = clock.every(
     START_NOTICE_MS,
     () => isWorker || logger.warn({}, `still starting: ${lifecycle.waiting()}`),

@@ -35,8 +35,8 @@ export function createFeeding(
     logger,
     limits: limits.feed,
     selection: (filters) => serving.brokers.selection(filters),
-    // Pass an edge node's proposal to Raft. A leader first checks that there is enough disk space, as it does
-    // for a proposal forwarded by a follower.
+    // Pass on to Raft a proposal from an edge node, which does not run Raft itself. If this node is the
+    // leader, it first checks that there is enough disk space for the proposal.
     propose: (payload) => (!raft.isLeader || diskPressure.admitsProposal(payload)) && raft.propose(payload),
     submit: (command, done) => serving.submitter.submit(command, done),
     barrier: () => cluster.readBarrier(),
@@ -47,8 +47,9 @@ export function createFeeding(
       isPaused: diskPressure.isPaused,
       isInDoubt: serving.contact.isInDoubt,
       refuses: refuses(),
-      // Give this member and each edge node an equal share of the free disk space. Cap the total first,
-      // because it may be `Infinity`, which JSON cannot represent.
+      // Tell each edge node how much disk space its clients' writes may use. The free space is divided
+      // equally among this member and all edges. It is capped first because it may be `Infinity`, which JSON
+      // cannot represent.
       spareBytes:
         Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.nodes.edgeCount + 1),
       diskRoom: serving.diskQuotas.freeSpace,

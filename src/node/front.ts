@@ -1,6 +1,6 @@
 /**
- * Assembles the client-facing parts that members, edges and workers have in common: listeners, TLS,
- * authentication, MQTT and HTTP. This file contains only wiring.
+ * Assembles the parts of a node that clients connect to: the listening sockets, TLS, authentication, and the
+ * MQTT and HTTP servers. Every process that serves clients uses them, whether or not it runs Raft.
  */
 
 import { assertInvariant, PAUSED } from "../base/errors.js";
@@ -90,8 +90,9 @@ export interface NodeStartOptions {
    */
   readonly onCertificate?: (certificate: ServedCertificate | null) => void;
   /**
-   * A TLS certificate to use instead of reading the certificate files. A node's main process passes it, and
-   * `clusterSecret`, to its worker processes, because the files may have changed since it read them.
+   * A TLS certificate to use instead of reading the certificate files. A node's main process passes its own
+   * to its worker processes, so that all use the same one even if the files have changed. `clusterSecret` is
+   * passed for the same reason.
    */
   readonly certificate?: ServedCertificate;
   readonly clusterSecret?: Uint8Array | null;
@@ -116,7 +117,8 @@ export interface Backing extends Pick<NodeServices, "cluster" | "ofMember" | "me
   readonly serving: Serving;
   readonly sources: MonitoredSources;
   /**
-   * Replaces local password verification. A worker uses this to delegate verification to its main process.
+   * Verifies clients' passwords in place of this process. A node's worker processes set it, so that the
+   * node's main process does the verification.
    */
   readonly passwords?: OwnAuthenticator["passwords"];
   readonly verdicts?: Verdicts;
@@ -130,8 +132,10 @@ interface Wired {
 }
 
 /**
- * The client-facing side of a node: its MQTT and HTTP servers. First call `listener.open`, so that health
- * checks get a response while the core starts. Then call `wire`, and finally `start`.
+ * The client-facing side of a node: its MQTT and HTTP servers. It is started in three steps:
+ * 1. `listener.open` opens the HTTP port, so that health checks get a response while Raft and storage start.
+ * 2. `wire` creates the servers.
+ * 3. `start` makes them accept clients.
  */
 export class Front {
   readonly parts: FrontParts;
@@ -142,8 +146,9 @@ export class Front {
   /** The `host:port` of each non-TLS listener, or "" until `start` is called. */
   readonly addresses = { mqtt: "", http: "" };
   /**
-   * The client of the external service that authenticates users, or `null` if none is configured. It is
-   * created by `wire()`. It stays `null` in a worker process, which asks its main process instead.
+   * Calls the external service that checks clients' credentials. It is `null` until `wire()` has run, and if
+   * no such service is configured. It is also `null` in a worker process, because only the node's main
+   * process calls the service.
    */
   authenticationService: LoginService | null = null;
   readonly #authenticationSource: ServiceSource | null;
@@ -271,9 +276,9 @@ export class Front {
   }
 
   /**
-   * Logs warnings about the authentication setup, such as a public address that needs no credentials.
-   * `isClosed` is true if the cluster requires authentication. `hasService` is true if an external service
-   * authenticates clients, which a worker process reaches only through its main process.
+   * Logs warnings about the authentication setup, for example that other machines can connect without
+   * credentials. `isClosed` is true if the cluster requires authentication. `hasService` is true if an
+   * external service checks clients' credentials.
    */
   warnAboutAuthentication(
     { isClosed }: { readonly isClosed: boolean },
@@ -297,8 +302,8 @@ export class Front {
   }
 
   /**
-   * Cleans up after a failed startup. It also closes the HTTP port, because the HTTP server that normally
-   * does so may not exist yet.
+   * Closes the HTTP port and releases other resources after a failed startup. The port is opened before the
+   * HTTP server is created, so there may be no server yet to close it.
    */
   abandon(): void {
     this.listener.abandon();
@@ -307,8 +312,8 @@ export class Front {
 
   /**
    * Creates the authenticator that checks clients' credentials with an external service, or returns
-   * `undefined` if none is configured. A worker process does not call the service itself, but passes
-   * `verdicts`, which asks the node's main process.
+   * `undefined` if none is configured. `verdicts` is given only in a worker process. It forwards each check
+   * to the node's main process, which calls the service.
    */
   #openAuthentication(
     broker: NodeBroker,
@@ -415,8 +420,8 @@ export function clusterSecretOf({ clusterSecretFile }: ServeConfig): Uint8Array 
 }
 
 /**
- * Disconnects all clients when the member pauses for lack of disk space. A paused member receives no new
- * messages, and subscribers that stayed connected would not notice.
+ * Disconnects all clients when this node stops replicating because its disk is full. The node then receives
+ * no new messages, so a subscriber that stayed connected would wait without knowing that anything is wrong.
  */
 function disconnectClients(mqtt: MqttServer, http: HttpServer): void {
   mqtt.sendAway(PAUSED);

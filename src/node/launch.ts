@@ -25,8 +25,9 @@ export function logConfigWarnings(config: ServeConfig, log: Logger, warnings: re
 }
 
 /**
- * Loads the node's modules and starts the node. They are loaded this late so that the caller is already
- * listening for a stop request. Rejects with the same errors as `startNode`.
+ * Imports the node's code and starts the node. The import is dynamic so that the caller can install its stop
+ * handlers first, and does not miss a stop request while the code loads. Rejects with the same errors as
+ * `startNode`.
  */
 export async function loadAndStart(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
   await prepare();

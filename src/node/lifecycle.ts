@@ -32,16 +32,17 @@ export class Lifecycle {
   /** Describes what startup is currently waiting for. The text completes the sentence "waiting for ...". */
   awaited: () => string = () => "its data directory to be read, then for a majority of its cluster";
   /**
-   * Explains why this node knows no leader, if the cause is local. For example, an edge node may have no
-   * connection to any Raft member. If it returns `null`, the readiness check says that the cluster has no
-   * leader.
+   * Returns the reason that GET /readyz gives when this node knows no Raft leader, for example that it has no
+   * connection to any member. Returns `null` to use the default, "the cluster has no leader".
    */
   leaderless: () => string | null = () => null;
   /** Called when the member pauses replication because its disk is full. */
   onPause: () => void = () => undefined;
   /** Called when the node detects that it is cut off from the cluster, and periodically while that lasts. */
   onCutOff: (reason: string) => void = () => undefined;
-  /** How long commands wait for a leader before they are refused. */
+  /**
+   * How long this node can be without a known Raft leader before it rejects new commands with `no_leader`.
+   */
   leaderlessMsMax: number;
   #isPaused = false;
   #isCutOff = false;
@@ -54,8 +55,8 @@ export class Lifecycle {
 
   constructor(clock: Clock, electionTimeoutMs: number = limits.electionTimeoutMs) {
     this.#clock = clock;
-    // Let commands wait at least two election timeouts for a leader before rejecting them. After a split
-    // vote, the next election starts within that time.
+    // Keep accepting commands for at least two election timeouts while there is no leader. That covers a
+    // split vote, after which the next election starts within this time.
     this.leaderlessMsMax = Math.max(limits.leaderlessMsMax, 2 * electionTimeoutMs);
     this.#since = new Date(clock.nowMs()).toISOString();
     this.#startedMs = clock.monotonicMs();
@@ -75,7 +76,10 @@ export class Lifecycle {
     if (this.phase === "starting") this.fail(new StoppedEarly());
   }
 
-  /** Resolves like `work`, but rejects as soon as the node fails or is told to stop. */
+  /**
+   * Waits for `work`, but rejects early if the node has a fatal error, or is told to stop while it is still
+   * starting.
+   */
   unlessFailed<Result>(work: Promise<Result>): Promise<Result> {
     return Promise.race([work, this.failed.then((error) => Promise.reject(error))]);
   }
@@ -123,7 +127,10 @@ export class Lifecycle {
     return this.#isCutOff ? not(CUT_OFF, true) : { ready: true };
   }
 
-  /** Returns the error code with which commands are currently rejected, or `null` if they are accepted. */
+  /**
+   * Returns why this node cannot submit `command` to Raft right now (`shutting_down` or `no_leader`), or
+   * `null` if it can.
+   */
   refusal(command?: Command): ErrorCode | null {
     if (this.phase === "stopping") return "shutting_down";
     // Reject commands while this node has lost contact with the cluster, except `tick`. The node uses `tick`
@@ -133,8 +140,9 @@ export class Lifecycle {
   }
 
   /**
-   * Returns whether no leader has been known for longer than `leaderlessMsMax`. The delay lets commands wait
-   * through an election, but fail when the quorum is lost.
+   * Returns whether this node has been without a Raft leader for longer than `leaderlessMsMax`. A shorter gap
+   * is probably an election, which commands can wait out. A longer one suggests a lost quorum, so commands
+   * are rejected.
    */
   #isLeaderless(): boolean {
     const since = this.#leaderlessSinceMs;

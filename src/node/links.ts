@@ -1,6 +1,6 @@
 /**
- * Transports monitoring requests (see `NodeQuery`) and their responses between members, edges and workers.
- * This file contains only wiring.
+ * Lets one process of the cluster ask another for monitoring data (see `NodeQuery`). The requests travel over
+ * the connections that already exist for replication.
  */
 import type { CallParams } from "../../cluster/transport/transport.js";
 import type { LinkResponse } from "../replica/feed/link.js";
@@ -15,11 +15,14 @@ const TIMEOUT_MS = 2_000;
  * `TIMEOUT_MS`, because that member may itself wait that long for the edge.
  */
 const RELAY_TIMEOUT_MS = 2_500;
-/** The name of the RPC that asks a peer to relay a request to one of its edges or workers. */
+/**
+ * The name of the RPC that asks another Raft member to forward a monitoring request. It is used to reach an
+ * edge node or worker process that is connected only to that member.
+ */
 const RELAY = "ask-edge";
 /**
- * The maximum size of a node's response to a monitoring request from another node. It leaves a safe margin,
- * because a message of twice this size would close the connection between them.
+ * The maximum size of a node's response to a monitoring request from another node. The connection between
+ * nodes is closed if a message exceeds its size limit, so this is only half of that limit.
  */
 const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -36,9 +39,9 @@ function parsed({ bytes }: LinkResponse): unknown {
 }
 
 /**
- * Creates the transport over which a Raft member exchanges monitoring requests with other nodes. It contacts
- * other members, and the edge nodes connected to it, directly. Requests for any other edge are relayed by
- * that edge's member.
+ * Creates the transport over which a Raft member exchanges monitoring requests with other nodes. Other
+ * members are contacted directly. An edge node, which takes no part in Raft, is reached through the one
+ * member that it is connected to.
  */
 export function memberLinks({ member: { raft, feeds, replica }, serving: { broker } }: Core): NodeLinks {
   const askOwn = (edge: string, name: string, question: unknown): Promise<LinkResponse> =>
@@ -52,9 +55,9 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
       if (!peers.includes(node)) throw new Error(`node ${node} is down`);
       return raft.calls.call(node, name, { question }, { timeoutMs: TIMEOUT_MS, isBulk: true });
     }
-    // Ask every live member to relay the request, because an edge node can switch members at any time. Those
-    // that are not connected to the edge fail immediately. For a worker process, ask only the node that runs
-    // it.
+    // Choose the Raft members through which to reach `node`, which is not a member itself. A worker process
+    // is reached through the member that runs it. An edge node may be connected to any member, so try them
+    // all: the wrong ones fail immediately.
     const relays = peers.filter((peer) => peer === (nodeOfWorker(node) ?? peer));
     const options = { timeoutMs: RELAY_TIMEOUT_MS, isBulk: true };
     return Promise.any(
@@ -64,8 +67,8 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
   return {
     self: () => broker.status().nodeId,
     nodes: () => {
-      // List this node's own id as well as the members, because a node that is still joining is not yet in
-      // its member list.
+      // List all nodes that can be asked for monitoring data. Add this node's own id explicitly, because it
+      // is missing from `members` while the node is still joining the cluster.
       const { nodeId, members } = broker.status();
       const edges = [...replica.machine.nodes.up()].map(({ node }) => node).filter(isEdge);
       return [...new Set([nodeId, ...members.map(({ id }) => id), ...edges])];
@@ -80,9 +83,9 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
 }
 
 /**
- * Creates the transport over which an edge node or worker process exchanges monitoring requests. It can query
- * only the Raft member that it is connected to. That is enough, because HTTP requests about the whole cluster
- * are forwarded to that member.
+ * Creates the transport for monitoring requests in a process that does not run Raft, but copies a Raft
+ * member's state. The process can query only that member. It never needs to query others, because it forwards
+ * HTTP requests about the whole cluster to the member.
  */
 export function edgeLinks({ uplink, ports }: EdgeCore): NodeLinks {
   const { nodeId } = ports.config;

@@ -1,7 +1,9 @@
 /**
- * Creates a Raft member's background tasks. They keep the cluster's clock, detect failed nodes, take
- * checkpoints, enforce retention and upgrade the cluster version. They also remove empty topics, erase
- * deleted data, run recurring publishes, report catch-up progress and repair damaged files.
+ * Creates a Raft member's background tasks:
+ * - For the cluster: maintaining the replicated clock, detecting failed nodes, upgrading the cluster version,
+ *   and reporting progress in catching up with the leader.
+ * - For storage: taking checkpoints, enforcing retention, erasing deleted data, and repairing damaged files.
+ * - For topics: removing empty ones, and publishing recurring messages.
  */
 
 import type { RaftNode } from "../../cluster/node.js";
@@ -47,8 +49,8 @@ export interface MaintenanceParts {
 
 export interface MemberMaintenance {
   /**
-   * Reports this node's progress in catching up with the leader's log. Like `timekeeper` and `liveness`, it
-   * is needed during startup, and so is started before the tasks in `services`.
+   * Reports this node's progress in catching up with the leader's log. This task and the next two run during
+   * startup, whereas those in `services` start only afterwards.
    */
   readonly catchUp: CatchUpWatch;
   readonly timekeeper: Timekeeper;
@@ -58,7 +60,10 @@ export interface MemberMaintenance {
   readonly eraser: Eraser;
   readonly repair: SelfRepair;
   readonly schedules: ScheduleKeeper;
-  /** The background services, in startup order. */
+  /**
+   * The background tasks, such as retention, to start once the node has caught up with the Raft log. They are
+   * started in this order.
+   */
   readonly services: readonly MemberService[];
   /** Notifies the maintenance tasks that a batch of commands has been applied. */
   applied(): void;
@@ -89,9 +94,9 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   const versionUpgrader = createClusterVersionUpgrader(ports, group);
   const topics = new EmptyTopicRemover({
     ...shared,
-    // Disable the removal of empty topics if topics are not created automatically. Every topic was then
-    // created on purpose and must stay. That includes topics from Jangada's first release, which did not
-    // record how a topic was created.
+    // Only the leader removes empty topics, so returning false here turns the removal off. Do that if topics
+    // are not created automatically, because every topic was then created on purpose. Checking each topic
+    // instead would not work, because Jangada's first release did not record how a topic was created.
     isLeader: () => config.autoCreate && raft.isLeader,
     machine: () => replica.machine,
     store: storage.store,
@@ -163,8 +168,9 @@ function hearsMajority(raft: RaftNode, self: string): boolean {
 }
 
 /**
- * Returns whether a member is reachable and not paused by a full disk. A paused member counts as down,
- * because it cannot report that its clients have disconnected.
+ * Returns whether a Raft member is reachable and has not stopped replicating because of a full disk. A member
+ * with a full disk disconnects its clients, but cannot record that in the log. Treating it as down lets the
+ * leader do so.
  */
 function isServing(raft: RaftNode, member: string): boolean {
   const isAlive = raft.peers().some(({ id, isAlive }) => id === member && isAlive);

@@ -26,17 +26,18 @@ import type { MemberPorts } from "./ports.js";
 import type { Serving, StateListener, Upstream } from "./serving.js";
 
 /**
- * How often a starting node checks whether the cluster is ready for it to continue. If it has to wait, it
- * logs that after `FIRST_NOTICE_MS`, and then every `START_NOTICE_MS`.
+ * How often a starting node checks whether the cluster has been initialized. The next two constants say when
+ * a node that is still waiting first logs that, and how often it repeats the message.
  */
 const START_POLL_MS = 2;
 const FIRST_NOTICE_MS = 1_000;
 const START_NOTICE_MS = 5_000;
 
 /**
- * This node as a Raft member, with its stores and background tasks. Those tasks propose commands through the
- * same `Submitter` as client requests, because the state machine accepts a node's proposals only in one
- * numbered sequence.
+ * This node as a Raft member, with its storage and background tasks.
+ *
+ * The state machine requires all proposals from one node to be numbered in a single sequence. Background
+ * tasks and client requests therefore share one `Submitter`, which assigns those numbers.
  */
 export class LocalMember {
   readonly replica: Replica;
@@ -51,8 +52,8 @@ export class LocalMember {
   readonly #dueMessageGate: DueMessageGate;
 
   /**
-   * Creates the Raft member without opening any file or socket. `serve` creates the part of the node that
-   * serves clients. It is a factory because that part and the member each need the other.
+   * Creates the Raft member without opening any file or socket. The callback `serve` creates the part of the
+   * node that serves clients. That part depends on this member, so the caller cannot create it beforehand.
    */
   constructor(ports: MemberPorts, serve: (upstream: Upstream) => Serving) {
     this.#ports = ports;
@@ -100,14 +101,15 @@ export class LocalMember {
   }
 
   /**
-   * Runs the startup steps that need no other member, for `serve --check`. No voters can be asked for the
-   * time, so it then sets the cluster's replicated clock from this machine's wall clock.
+   * Opens storage and starts Raft without contacting other members, for the dry run of `serve --check`. A
+   * real startup sets the cluster's replicated clock from the voters' wall clocks. The dry run uses only this
+   * machine's.
    */
   async dryRun(): Promise<void> {
     const { clock, config, lifecycle } = this.#ports;
     await this.#open();
-    // If this node is the only voter, wait until it has applied its whole log. Its last entries may not have
-    // been committed before it stopped, and are committed now.
+    // If this node is the only voter, it can commit any entries that were uncommitted when it stopped. Wait
+    // until it has applied them, so that the dry run sees the same state as a real startup.
     if (this.raft.status().voters.join() === config.nodeId) await lifecycle.unlessFailed(this.#caughtUp());
     this.serving.clock.resume({ earliestMs: clock.nowMs(), latestMs: clock.nowMs() });
   }
@@ -226,8 +228,9 @@ export class LocalMember {
       log: storage.log,
       snapshots: storage.snapshots,
       space,
-      // Do not compact log entries that a lagging edge node has yet to receive, unless disk space is low. An
-      // edge that misses entries has to reload the whole state.
+      // Keep Raft log entries from being compacted while an edge node, which copies this node's state, has
+      // yet to receive them. The edge would otherwise have to download the whole state again. If disk space
+      // is low, compact them anyway.
       readersNeedFrom: () => (space.tightLogBytes() === null ? this.feeds.neededFrom() : null),
       machine: this.replica,
       dating: {
@@ -280,8 +283,9 @@ export class LocalMember {
     if (peers.mustListenFirst) await raft.listen();
     await raft.start(await peers.origin());
     peers.assertReaches(raft.status());
-    // Record in the data directory that Raft has been started there. That record must be on disk before the
-    // node can vote in an election.
+    // Record in the data directory that it now has a Raft log, so that a later startup can detect the loss of
+    // that log. Do this before the node can vote, because a node that has forgotten its vote must not start
+    // as if it were new.
     await this.#ports.directory.keepHasRun();
     if (!peers.mustListenFirst) await raft.listen();
   }
@@ -312,10 +316,10 @@ export class LocalMember {
 
   /**
    * Waits until the cluster is initialized and this node has applied everything committed before its startup.
-   * By then, the client connections from its previous runs are recorded as closed.
+   * Then tells the cluster that the node has restarted, so that its former clients count as disconnected.
    *
-   * A new cluster is initialized only after all its initial members have connected, so a disk that is lost
-   * before then held no acknowledged data.
+   * A new cluster is initialized, and accepts writes, only after all its initial members have connected. A
+   * member that loses its disk before then therefore loses no acknowledged data.
    */
   async #untilCurrent(): Promise<void> {
     const { logger, lifecycle, directory, clock } = this.#ports;
@@ -324,8 +328,9 @@ export class LocalMember {
     const isStarting = (): boolean => lifecycle.phase === "starting";
     const mayWrite = (): boolean => isStarting() && !raft.diskPressure.isPaused;
     while (replica.machine.streamTag === "" && isStarting()) {
-      // Submit the command that initializes a new cluster, once all initial members have connected. With a
-      // full disk it fails at once, so this retry loop must always sleep, or it would block the event loop.
+      // Submit the command that initializes a new cluster, once all initial members have connected. Always
+      // sleep before retrying: with a full disk the command fails immediately, and this loop would otherwise
+      // block the event loop.
       if (raft.changes.isFounded) {
         await timekeeper.start(mayWrite);
         await this.#submitGenesis();
@@ -356,8 +361,9 @@ export class LocalMember {
   }
 
   /**
-   * Waits until this node has applied all committed entries. Returns early if the member is paused by a full
-   * disk, so that it can still start, report its status and apply retention.
+   * Waits until this node has applied all committed Raft entries. Returns early if a full disk has stopped
+   * replication. Startup must finish even then, so that the node can report its status and free space by
+   * deleting old messages.
    */
   async #caughtUp(): Promise<void> {
     while (this.#ports.lifecycle.phase === "starting" && !this.raft.diskPressure.isPaused) {

@@ -1,6 +1,6 @@
 /**
- * Connects monitoring and the cluster overview to the node's core, protocol servers and peers. This file
- * contains only wiring.
+ * Sets up a node's monitoring, including its metrics and `GET /overview`. It supplies them with data from the
+ * replicated state, the MQTT and HTTP servers, and the other nodes.
  */
 
 import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
@@ -43,7 +43,10 @@ import type { FrontParts } from "./ports.js";
 import type { Serving } from "./serving.js";
 
 interface Front {
-  /** The MQTT server and the HTTP server, in that order. The array is filled after monitoring has started. */
+  /**
+   * The node's MQTT server and HTTP server, in that order. The array is still empty when monitoring starts,
+   * because the servers are created later.
+   */
   readonly servers: readonly (ProtocolServer & {
     readonly connectionsOpen?: number;
     readonly signOfProxy?: string | undefined;
@@ -56,10 +59,16 @@ interface Front {
   readonly facts: Monitoring["facts"];
 }
 
-/** The monitoring data sources that differ between a member and an edge. */
+/**
+ * The sources of monitoring data that depend on the kind of node. A Raft member supplies its own storage and
+ * peers. An edge node, which only copies a member's state, supplies substitutes.
+ */
 export interface MonitoredSources extends Pick<OverviewSources, "store" | "machine" | "disks"> {
   readonly links: NodeLinks;
-  /** The member's background services. Empty on an edge. */
+  /**
+   * The node's background tasks, such as retention, which report their status and problems to monitoring. The
+   * list is empty on a node that is not a Raft member.
+   */
   readonly services: readonly MemberService[];
   /**
    * Returns this node's `--durability` setting and disk health. It is not set on an edge node, which has no
@@ -154,9 +163,9 @@ function createOverview(
 }
 
 /**
- * Returns a function that gets the `--durability` setting and disk health for health probes. An edge node has
- * no disk, so it asks the Raft member that it is connected to. If that member is slow, the edge uses its
- * previous response, because a probe must not wait.
+ * Returns a function that gives health checks the `--durability` setting and the state of the disk. An edge
+ * node has no disk, so it fetches these from the Raft member whose state it copies. If that member is slow,
+ * the last fetched values are returned, so that the health check is not delayed.
  */
 function memberFactsOf({ links, memberFacts }: MonitoredSources): Monitoring["memberFacts"] {
   const own = async (): Promise<MemberFacts | null> => memberFacts?.() ?? null;
@@ -228,13 +237,13 @@ function* ownProblems(
   const { connectionsMax } = config;
   const nodeId = nodeOfProcess(config.nodeId);
   const [mqtt, http] = front.servers;
-  // Report that this node has lost contact with the cluster only if it knows a leader. A missing leader is
-  // already listed as a problem of its own in the cluster overview.
+  // Report that this node has lost contact with the cluster. Skip that if it knows no leader, because
+  // `GET /overview` already reports the missing leader, and would show the same problem twice.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   for (const service of services) yield* service.problems?.({ lost }) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
-  // Report a memory shortage here only for an edge node or worker process. Raft members already send their
-  // memory usage to each other.
+  // Report this process's memory shortage only if it is not a Raft member. Members send their memory usage to
+  // each other, so the member that builds `GET /overview` already knows about theirs.
   if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* limitProblems(config.nodeId, [
     ...stateLimitUsage(machine(), config.topicsMax),

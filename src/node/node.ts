@@ -47,9 +47,9 @@ export type { NodeStartOptions as StartOptions, RunningNode } from "./front.js";
  */
 const WORKER = new URL("./worker.js", import.meta.url);
 /**
- * How long the startup of a new cluster waits for the leader to raise the cluster version to the newest one.
- * The leader periodically asks the members which versions they support. This allows for several attempts,
- * because a member on a busy host may not respond to the first in time.
+ * How long a node of a new cluster waits at startup for the leader to upgrade to the newest cluster version.
+ * The leader must first ask all members which versions they support. The timeout covers five such attempts,
+ * because a busy member may miss the first.
  */
 const FIRST_UPGRADE_TIMEOUT_MS = 5 * limits.clusterVersionCheckPeriodMs;
 const FIRST_UPGRADE_POLL_MS = 2;
@@ -73,8 +73,8 @@ export async function startNode(given: ServeConfig, options: NodeStartOptions): 
     const local = new LocalSecretFile(directory.root, options.logger);
     unlock = once(() => {
       tls?.close();
-      // Delete the administrator secret file before unlocking the data directory. After that, another node
-      // could start there and write its own secret to the same file.
+      // Delete the administrator secret file before unlocking the data directory. In the opposite order,
+      // another node could start there in between, and this node would delete that node's secret.
       return local.remove().then(directory.unlock);
     });
     if (config.workers > 0)
@@ -249,8 +249,8 @@ async function listenThenStartCore(
 
 /**
  * Waits briefly for a new cluster to adopt the newest cluster version. A new cluster begins at the first
- * version, and its leader upgrades it a moment later. Without this wait, a script could get `upgrade_pending`
- * right after /readyz succeeds.
+ * version, and rejects newer features with `upgrade_pending` until its leader upgrades it a moment later.
+ * Without this wait, a client could get that error after /readyz has reported success.
  */
 async function waitForFirstUpgrade({ ports, serving: { broker } }: Core): Promise<void> {
   const deadlineMs = systemClock.monotonicMs() + FIRST_UPGRADE_TIMEOUT_MS;
@@ -260,9 +260,9 @@ async function waitForFirstUpgrade({ ports, serving: { broker } }: Core): Promis
 }
 
 /**
- * Returns the MQTT address to which other nodes may redirect clients, or "" if there is none. Without
- * `--mqtt-advertise`, there is none if the node listens on all interfaces or its certificate does not cover
- * the address.
+ * Returns the address at which MQTT clients can reach this node when another node redirects them. That is
+ * `--mqtt-advertise` if set, and otherwise the `listening` address. Returns "" if clients could not use it,
+ * as when `listening` is a wildcard such as 0.0.0.0 or is not in the TLS certificate.
  */
 function redirectAddress(config: ServeConfig, listening: string, tls: TlsService | null): string {
   const { mqttAdvertise, host, mqttsPort } = config;
@@ -280,7 +280,8 @@ async function stopNode(
   directory: DataDirectory,
   workers: Workers | null,
 ): Promise<void> {
-  // Stop the workers first, because they forward requests to this process until they have stopped.
+  // Stop the node's worker processes before this process's own servers. The workers forward requests to those
+  // servers, and need them until the end.
   const servers = workers === null ? front.servers : [workers, ...front.servers];
   const errors = [
     ...(await keptAlive(stopCore(core, servers))),

@@ -58,13 +58,14 @@ export interface PeerPorts {
 
 export interface PeerSide extends Pick<PeerNetwork, "transport" | "address" | "mustListenFirst"> {
   /**
-   * Returns the initial membership and peer addresses with which Raft starts, after joining the cluster if so
-   * configured. If `mustListenFirst` is set, call this after the transport's `start`.
+   * Returns the initial membership and peer addresses to start Raft with. With `--join`, it first asks the
+   * existing cluster to add this node. The result includes this node's own address, so if the operating
+   * system chooses the port (`mustListenFirst`), start the transport first.
    */
   origin(): Promise<Origin>;
   /**
-   * Throws `FatalError` `peer_port_missing` if the stored membership requires other nodes, but this node has
-   * no peer port to reach them.
+   * Throws `FatalError` `peer_port_missing` if this node was started without a port for Raft peers, but is
+   * not the only voter in `group`.
    */
   assertReaches(group: Pick<NodeView, "voters" | "roster">): void;
 }
@@ -111,8 +112,9 @@ export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logge
   const settings = peerSettings(config);
   if (settings === null) return null;
   const secret = config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile);
-  // Compute this node's advertised address once, for both the cluster's member list and the handshakes with
-  // peers. If the two differed, the peers would conclude that the node has moved.
+  // Compute the address at which Raft peers connect to this node. The same value must go into the cluster's
+  // member list and into each handshake. If the two differed, peers would conclude that the node's address
+  // has changed.
   const advertise = settings.advertise ?? (settings.port === 0 ? null : joinPeer(settings));
   const transport = new TcpTransport({
     ...gate,
@@ -136,8 +138,8 @@ export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logge
 }
 
 /**
- * Returns a stub Raft transport for a node that has no port for peer connections. Its stored membership may
- * still include learners, which the stub reports as unreachable.
+ * Returns a stub Raft transport for a node that has no port for peer connections. Such a node is the only
+ * voter, but its cluster may still list learners from an earlier run. The stub reports those as unreachable.
  */
 function isolatedTransport(ownId: NodeId): Transport {
   let peers: readonly PeerView[] = [];
@@ -168,9 +170,9 @@ export function silentTransport(): Transport {
 }
 
 /**
- * Checks that a node started without a port for Raft peers is its cluster's only voter, and otherwise throws
- * `peer_port_missing`. The error lists the cluster's members. If the log is still empty, they come from the
- * saved response to the node's join request (`ticket`).
+ * Throws `peer_port_missing` unless this node, which has no port for Raft peers, is its cluster's only voter.
+ * The error suggests an `--initial-cluster` value that lists the members. They are taken from the log
+ * (`roster`), or else from the list that the node saved when it joined (`ticket`).
  */
 function assertAlone(
   nodeId: NodeId,
@@ -217,8 +219,8 @@ async function join(
 async function originOf({ config, directory }: PeerPorts, network: PeerNetwork): Promise<Origin> {
   const peer = network.advertised();
   const { nodeId, initialCluster, joinUrl, isLearner } = config;
-  // If this node has joined a cluster before, use the member list that it saved then, whatever the settings
-  // say. Otherwise a node whose log is still empty would bootstrap a second cluster.
+  // If this node has already joined a cluster, use the member list that it saved then, even without `--join`.
+  // Otherwise, a node that restarts before it has received any log entry would bootstrap a separate cluster.
   if (directory.ticket !== null) return joined(peer, directory.ticket, initialCluster);
   if (joinUrl !== null) {
     const member = { id: nodeId, peer, tag: directory.tag, wantsVote: !isLearner };
@@ -226,8 +228,8 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
   }
   if (initialCluster.length === 0) return lone(nodeId, directory.tag, peer);
   const members: Record<NodeId, RosterMember> = {};
-  // Leave each member's `tag`, which identifies its data directory, empty until it is recorded later. All
-  // initial members must start from an identical log entry, and none knows the others' tags yet.
+  // List the initial members with an empty `tag`, the id of a member's data directory. Every member must
+  // build an identical first log entry, but so far each knows only its own tag. The tags are recorded later.
   for (const founder of initialCluster)
     members[founder.id] = { peer: founder.peer, tag: "", wantsVote: true };
   const ids = Object.keys(members).sort();
@@ -247,9 +249,9 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
 }
 
 /**
- * Returns the Raft startup parameters for a node that joined an existing cluster. `peer` is its own address,
- * and `members` is the list that it received on joining. Addresses from `--initial-cluster` (`told`) override
- * those in that list.
+ * Returns the Raft startup parameters for a node that joined an existing cluster. `peer` is this node's own
+ * address. The other nodes' addresses come from `members`, the list received on joining, unless
+ * `--initial-cluster` (`told`) gives different ones.
  */
 function joined(peer: string, { members }: JoinTicket, told: readonly Founder[] = []): Origin {
   return { peer, founding: null, contacts: contactsOf([...members, ...told]) };
@@ -260,8 +262,9 @@ function contactsOf(members: readonly Founder[]): ReadonlyMap<NodeId, string> {
 }
 
 /**
- * Returns the Raft startup parameters for a new single-node cluster. Other nodes can join later if this node
- * has a peer port.
+ * Returns the Raft startup parameters for a new cluster whose only member is the node `id`. `tag` identifies
+ * that node's data directory. `peer` is the address at which nodes that join later can reach it, or "" if it
+ * has no peer port.
  */
 function lone(id: NodeId, tag: string, peer: string): Origin {
   const roster = {

@@ -66,7 +66,10 @@ export interface ServingPorts {
   readonly lifecycle: Lifecycle;
 }
 
-/** The dependencies of the part of a member that runs Raft and the stores. */
+/**
+ * The injected dependencies, such as configuration, disk and clock, with which a node runs Raft and stores
+ * its data.
+ */
 export interface MemberPorts extends PeerPorts {
   readonly config: PeerPorts["config"] &
     Partial<Pick<ServeConfig, "clusterVersionMax">> &
@@ -100,7 +103,10 @@ export interface MemberPorts extends PeerPorts {
   readonly crashPoint?: RaftNodeOptions["crashPoint"];
 }
 
-/** A member's limits and timings. Fields without a comment are documented in src/base/limits/. */
+/**
+ * The size limits and timeouts for a node's Raft replication, storage and background tasks. Fields without a
+ * comment are documented in src/base/limits/.
+ */
 export interface MemberLimits
   extends Pick<ReplicaMaintenanceOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"> {
   readonly raft: RaftNodeLimits;
@@ -114,8 +120,9 @@ export interface MemberLimits
   readonly checkpointSliceRecords: number;
   readonly nodeGoneAfterMs: number;
   /**
-   * How long an edge may be unreachable before it is declared down. This must exceed the time that an edge
-   * needs to detect an unresponsive member and connect to another.
+   * How long an edge node, which serves clients from a copy of one Raft member's state, may be unreachable
+   * before it is declared down. This must leave it enough time to notice that its member has failed and
+   * connect to another.
    */
   readonly edgeGoneAfterMs: number;
   readonly feed: FeedLimits;
@@ -125,8 +132,8 @@ export interface MemberLimits
   /** How long a stopping node waits for pending commands before it closes its protocol servers. */
   readonly stopTimeoutMs: number;
   /**
-   * The time from the beginning of shutdown after which files and peer connections are closed, even if
-   * commands are still pending.
+   * The longest that a graceful shutdown waits for pending Raft commands, counted from its start. After that,
+   * the node closes its files and peer connections regardless.
    */
   readonly stopDeadlineMs: number;
 }
@@ -155,14 +162,15 @@ const STOP_TIMEOUT_MS = 1_000;
 /** The part of `limits.shutdownMs` that is reserved for closing files and peer links. */
 const CLOSING_MS = 4_000;
 /**
- * The heap size is divided by this to get how many bytes of log entries may be applied at once. Until they
- * are written to disk, small messages take about 20 times their log size in memory, and they may use a tenth
- * of the heap.
+ * How many bytes of heap a node needs for each byte of Raft log entries that it applies in one batch. Small
+ * messages take about 20 times their log size in memory until they are written to disk. They may use a tenth
+ * of the heap, which gives 20 * 10.
  */
 const HEAP_PER_APPLIED_BYTE = 200;
 /**
- * The Raft tick interval. A heartbeat is sent on every tick regardless of the election timeout, so members
- * can have different election timeouts while that setting is being changed.
+ * The Raft tick interval. The leader sends a heartbeat on every tick. The interval does not scale with the
+ * election timeout, so heartbeats stay frequent enough for all members while that setting is changed one node
+ * at a time.
  */
 const TICK_MS = 50;
 const EDGE_GONE_BEATS = 10;

@@ -1,7 +1,7 @@
 /**
- * Assembles the part of a node that serves clients: message delivery to subscribers, command submission, and
- * the `Broker` interface that the MQTT and HTTP servers use. It reads the replicated state and forwards
- * proposals, but does not depend on Raft, the log or the disk. This file contains only wiring.
+ * Assembles the part of a node that serves clients. It delivers messages to subscribers, proposes clients'
+ * writes, and provides the `Broker` interface for the MQTT and HTTP servers. It has no direct access to Raft
+ * or the disk, so it also works on a node that only copies another node's state.
  */
 
 import { memoryLimitOf } from "../base/limits/limits.js";
@@ -31,8 +31,9 @@ import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
 
 /**
- * The interface through which the client-serving part of a node reads the replicated state and proposes
- * commands. `LocalMember` implements it with Raft, and `EdgeCore` with a connection to a Raft member.
+ * The interface through which the code that serves clients reads the replicated state and proposes commands.
+ * On a Raft member, it is backed by the local Raft node (`LocalMember`). On other nodes, it is backed by a
+ * connection to a member (`EdgeCore`).
  */
 export interface Upstream
   extends Pick<LocalBrokerOptions, "liveness" | "status">,
@@ -41,8 +42,8 @@ export interface Upstream
   /** The number that identifies the Raft group. It is part of the message ids that clients receive. */
   readonly group: number;
   /**
-   * Returns whether this node is the leader and has applied the entries of previous leaders. Only then does
-   * its clock timestamp new log entries.
+   * Returns whether this node is the Raft leader and has applied all entries from earlier terms. Only such a
+   * leader may put its own time into new log entries.
    */
   readonly isReadyLeader: () => boolean;
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
@@ -66,8 +67,9 @@ export interface StateListener
   /** Called when the leader changes. `leaderId` is "" if there is no leader. */
   readonly onLeader: (leaderId: string) => void;
   /**
-   * Called when the cluster may have dropped what this process registered for its connected clients: their
-   * online status, and their waiting requests for jobs. The callback registers these again.
+   * Called when the cluster may have deleted its records of this node's connected clients, for example after
+   * declaring the node down. The callback submits them again: which clients are online, and which are waiting
+   * for a job from a queue.
    */
   readonly onForgotten: () => void;
 }
@@ -236,8 +238,9 @@ function createBroker(
     store,
     liveness,
     status,
-    // Create the formatter of message ids on first use. Each id contains a tag that identifies the cluster's
-    // message history, and that tag only becomes known during startup.
+    // Create the formatter of message ids on first use. Every id includes a random identifier of the
+    // cluster's message history. That identifier is in the replicated state, which has not been loaded yet
+    // when this object is created.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);
       return eventIds;
@@ -286,8 +289,8 @@ function listenerOf(
   { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
 ): StateListener {
   const onForgotten = (): void => {
-    // Do nothing on an edge node that is not registered with the cluster, because it cannot submit commands.
-    // This callback runs again once the edge is registered.
+    // Do not resubmit the clients' state yet if this is an edge node (a node outside Raft) that the cluster
+    // has not registered. Its commands would be rejected. This callback runs again once it is registered.
     if (isEdge(config.nodeId) && replica.machine.origins.lastOf(config.nodeId).incarnation === 0) return;
     presences.holdAgain();
     consumers.pulls.askAgain();

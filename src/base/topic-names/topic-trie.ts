@@ -22,9 +22,9 @@ type Slot<Value> = Branch<Value> | Leaf<Value>;
 
 class Branch<Value> {
   /**
-   * The topic levels that the trie skips between the parent and this branch, because all filters here share
-   * them. Each ends with a slash. With the filters `a/b/+/x` and `a/b/+/y`, the branch under the key `a` has
-   * the stem `b/+/`.
+   * The topic levels that all filters under this trie branch share, stored as one string instead of one trie
+   * node per level. For example, with the filters `a/b/+/x` and `a/b/+/y`, the branch for `a` has the stem
+   * `b/+/`. Each level ends with a slash.
    */
   stem = "";
   /** This trie node's children for topic levels that are not wildcards, keyed by the level's text. */
@@ -138,8 +138,8 @@ function collect<Value>(held: Held<Value>, found: Set<Value>): void {
 }
 
 /**
- * Returns the index of the first slash in `text` at or after `at`, or the length of `text` if there is none.
- * That is where the current topic level ends. Past the last level, `at` is `text.length + 1`.
+ * Returns the index at which the topic level that starts at `at` ends: the next slash, or the end of `text`.
+ * If no level is left, `at` is `text.length + 1` and the result is `text.length`.
  */
 function levelEnd(text: string, at: number): number {
   const end = text.indexOf("/", at);

@@ -1,7 +1,9 @@
 /**
- * Converts between a YAML file and the access document of `GET /access` and `PUT /access`. The node validates
- * the content. This module uses js-yaml, which builds values directly, because the parser used for settings
- * keeps a syntax tree that needs over fifty times the file's size in memory.
+ * Reads and writes the YAML file that lists a cluster's users and permissions. The file holds the same data
+ * as `GET /access` and `PUT /access`, and the node validates that data.
+ *
+ * These files can be large, so this module uses js-yaml. The YAML parser used for settings builds a syntax
+ * tree, which needs over fifty times the file's size in memory.
  */
 
 import yaml from "js-yaml";
@@ -18,8 +20,9 @@ const HEADER =
   "# Users and rights of a Jangada cluster. `jangada access apply FILE` also removes what is not listed here.\n";
 
 /**
- * The schema for writing YAML. js-yaml would write a string such as `a:,b` unquoted inside braces, where it
- * parses as two fields. Declaring an implicit type that matches such strings makes js-yaml quote them.
+ * The js-yaml schema for writing an access rules file. It forces quotes around strings such as `a:,b`, which
+ * would otherwise be read back as two fields inside braces. js-yaml quotes any string that looks like another
+ * type, so the schema declares a dummy type that matches those strings.
  */
 const WRITTEN = yaml.DEFAULT_SCHEMA.extend({
   implicit: [new yaml.Type("!quoted", { kind: "scalar", resolve: (text) => /:[,[\]{}]/.test(text) })],
@@ -52,7 +55,8 @@ export interface ParsedFile {
   /** Warnings about values that are valid but probably unintended. */
   readonly warnings: readonly string[];
   /**
-   * Prefixes a validation error from the node with the file name and the line of the entry that it refers to.
+   * Adds the file name and line number to `complaint`, the error message with which the node has rejected an
+   * entry of this access rules file.
    */
   located(complaint: string): string;
 }
@@ -75,8 +79,8 @@ const SCHEMA = yaml.FAILSAFE_SCHEMA.extend({
 });
 
 /**
- * The schema for reading JSON. JSON quotes every string, so an unquoted `null` is a null value and not a
- * name.
+ * The js-yaml schema for reading an access rules file written in JSON. It reads an unquoted `null` as a null
+ * value. The schema for YAML files reads it as a string, because there it could be a user's name.
  */
 const JSON_SCHEMA = SCHEMA.extend({
   implicit: [
@@ -105,10 +109,11 @@ function typedText(key: string, text: string): unknown {
 }
 
 /**
- * Returns a deep copy of a parsed access rules file, with each string converted to its field's type. The
- * copy's size and depth are limited, because copying expands YAML aliases, which can grow without bound. The
- * first entry with a value in typographic quotes is appended to `curly`, so that the caller can warn about
- * it.
+ * Returns a deep copy of the parsed access rules file `root`, converting strings to numbers or booleans where
+ * the field requires it. Copying expands YAML aliases, so a small file can produce a huge copy. `refuse` is
+ * therefore called if the copy gets too large or too deeply nested.
+ *
+ * `curly` receives the first entry that has a value in typographic quotes, for the caller to warn about.
  */
 function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[]): object {
   let values = 0;
@@ -137,9 +142,9 @@ function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[])
 }
 
 /**
- * Patterns that are counted in a YAML file to estimate how much memory parsing it would take. The first
- * counts values, by the punctuation around them. The second counts line breaks and escapes, at each of which
- * the parser concatenates string fragments.
+ * Patterns whose matches are counted to estimate how much memory parsing a YAML file would take. The first
+ * matches the punctuation before each value. The second matches line breaks and escapes, each of which makes
+ * the parser allocate another string.
  */
 const MARKS = [/[,:[{]|[-?](?=\s)/g, /[\n\\]|''/g] as const;
 
@@ -193,7 +198,8 @@ function causeOf(reason: string, text: string, position: number): string {
   const start = text.lastIndexOf("\n", position - 1) + 1;
   if (/tab|indent|end of the stream/.test(reason) && /^ *\t/.test(text.slice(start, position + 1)))
     return "it is indented with a tab; use spaces";
-  // Search backwards for a C-style comment, because the parser usually fails only on the line after it.
+  // Check whether a C-style comment caused the YAML syntax error. Search the preceding 200 characters too,
+  // because the parser usually reports the error on the line after such a comment.
   if (/(^|\s)\/[/*]/.test(text.slice(Math.max(0, start - 200), position + 2))) return "comments begin with #";
   // Remove any alias or tag name that the YAML parser's error quotes. An unquoted secret that starts with `*`
   // or `!` is parsed as such a name, and must not be printed.

@@ -123,8 +123,8 @@ async function fromMosquitto(base: URL, _args: readonly string[], given: AccessO
     passwords: passwords && (await fileText(passwords)),
     acl: acl && (await fileText(acl)),
     anonymous,
-    // Send `dryRun` in the body, where an older node rejects it. An older node would ignore a query parameter
-    // and perform the import.
+    // Send `dryRun` in the request body, so that a node too old to support dry runs rejects the request. Such
+    // a node would ignore an unknown query parameter, and really import the users.
     dryRun: given["dry-run"] || undefined,
   };
   const response = await importAccess(base, body);

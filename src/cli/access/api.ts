@@ -1,4 +1,7 @@
-/** Calls to the `/access` routes that several commands share. */
+/**
+ * Functions that call a node's `/access` HTTP routes, which manage users and permissions. Several CLI
+ * commands use them.
+ */
 
 import type { Optional } from "../../../clients/js/src/consumer-types.js";
 import type * as Wire from "../../../clients/js/src/wire.js";

@@ -107,8 +107,8 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
   await noteClosed(base, response);
   const admins = body.adminGroup ? `, and those with the group ${body.adminGroup} are administrators` : "";
   await report(given, { name, ...response }, [`tokens of ${name} are accepted${admins}`]);
-  // Warn if the value looks like a list of groups. An LDAP group name also has commas, but only after an
-  // equals sign.
+  // Warn if `--admin-group`, which takes one group, was given a list such as `a,b`. A comma after an equals
+  // sign causes no warning, because an LDAP name such as `cn=a,dc=b` is a single group.
   if (/^[^=]*,/.test(body.adminGroup ?? ""))
     await warn(["--admin-group takes one group, so the comma counts as a part of its name"]);
   if (before !== undefined && admins === "")

@@ -10,8 +10,8 @@ import { openInput, readAll } from "../base/input.js";
 import { oneLine } from "../base/output.js";
 
 /**
- * The size limit for key files and piped passwords. The node accepts 64 KiB of keys or password, but
- * certificates are larger than the keys that they contain.
+ * The maximum size of a key file or piped password that the CLI reads. It exceeds the node's limit of 64 KiB
+ * because a key file may hold whole certificates, from which only the keys are sent to the node.
  */
 const SMALL_FILE_BYTES_MAX = 256 * 1024;
 

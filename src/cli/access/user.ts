@@ -163,9 +163,9 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
     response,
     `${password === null ? "removed" : "changed"} the password of ${name}`,
   );
-  // Warn if the password change has blocked messages that this user scheduled for later. That can happen when
-  // a password is added or removed, because the same name counts as a different identity with a password than
-  // with a token.
+  // Warn if messages that this user scheduled for later can no longer be published. The cluster treats a user
+  // with a password and a token user of the same name as different identities. Adding or removing the
+  // password can therefore invalidate the identity that scheduled the messages.
   await warn(stoppedDelayWarnings(base));
 }
 

@@ -34,8 +34,9 @@ export async function* openNodeWarnings(base: URL): AsyncIterable<string> {
 }
 
 /**
- * Yields a warning if the cluster has stopped any scheduled or delayed message from being published. Losing a
- * permission can cause that, so call this after each change that can remove one.
+ * Yields a warning if the cluster has a scheduled or delayed message that can no longer be published. That
+ * happens, for example, when its sender may no longer write to the topic. Call this after every change that
+ * can remove a permission.
  */
 export async function* stoppedDelayWarnings(base: URL): AsyncIterable<string> {
   const query = { stopped: true, limit: 1 };
@@ -54,9 +55,9 @@ export async function noteClosed(base: URL, response: { readonly closed: boolean
 }
 
 /**
- * Yields a warning if turning on authentication has blocked delayed messages that were sent before. If this
- * CLI process has no credentials, it can no longer list those messages, so it yields a general warning
- * without checking.
+ * Yields a warning about delayed messages after authentication has been turned on. Messages that were
+ * scheduled anonymously before then may no longer be published. The node is asked whether there are any. If
+ * it denies that request, a general warning is yielded instead.
  */
 async function* closingWarnings(base: URL): AsyncIterable<string> {
   try {
@@ -95,8 +96,8 @@ export function filterWarnings({ to, rights, filter }: Wire.NewGrant): readonly 
 }
 
 /**
- * Yields a warning for each remaining grant that still allows some of what was revoked. Grants are additive,
- * so revoking one does not deny access.
+ * After `jangada revoke`, yields a warning for each other grant that still gives the user or group `to` some
+ * of the revoked access. For example, revoking read on `a/b` has no effect while read on `a/#` is granted.
  */
 export async function* remainingGrantWarnings(
   base: URL,

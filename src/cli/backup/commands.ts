@@ -96,8 +96,8 @@ function fileOf(command: string, args: readonly string[]): string {
 }
 
 async function rootOf(given: Given<typeof directoryOptions>): Promise<string> {
-  // Treat `JANGADA_CONFIG` like `--config`, so that an unreadable file is an error instead of a fallback to
-  // the default directory.
+  // Pass `JANGADA_CONFIG` on as if it were `--config`, which makes an unreadable settings file an error.
+  // Otherwise the file would be ignored, and a restore or recovery would act on the default data directory.
   const config = given.config ?? process.env["JANGADA_CONFIG"];
   return resolve((await namedDirectory(given["data-dir"], config)) ?? DEFAULT_DIRECTORY);
 }

@@ -52,8 +52,8 @@ export async function save(base: URL, file: string): Promise<void> {
   if (file === "-") {
     if (process.stdout.isTTY)
       throw new ConfigError("a backup is binary: name a file, or pipe it into a program");
-    // Set a failure exit code in advance. A closed pipe exits with the current code, and a partial backup
-    // must not look like a success.
+    // Set the exit code to 1 while the backup is written to standard output. If the reader closes the pipe,
+    // the process exits at once with whatever code is set, and a partial backup must not look like a success.
     process.exitCode = 1;
     note(
       `saved ${await take((bytes) => new Promise((resolve) => process.stdout.write(bytes, (error) => error ?? resolve())))}`,
@@ -132,9 +132,11 @@ async function intoFile(name: string, fill: (write: WriteBytes) => Promise<strin
 }
 
 /**
- * Renames the old backup at `path` if overwriting it with the one at `newPath` could lose data. That is so if
- * the old one is unreadable, comes from another cluster, or has later messages. For example, a node that has
- * lost its disk starts a new cluster, whose empty backup must not replace the only copy of the data.
+ * Renames the old backup at `path` if replacing it with the new backup at `newPath` could lose data. That is
+ * the case if the old backup is unreadable, comes from another cluster, or has later messages.
+ *
+ * For example, a node that has lost its disk starts again as a new, empty cluster. Its next backup must not
+ * overwrite the only remaining copy of the data.
  */
 async function keepIfOfOtherCluster(path: string, newPath: string): Promise<void> {
   const found = await stat(path).catch(() => null);
@@ -150,9 +152,8 @@ async function keepIfOfOtherCluster(path: string, newPath: string): Promise<void
 }
 
 /**
- * Returns what follows the message's sequence number in a backup's event id,
- * `<position>-<group>-<stream tag>`. Two backups with the same suffix come from the same cluster's message
- * history.
+ * Returns the part of a backup's event id that identifies the cluster's message history, which is everything
+ * from the first dash on. Two backups with the same result come from the same cluster.
  */
 const streamOf = ({ eventId }: BackupHeader): string => eventId.slice(eventId.indexOf("-"));
 const positionOf = ({ eventId }: BackupHeader): number => Number.parseInt(eventId, 10);

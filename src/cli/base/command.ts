@@ -13,8 +13,8 @@ export interface CliCommand {
   /** A one-sentence description for the help, in lower case and without a full stop. */
   readonly summary: string;
   /**
-   * The flags that this CLI command accepts, for shell completion. Completion also uses either `verbs` (the
-   * subcommands) or `takes` (the names of the positional arguments).
+   * The flags that this CLI command accepts. Shell completion offers them, and also reads the next two
+   * fields: the command's subcommands (`verbs`) or the names of its positional arguments (`takes`).
    */
   readonly options?: Options;
   readonly verbs?: Verbs;

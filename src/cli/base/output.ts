@@ -9,8 +9,8 @@ import { escaped } from "../../../common/format.js";
 import { ClientFailure } from "./failure.js";
 
 /**
- * How long the process waits at exit for a stalled reader, such as a pager. The timeout is long because
- * giving up loses output, while waiting costs nothing.
+ * How long the CLI waits before exiting for another program, such as a pager, to read the remaining output.
+ * The timeout is long because any unread output is lost at exit.
  */
 const UNREAD_MS_MAX = 3_600_000;
 
@@ -28,7 +28,8 @@ export function endOnBrokenOutput(): void {
 }
 
 /**
- * Lets the command finish despite a write error, so that `jangada pub ... | head -1` publishes all its lines.
+ * Keeps the CLI running when a write to standard output fails, instead of exiting at once. For example,
+ * `jangada pub ... | head -1` must go on publishing after `head` has closed the pipe.
  */
 export function deferOutputErrors(): void {
   defersOutputErrors = true;

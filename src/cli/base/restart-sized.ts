@@ -14,16 +14,16 @@ import { tuneStartupOptions } from "../../base/runtime/startup-options.js";
 type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) => never;
 
 /**
- * Matches arguments and environment variables that rule out re-executing the process, which would lose a
- * debugger connection, Node.js permissions, authbind's access to privileged ports, or a file passed by
- * descriptor.
+ * Matches the arguments and environment variables with which the CLI must not re-execute itself to change its
+ * Node.js options. Each indicates something that re-executing would lose: a debugger connection, Node.js
+ * permissions, authbind's access to privileged ports, or an inherited file descriptor.
  */
 const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|proc\/self)\/fd\//;
 
 /**
- * Replaces this process with one that has the Node.js options from `tuneStartupOptions`. Returns only if the
- * options are already set or the process cannot be replaced. Call it before using any standard stream,
- * because that changes the stream's mode.
+ * Re-executes this process with Node.js options that suit the machine's memory and CPUs. Returns only if
+ * those options are already set or re-executing is not possible. Call this before using a standard stream:
+ * using one changes its mode, and the new process would inherit that change.
  */
 export function restartSized(): void {
   const { execve } = process as { execve?: Execve };
@@ -47,9 +47,12 @@ export function restartSized(): void {
 }
 
 /**
- * Returns whether the process inherited a file descriptor besides the standard streams, such as a secret or a
- * script's lock. On Linux, there are two signs: descriptor 3 is not Node's event loop, or a file or socket is
- * open, although Node has opened none this early.
+ * Returns whether this process inherited an open file besides the standard streams, such as a secret or a
+ * script's lock file. Re-executing the process would close that file.
+ *
+ * The check works only on Linux. It looks for either of two signs:
+ * - Descriptor 3, which Node's event loop normally takes, is something else.
+ * - A file or socket is open, although Node itself has opened none this early.
  */
 function hasInheritedFile(): boolean {
   const targetOf = (descriptor: string): string => {

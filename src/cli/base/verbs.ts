@@ -8,7 +8,10 @@ import type { FlagHints } from "../../config/flags.js";
 import { suggestion } from "../../config/nearest.js";
 import { type CliCommand, type Given, type Options, optionsHelp, readArguments } from "./command.js";
 
-/** A subcommand. `Target` is what it works on: a node's address, or a folder. */
+/**
+ * A CLI subcommand, such as `add` in `jangada user add`. `Target` is the type of what it acts on: a node's
+ * URL by default, or a folder.
+ */
 export interface Verb<Flags, Target = URL> {
   /**
    * The names of the positional arguments. A name in brackets is optional, and a name with `...` may be
@@ -17,7 +20,8 @@ export interface Verb<Flags, Target = URL> {
   readonly takes: readonly string[];
   /**
    * The flags that this subcommand accepts, besides common ones such as `--url` and `--json`. Any other flag
-   * is an error, so that a subcommand cannot silently ignore a new flag such as `--dry-run`.
+   * is rejected. For example, a subcommand without dry runs must not ignore `--dry-run` and make a real
+   * change.
    */
   readonly flags?: readonly (keyof Flags & string)[];
   /**
@@ -45,8 +49,7 @@ interface VerbCommand<Table extends Options, Target> extends Pick<CliCommand, "n
 
 /**
  * The flags that every subcommand accepts by default. They select the node, the credentials and the output
- * format. If any subcommand lists one of them in its own `flags`, only the subcommands that list it accept
- * it.
+ * format. To limit such a flag to certain subcommands, list it in the `flags` of those subcommands.
  */
 const SHARED: readonly string[] = ["url", "user", "data-dir", "config", "ca", "cert", "cert-key", "json"];
 

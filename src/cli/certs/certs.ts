@@ -7,8 +7,8 @@ import { join } from "node:path";
 import type { CliCommand, Given } from "../base/command.js";
 import { note, oneLine, print } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
-// Load `node:tls` before `toLegacyObject` is called. Otherwise the module lacks `createSecureContext` for the
-// rest of the process.
+// Work around a Node.js loading problem. If `X509Certificate.toLegacyObject` runs before `node:tls` is
+// imported, `node:tls` lacks `createSecureContext` for the rest of the process.
 import "node:tls";
 import { quoted } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
@@ -126,8 +126,8 @@ async function renew(directory: string, [user]: readonly string[], given: CertsO
     return await write(directory, { names }, given);
   }
   const subject = old?.toLegacyObject().subject;
-  // Check the common name, because a case-insensitive file system may have returned another user's
-  // certificate.
+  // Check that the certificate to renew really belongs to `user`. On a case-insensitive file system, opening
+  // `alice.pem` may have read the certificate of a different user named `Alice`.
   if (subject?.CN !== user)
     throw certsFailure(
       `${stem}.pem is missing or another user's; check --dir, or make it with jangada certs client`,

@@ -64,9 +64,9 @@ export function refuseExisting(stem: string, remedy: string): void {
 }
 
 /**
- * Writes a certificate and, if given, its new key. An existing key is never overwritten, so only one of two
- * concurrent commands can create it. The certificate is replaced atomically, because a node may be reading
- * it.
+ * Writes the certificate `pem` to `<stem>.pem`, and `newKey`, if given, to `<stem>.key`. Fails instead of
+ * overwriting an existing key, even one that a concurrent command has just created. The certificate file is
+ * replaced atomically, because a running node may be reading it.
  */
 export function writePair(stem: string, pem: string, newKey: KeyObject | undefined): void {
   const draft = join(dirname(stem), `.${randomUUID()}`);

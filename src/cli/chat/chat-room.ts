@@ -54,7 +54,7 @@ export class ChatRoom {
   #isConnected = true;
   #hasList = false;
   #isListed = false;
-  /** Publishes that no node has acknowledged yet. */
+  /** One promise for each chat message that was sent but has not been acknowledged yet. */
   readonly #unacknowledged = new Set<Promise<unknown>>();
 
   private constructor(client: MqttClient, options: RoomOptions, events: RoomEvents, refused: Promise<never>) {
@@ -92,7 +92,10 @@ export class ChatRoom {
     return this.#hasList;
   }
 
-  /** Whether the user can expect to see their own name in the list of participants. */
+  /**
+   * Whether the user's own name will appear in the chat room's list of participants. That requires permission
+   * both to announce their presence and to read the list.
+   */
   get isListed(): boolean {
     return this.#isListed;
   }
@@ -138,8 +141,8 @@ export class ChatRoom {
     const { room } = this.#options;
     const filters = [saidTopic(room), hereTopic(room, "+")];
     this.#client.on("packetreceive", this.#granted);
-    // Ignore the error that the MQTT library throws if either filter is denied. The chat works without the
-    // presence topics, and a denied message topic is already reported through the `refused` promise.
+    // Subscribe to the room's messages and participant list, ignoring the error if either is denied. The chat
+    // works without the participant list. If the messages are denied, the `refused` promise reports that.
     await this.#client.subscribeAsync(filters, { qos: 1, rh: 1 }).catch(() => undefined);
     this.#client.off("packetreceive", this.#granted);
   }
@@ -170,8 +173,8 @@ function rejectWhenDenied(client: MqttClient, room: string): Promise<never> {
   return new Promise((_, reject) => {
     client.on("packetreceive", (packet) => {
       const refusal = mqttAuthFailure(
-        // Ignore the result for the second filter (presence), because the chat works without the list of
-        // participants.
+        // In a SUBACK, check only the first result, which is for the chat messages. The second is for the
+        // list of participants, and the chat works without that list.
         packet.cmd === "suback" ? ({ ...packet, granted: packet.granted.slice(0, 1) } as Packet) : packet,
         `the room, which needs read,write on chat/${room}/#`,
         client.options,
@@ -204,8 +207,8 @@ function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
 }
 
 /**
- * Creates an MQTT client that tries the URLs in `options.urls` in turn. Credentials are looked up for each
- * attempt, because the administrator secret in a node's data directory is valid only at that node.
+ * Creates the chat's MQTT client, which tries the nodes in `options.urls` in turn. It looks up the
+ * credentials again for each attempt, because they can differ: every node has its own administrator secret.
  */
 function clientOf(options: RoomOptions, isPresent: boolean): MqttClient {
   let tries = 0;

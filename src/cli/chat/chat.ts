@@ -121,8 +121,8 @@ function mqttUrls(list: string): readonly string[] {
 }
 
 /**
- * Returns a chat room's most recent messages, or an empty list if the room is new or a request fails. Follows
- * pagination, because an older node returns the whole history.
+ * Returns a chat room's most recent messages, or an empty list if the room is new or a request fails. An
+ * older node cannot return only the latest messages, so its whole history is read page by page to reach them.
  */
 async function saidBefore(base: URL, room: string): Promise<readonly ChatMessage[]> {
   const get = <Body extends object>(rest: string, query: Query = {}): Promise<Body> =>
@@ -133,8 +133,9 @@ async function saidBefore(base: URL, room: string): Promise<readonly ChatMessage
       { query, responseMsMax: HISTORY_SILENCE_MS_MAX },
     );
   try {
-    // Make a linearizable read first, so that the node is up to date. The history route does not wait for the
-    // node to catch up.
+    // Fetch the topic's details and discard them. That request is a linearizable read, so it waits until the
+    // node has caught up with the leader. The history request below does not wait, and could otherwise miss
+    // messages.
     await get("");
     let said: readonly ChatMessage[] = [];
     let after: string | undefined;

@@ -1,7 +1,9 @@
 /**
- * `jangada completion`: prints a script that makes the shell run `jangada completion SHELL -- LINE` on each
- * Tab, which prints one candidate per line. Any client can choose topic names, so the scripts never evaluate
- * candidates (as `compgen -W` would).
+ * `jangada completion`: prints a tab completion script for a shell. On each Tab, the script runs
+ * `jangada completion SHELL -- LINE`, which prints one candidate per line.
+ *
+ * Candidates include topic names, in which a malicious client could put shell code. The scripts therefore
+ * never evaluate a candidate, as `compgen -W` would.
  */
 
 import { parseArgs } from "node:util";
@@ -68,9 +70,9 @@ const SCRIPTS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Adapts completion candidates to bash, which unlike zsh and fish replaces only the text after a quote, `=`
- * or `:`. `replaced` is that text, at the end of `line`. Each candidate loses the prefix that bash keeps, and
- * is escaped because bash inserts it verbatim.
+ * Trims and escapes completion candidates for bash. Unlike zsh and fish, bash replaces only the part of a
+ * word after a quote, `=` or `:`, which is given as `replaced`. For example, if `line` ends in `a:b`, the
+ * candidate `a:bc` must become `bc`. Escaping is needed because bash inserts the text verbatim.
  */
 function forBash(candidates: readonly string[], line: string, replaced: string): readonly string[] {
   const kept = splitLine(line.slice(0, line.length - replaced.length));
@@ -130,8 +132,8 @@ interface Listing {
   readonly rows: string;
   readonly field: string;
   /**
-   * The query parameters that this listing's HTTP route accepts, such as `prefix`. Shell completion sends no
-   * others, because the node logs unknown parameters.
+   * The query parameters, such as `prefix`, to send when fetching completion candidates from this HTTP route.
+   * List only those that the route supports, because the node logs unknown ones.
    */
   readonly takes?: readonly string[];
   readonly adjust?: (names: readonly string[]) => readonly string[];
@@ -256,8 +258,8 @@ async function namesAt(
     {},
     asked,
   );
-  // Offer nothing if the list is incomplete. The shell would insert a common prefix that the missing names
-  // may not have.
+  // Offer no completions if the names do not fit in one page. The shell inserts the common prefix of the
+  // names that it gets, and that prefix may be wrong for a name on a later page.
   if (page.next) return [];
   const names = rowsIn<Record<string, unknown>>(page, rows, {}).map((row) => String(row[field]));
   return adjust?.(names) ?? names;

@@ -46,10 +46,11 @@ export function splitLine(line: string, isFish = false): TypedLine {
  */
 export function escapedForBash(text: string, quote: string): string {
   if (quote === "") return text.replace(/[^\w%+,./\-\P{ASCII}]/gu, "\\$&");
-  // History expansion (!) can be escaped only outside double quotes.
+  // Escape the text for the kind of quote that is open. Inside double quotes, bash has no clean way to escape
+  // `!` (history expansion), so close the quotes, write `\!`, and reopen them.
   const inner =
     quote === "'" ? text.replaceAll("'", "'\\''") : text.replace(/[$`"\\]/g, "\\$&").replaceAll("!", '"\\!"');
-  // If the completion starts or ends with the quote character, write that character twice. Bash's Readline
-  // takes one of the two as the word's own opening or closing quote.
+  // If the completion starts or ends with the open quote character, double that character. Bash's Readline
+  // merges such a quote with the word's own opening or closing quote, so a single one would be lost.
   return `${inner.startsWith(quote) ? quote : ""}${inner}${inner.endsWith(quote) ? quote : ""}`;
 }

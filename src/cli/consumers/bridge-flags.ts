@@ -169,7 +169,8 @@ export async function bridgeBodyOf(given: Flags): Promise<ConsumerSettings> {
   return {
     ...Object.fromEntries(fields),
     password: passwordFile && (await passwordIn(passwordFile)),
-    // Convert the files to PEM: they may be in DER format, which the node does not accept.
+    // Convert the bridge's certificates and key to PEM. The user's files may be in DER format, which the node
+    // does not accept.
     ca: ca && certificatesIn(ca).join(""),
     cert: cert && certificatesIn(cert).join(""),
     key: key && keyIn(key).export({ type: "pkcs8", format: "pem" }),

@@ -10,8 +10,9 @@ import { note, noteWarning, oneLine, print } from "../base/output.js";
 import { clientOf } from "../remote/api.js";
 
 /**
- * How long to wait for a bridge to connect. This is enough to see a refused connection, but not a timeout
- * caused by a firewall that drops packets.
+ * How long the CLI waits for a new or changed MQTT bridge to connect before it prints the bridge's status. A
+ * refused connection shows up within this time. If a firewall drops the packets, the CLI can only report that
+ * there is no response yet.
  */
 const WAIT_SECONDS = 5;
 const POLL_MS = 100;
@@ -40,8 +41,8 @@ export async function awaitLink(base: URL, changed: Bridge): Promise<Bridge> {
 }
 
 /**
- * Prints a bridge's connection status. A failed connection does not fail the command, because the remote
- * broker may start later and messages are kept until then.
+ * Prints whether an MQTT bridge is connected to its remote broker. A failed connection is not an error of the
+ * CLI command: the bridge keeps retrying, and its messages wait until the remote broker is available.
  */
 export async function noteLink(bridge: Bridge, isJson: boolean): Promise<void> {
   const { name, state, to, lastError } = bridge;

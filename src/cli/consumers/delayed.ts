@@ -12,7 +12,8 @@ import { call, rowsOf } from "../remote/api.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 
 /**
- * The timeout for `delayed clear`. It is long because cancelling a million messages takes a thousand commits.
+ * How long `jangada delayed clear` waits for the node's response. The node cancels delayed messages a
+ * thousand per Raft commit, so clearing a million of them takes a long time.
  */
 const CLEARING_MS_MAX = 600_000;
 
@@ -64,7 +65,8 @@ async function list(base: URL, [filter]: readonly string[], given: DelayedOption
   const shape = { topic: "string", key: "string", due: "number" } as const;
   for await (const row of rowsOf<Wire.DelayedMessage>(base, { path: "delayed", query }, shape)) {
     const { topic, key, due, bytes, user, every, cron, zone, stopped } = row;
-    // Filter here too, because an older node ignores the `stopped` query parameter.
+    // With `--stopped`, list only the delayed messages that can no longer be published. The node was asked to
+    // filter them, but an older node ignores that query parameter.
     if (given.stopped && !stopped) continue;
     const cells = [topic, key, timeText(due), formatExactBytes(bytes)];
     if (user) cells.push(`user ${user}`);

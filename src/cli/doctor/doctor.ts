@@ -113,8 +113,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     const running = own && localUrl(config.host, config.httpsPort);
     yield* examineFiles(config, caFile(given), running ? endpointOf(running).host : undefined);
   }
-  // Leave out `--ca`, `--cert` and `--cert-key` when contacting a node over plain HTTP, where they would be
-  // an error. The user may have passed them only for the check of the certificate files.
+  // Copy the flags without the TLS ones, for requests over plain HTTP, where a TLS flag is an error.
+  // `jangada doctor` accepts those flags anyway, because it also checks the certificate files.
   const { ca, cert, "cert-key": key, ...plain } = given;
   if (checksData) yield* examineDirectory(config.dataDir, (url) => selectNode({ ...plain, url }));
   if (own !== null) yield* await examineNode(await selectNode({ ...plain, url: own.href }), config.host);
@@ -123,8 +123,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     yield* await certificateAt(named);
     if (await runsAt(named)) yield* await examineNode(named);
   } else if (flags.every(({ name }) => name in remoteOptions)) {
-    // Look the node up in its data directory, because it may have been started with flags that this command
-    // was not given.
+    // No node was found on the configured HTTP port, but one may have been started with a different port.
+    // Look for the address that a running node records in its data directory.
     const node = await runningNode(config.dataDir, joinPeer({ host: config.host, port: config.httpPort }));
     if (node !== undefined)
       yield* await examineNode(await selectNode({ ...plain, url: `http://${node.http}` }));

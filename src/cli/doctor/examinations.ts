@@ -113,9 +113,9 @@ function listenTrouble(host: string, port: number): Promise<string | null> {
 }
 
 /**
- * `jangada doctor` warns if the open file limit leaves room for less than this fraction of
- * `--max-connections`. It is below 1 so that the few descriptors that a node needs for its own files do not
- * cause the warning.
+ * The fraction of `--max-connections` that must fit within the open file limit, or `jangada doctor` warns. A
+ * node needs a few descriptors for its own files. Requiring 100% would therefore cause a warning even if the
+ * two limits were equal.
  */
 const NEARLY_ALL = 0.9;
 
@@ -145,8 +145,8 @@ const capacity: Examination = async ({ dataDir, retentionBytes, sessionBacklogBy
   const directory = await existing(resolve(dataDir));
   const free = (await diskSpace(directory))?.freeBytes;
   if (free === undefined) return [warning(`the file system of ${directory} does not report its free space`)];
-  // Estimate the space needed for stored messages, session backlogs, and the Raft log kept while a member
-  // catches up.
+  // Estimate the disk space that a node needs. It stores the message history, older messages that persistent
+  // sessions have yet to receive, and the Raft log, which grows while a member is catching up.
   const wanted = retentionBytes + sessionBacklogBytes + 8 * snapshotLogBytes;
   const text = `${approximateBytes(free)} free at ${directory}`;
   return [
@@ -211,8 +211,8 @@ async function timedWrites(file: string): Promise<number[]> {
 }
 
 /**
- * `jangada doctor` reports the system clock as wrong if the data directory's node.json was written more than
- * this far in the future.
+ * The tolerance of the system clock check in `jangada doctor`. If the modification time of the data
+ * directory's node.json lies further than this in the future, the clock is reported as wrong.
  */
 const CLOCK_MS_MAX = 60_000;
 

@@ -32,8 +32,9 @@ export async function examineNode(
     const facts = await nodeFacts(base);
     const metrics = await metricsOf(base);
     const version = facts.version === undefined ? "" : `, version ${facts.version}`;
-    // Detect whether the node is an edge, which serves clients but has no disk to check. An edge passes on
-    // the cluster status of the Raft member that it replicates from, so `group.nodeId` is not its own name.
+    // Detect an edge node, which serves clients without taking part in Raft, from a metric that only edges
+    // have. An edge has no disk to check. Its name must come from `facts`, because `group` describes the Raft
+    // member that the edge is connected to.
     const isEdge = metrics.sums.has("jangada_edge_has_member");
     const name = isEdge ? facts.nodeId : group.nodeId;
     return [

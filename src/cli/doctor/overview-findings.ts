@@ -1,4 +1,7 @@
-/** Reports the problems in the cluster overview that `jangada doctor` cannot derive from a node's metrics. */
+/**
+ * The `jangada doctor` checks that use `GET /overview`. They cover problems that a node's metrics do not
+ * show, such as members with differing settings.
+ */
 
 import { JangadaError } from "../../../clients/js/src/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -9,8 +12,8 @@ import { type Finding, warning } from "./examinations.js";
 const KINDS: ReadonlySet<string> = new Set(["removed_early", "rule_cut_short", "settings_differ"]);
 
 /**
- * Returns warnings for selected problems in the cluster overview, or none if this user cannot fetch the
- * overview.
+ * Fetches `GET /overview`, and returns a `jangada doctor` warning for each listed problem whose kind is in
+ * `KINDS`. Returns no warnings if the request fails, for example for lack of permission.
  */
 export async function overviewFindings(base: URL): Promise<readonly Finding[]> {
   try {

@@ -84,7 +84,8 @@ function clientCaFindings(listed: readonly X509Certificate[]): Finding[] {
       return good(`${what} admits clients only through the intermediates that the file lists`);
     if (rootsInDoubt(listed).includes(authority)) return warning(`${what} ${ROOT_IN_DOUBT}`);
     const { verdict, text } = dateFinding(what, authority);
-    // Report an expired CA only as a warning, because the file may contain an old CA next to its replacement.
+    // Report an expired CA as a warning, not a failure. The client CA file may also contain its replacement,
+    // in which case clients can still connect.
     return verdict === "good" ? good(text) : warning(text);
   });
 }
@@ -135,8 +136,9 @@ function datesFindings({ chain: [leaf, ...issuers] }: Handshake): readonly Findi
   const ofIssuers = issuers.map((issuer) => dateFinding(`its CA ${shortName(issuer.subject)}`, issuer));
   return [
     dateFinding("the certificate", leaf),
-    // Report a CA certificate that is expired or not yet valid only as a warning, because a client may find
-    // another trust path. Whether the chain is trusted is checked separately, in `chainFinding`.
+    // Report a CA certificate that is expired or not yet valid as a warning, not a failure. A client may
+    // still be able to verify the server through another CA certificate. `chainFinding` reports whether
+    // verification succeeds.
     ...ofIssuers.flatMap(({ verdict, text }) => (verdict === "good" ? [] : warning(text))),
     ...(isLong
       ? [
@@ -159,7 +161,10 @@ function dateFinding(what: string, { validFrom, validTo }: X509Certificate): Fin
   return days < DAYS_LEFT_MIN ? warning(`${text}: renew it`) : good(text);
 }
 
-/** The TLS handshake timeout. It exceeds the node's own handshake timeout of 5 s. */
+/**
+ * How long `jangada doctor` waits for a TLS handshake with a node. The node's own handshake timeout is 5 s,
+ * so the node gives up first.
+ */
 const HANDSHAKE_MS_MAX = 8_000;
 
 interface Handshake {

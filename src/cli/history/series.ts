@@ -54,8 +54,8 @@ const options = {
 
 const takes: readonly string[] = ["TOPIC..."];
 /**
- * The number of significant digits in a table: few enough to hide floating-point noise, and enough for a
- * meter reading.
+ * The number of significant digits that `jangada series` prints in a table. Ten digits keep a long value such
+ * as an electricity meter's reading intact, but print 0.30000000000000004 as 0.3.
  */
 const TABLE_DIGITS = 10;
 

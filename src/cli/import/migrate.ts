@@ -67,8 +67,9 @@ export async function migrate(path: string, given: ImportOptions): Promise<numbe
   if (!isDry) writeSettingsFile(file);
   await sayOfSettings(migration);
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
-  // Without a URL, look for a running node only through the data directory. Do not try the default address,
-  // because the imported passwords must go only to a node that the user has named.
+  // If the user gave no URL, look for a node that is running in the chosen data directory. Do not fall back
+  // to the default URL: an unrelated node could be listening there, and must not receive the imported
+  // passwords.
   const node = hasUrl ? undefined : await runningNode(directory, "");
   if (hasUrl || node !== undefined) return await applyToNode(migration, node && `http://${node.http}`, false);
   if (from !== undefined && !isDry) return await applyToDirectory(migration);
@@ -146,8 +147,9 @@ async function sayWithoutNode(migration: Migration): Promise<void> {
 }
 
 /**
- * Imports into the data directory by running a temporary node in this process. The node listens on free
- * loopback ports, because mosquitto still occupies the configured ones.
+ * Imports mosquitto's data when no Jangada node is running, by starting a temporary node on the data
+ * directory. That node runs in this process and listens on free loopback ports, because mosquitto still
+ * occupies the configured ones.
  */
 async function applyToDirectory(migration: Migration): Promise<number> {
   const { file, directory } = migration;
@@ -188,12 +190,13 @@ async function applyToNode(
     ...(url !== undefined && { url }),
   });
   const run = new ImportRun(base, migration.isDry, given.replace === true);
-  // Import retained messages before the bridges, so that they are not forwarded to remote brokers that
-  // already have them.
+  // Import the retained messages before creating the bridges. Otherwise the bridges would forward these
+  // messages to remote brokers that have already received them from mosquitto.
   if (retained !== undefined) await applyRetained(run, plan, retained.messages);
   const isWaiting = await applyBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
-  // Import access rules last. The first user turns on authentication, which locks this command out unless it
-  // can read the data directory.
+  // Import users and permissions last, because creating the first user turns on authentication. After that,
+  // the node rejects this command's requests, unless the command can read the administrator secret in the
+  // node's data directory.
   await applyAccess(run, plan.auth);
   if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
     await say("nothing to change");

@@ -92,8 +92,8 @@ export function settingsFileOf(path: string, settings: Settings): SettingsFile {
 /** Writes the settings file if it is new or outdated. Throws `ClientFailure` if the write fails. */
 export function writeSettingsFile({ path, state, text }: SettingsFile): void {
   if (state === "current" || state === "edited") return;
-  // Write to a temporary file and rename it. Later imports would mistake a truncated file for an edited one
-  // and never replace it.
+  // Write the settings to a temporary file and rename it, so that a crash cannot leave a partial file. A
+  // later import would assume that the user had edited the partial file, and would never replace it.
   const aside = `${path}.${process.pid}.tmp`;
   try {
     writeFileSync(aside, text, { flag: "wx" });

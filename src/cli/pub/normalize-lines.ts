@@ -1,7 +1,7 @@
 /**
- * Converts line-based input with a byte order mark, UTF-16 or CR line endings to UTF-8 with LF. Lines may
- * also be binary, so the input is converted only if its beginning looks like such text. The result does not
- * depend on chunk boundaries.
+ * Converts the text input of `jangada pub` to UTF-8 with LF line endings. It handles byte order marks, UTF-16
+ * and CR line endings. Binary payloads must stay unchanged, so the input is converted only if its beginning
+ * looks like text. The result is the same however the input is split into chunks.
  */
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../base/limits/limits.js";
@@ -16,12 +16,16 @@ const LF = 0x0a;
 const CR = 0x0d;
 const SPACE = 0x20;
 const UTF8_MARK_BYTES = 3;
-/** The maximum number of bytes to buffer while looking for the first line ending. */
+/**
+ * The maximum number of bytes that `jangada pub` buffers at the start of its input to detect the encoding and
+ * line endings.
+ */
 const HEAD_BYTES_MAX = limits.payloadBytesMax;
 
 /**
- * Returns `input` converted to UTF-8 with LF line endings. Its length is estimated from the part read so far.
- * Reading invalid UTF-16 throws `ClientFailure` with the code `input_failed`.
+ * Returns `input` converted to UTF-8 with LF line endings. The result's `length` is an estimate, based on how
+ * much the part converted so far has grown or shrunk. Reading invalid UTF-16 throws `ClientFailure` with the
+ * code `input_failed`.
  */
 export function normalizeLines(input: Input): Input {
   const bytes = { read: 0, given: 0 };
@@ -40,8 +44,8 @@ export function normalizeLines(input: Input): Input {
 }
 
 /**
- * Returns whether `bytes` is UTF-8 text. Zero bytes are rejected, because UTF-16 without a byte order mark is
- * often valid UTF-8.
+ * Returns whether `bytes` is valid UTF-8 without NUL bytes. The NUL check catches UTF-16 text, which often
+ * passes as valid UTF-8 but has a NUL byte in every ASCII character.
  */
 export function isUtf8Text(bytes: Uint8Array): boolean {
   return isUtf8(bytes) && !bytes.includes(0);
@@ -68,9 +72,9 @@ async function* withHead(chunks: Chunks, isEnough: (head: Buffer) => boolean): C
 }
 
 /**
- * Returns the encoding named by the byte order mark at the start of the input, or `null`. Binary data may
- * begin with the same two bytes as UTF-16. A UTF-16 mark therefore counts only if the decoded text starts
- * with a Latin-1 character or contains a line ending.
+ * Returns the encoding indicated by a byte order mark at the start of `head`, or `null`. Binary data can
+ * start with a UTF-16 byte order mark by chance. UTF-16 is therefore returned only if the rest looks like
+ * text: it starts with a Latin-1 character or contains a line ending.
  */
 function encodingOf(head: Uint8Array): Encoding | null {
   const marked = markedEncoding(head);

@@ -82,8 +82,8 @@ const LATER: Flags = ["delay", "at", "every", "cron"];
 const LINES: Flags = ["ndjson", "records"];
 
 /**
- * Mutually exclusive flags. In each pair, a flag of the first list cannot be combined with another flag of
- * the second.
+ * The flags of `jangada pub` that cannot be combined. In each pair of lists, every flag in the first
+ * conflicts with every flag in the second, except itself.
  */
 const EXCLUDES: readonly (readonly [Flags, Flags])[] = [
   [CONDITIONS, [...CONDITIONS, ...LATER, ...LINES]],
@@ -141,9 +141,11 @@ export function isDelayed(given: PubOptions): boolean {
 }
 
 /**
- * Returns the idempotency key given to `jangada pub` with `--idempotency-key` or `--key`. For a delayed
- * message, `--key` only names the message, because repeating the command must restart the delay instead of
- * being deduplicated. Throws `ConfigError` if the flags conflict.
+ * Returns the idempotency key given to `jangada pub` with `--idempotency-key` or `--key`. Throws
+ * `ConfigError` if the flags conflict.
+ *
+ * For a delayed message, `--key` is the message's name and not an idempotency key. Publishing under the same
+ * name again must restart the delay, so it must not be ignored as a duplicate.
  */
 export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): string | undefined {
   const { key, "idempotency-key": idempotencyKey } = given;
@@ -156,8 +158,9 @@ export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): str
   }
   if (given.delay !== undefined && given.at !== undefined)
     throw new ConfigError("flag --at: not together with --delay");
-  // Reject a delay together with `--ndjson` or `--records`. Their input is sent in several requests, and each
-  // delayed request would replace the previous one.
+  // Reject a delay together with `--ndjson` or `--records`, which send their input in several requests. A
+  // delayed message replaces an earlier one with the same `--key`, so each request would overwrite the
+  // previous one.
   if (lines !== null)
     throw new ConfigError(`flag --${lines.flag}: not with --delay or --at, which take one message`);
   return idempotencyKey;

@@ -31,13 +31,13 @@ export interface LineKind {
     batches: AsyncIterable<LineBatch>,
     nextKey: () => string,
   ) => AsyncIterable<PublishStep>;
-  /** Formats one response from the node as a line of output. */
+  /** Formats the node's response to a publish as the line that `jangada pub` prints. */
   readonly output: (response: object) => string;
 }
 
 /**
- * The maximum number of lines per request. Batches use a fraction of the node's limits, to keep memory use
- * and responses small.
+ * The maximum number of input lines that `jangada pub --ndjson` sends in one request. It is well below what a
+ * node accepts, to keep memory use and responses small.
  */
 const BATCH_LINES_MAX = limits.batchMessagesMax / 4;
 const BATCH_BYTES_MAX = limits.batchBytesMax / 8;
@@ -47,8 +47,8 @@ const BATCH_IDLE_MS = 20;
 /** By shell convention, a process killed by a signal has this exit code plus the signal number. */
 const SIGNALLED = 128;
 /**
- * The signals on which the command prints how to resume and exits. A repeated signal kills the process
- * immediately.
+ * The signals that interrupt `jangada pub` while it publishes lines. It then prints how to resume from the
+ * current line, and exits. A repeated signal kills the process immediately.
  */
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
@@ -94,8 +94,8 @@ export interface LinesRequest {
   /** The number of non-blank lines to skip because an earlier run has published them. */
   readonly skip?: number;
   /**
-   * The prefix of each request's Idempotency-Key, which is followed by the number of the request's first
-   * line.
+   * The prefix of the Idempotency-Key of each publish request. For example, with the prefix `abc`, the
+   * request that starts at input line 101 has the key `abc-101`.
    */
   readonly key: string;
   /** Whether the user supplied the idempotency key, so that an earlier run may already have used it. */
@@ -109,9 +109,10 @@ export interface LinesRequest {
  * Publishes each line of a file or standard input as a message. Throws `ClientFailure` on an error, or at the
  * end if any lines had to be skipped.
  *
- * A rerun with the same idempotency key is deduplicated only if it groups the lines into the same requests.
- * So timing never decides where a batch ends for a file, or for a pipe with a user-supplied key. `--records`
- * is exempt, because it rediscovers the earlier grouping (see pub-records.ts).
+ * The node deduplicates whole requests, so a rerun with the same idempotency key must group the lines into
+ * the same requests. A pause in the input therefore ends a request early only for a pipe, and only if the
+ * user gave no key. With `--records`, it does so even with a key, because a rerun then tries request sizes
+ * until one matches (see pub-records.ts).
  */
 export async function publishLines(
   publisher: TopicPublisher,
@@ -143,8 +144,9 @@ export async function publishLines(
   let wasRetained = false;
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of askedSkip === undefined ? unlessIndentedJson(batches, kind) : batches) {
-      // Track how many lines a rejection could be about. With `--records` it is always one, because a
-      // rejected batch is split until the offending line is found.
+      // Remember how many input lines are being sent. If a single line is rejected, the error message tells
+      // the user how to skip it. With `--records` that is always so, because a rejected batch is split until
+      // the invalid line is found.
       underWay = kind === RECORDS ? 1 : batch.lines;
       yield batch;
       underWay = 0;

@@ -1,10 +1,11 @@
 /**
  * Groups the input lines of `jangada pub --records` into HTTP requests. The number of lines in a request is a
- * power of two, and its Idempotency-Key is based on the number of its first line.
+ * power of two. A rejected request is retried with half as many lines, which eventually isolates an invalid
+ * line. A single line is sent as an ordinary publish, which older nodes also accept.
  *
- * A rejected request is retried with half as many lines, which isolates an invalid line. Halving also makes
- * reruns safe: a key that was used before is rejected until the request has the same size as in the earlier
- * run. A single line is sent as an ordinary publish, which older nodes also accept.
+ * Halving also lets the user rerun the command without creating duplicates. A request's Idempotency-Key
+ * contains the number of its first line, and the node rejects a known key with a different body. The rerun
+ * thus halves each request until it equals the earlier one, which the node then deduplicates.
  */
 import { shaped } from "../../../clients/js/src/shape.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -34,8 +35,9 @@ const LINE_FEED = 0x0a;
 interface Line {
   readonly bytes: Uint8Array;
   /**
-   * The HTTP request that publishes this input line, or the reason why it cannot be published. A
-   * `ClientFailure` is stored here, and thrown only once the preceding lines are published.
+   * The HTTP request that publishes this input line, or the reason why there is none. An `Unpublishable` line
+   * is skipped. A `ClientFailure` means that the line is invalid, and is thrown once the preceding lines have
+   * been published.
    */
   readonly post: Post | Unpublishable | ClientFailure;
 }
@@ -45,9 +47,9 @@ export class RecordRequests {
   readonly #nextKey: () => string;
   readonly #waiting: Line[] = [];
   /**
-   * How many of the next publish requests first try one record instead of the largest batch. It is set when
-   * the node accepts no batches, or when an earlier run with the same idempotency key sent records one by
-   * one.
+   * The number of upcoming publish requests that should try a single message first, instead of the largest
+   * batch. This avoids sending batches that would be rejected. That is expected if the node does not support
+   * batches, or if an earlier run with the same idempotency key sent these messages one by one.
    */
   #singles = 0;
 
@@ -69,8 +71,9 @@ export class RecordRequests {
         while (this.#waiting[0] !== undefined) yield await this.#step(this.#waiting[0]);
       } catch (failure) {
         if (!(failure instanceof ClientFailure && failure.code === CONFLICT) || this.#isFull()) throw failure;
-        // Read more input and retry before reporting the idempotency conflict. An earlier run may have used
-        // this key for a larger batch, whose remaining lines this run has not read yet.
+        // The node has seen this idempotency key with a different body. An earlier run may have sent more
+        // lines in that request than this run has read so far. Read more input and retry, before reporting
+        // the conflict.
         conflict = failure;
       }
     }
@@ -95,8 +98,9 @@ export class RecordRequests {
   }
 
   /**
-   * Publishes records from the front of the queue in one request, trying different batch sizes until the node
-   * accepts one. `first` is the request for the first record alone. Returns one result per published record.
+   * Publishes as many of the waiting input lines as possible in one request, trying different batch sizes
+   * until the node accepts one. `first` is the request to send if the batch size is 1. Returns one result per
+   * published line.
    */
   async #postMost(first: Post): Promise<readonly object[]> {
     const unfit = this.#waiting.findIndex(({ post }) => !("body" in post));
@@ -108,8 +112,9 @@ export class RecordRequests {
       try {
         if (size > 1) return await this.#postMany(size);
         const response = await this.#publisher.post(first, this.#nextKey());
-        // The larger batches got idempotency conflicts, so an earlier run with the same key sent this record
-        // alone. That run probably sent the following records one by one too, so try that first.
+        // The node accepted this idempotency key for a single message but not for a batch, so an earlier run
+        // must have sent that message alone. It probably did the same with the other waiting messages, so try
+        // those singly first.
         if (refusal?.code === CONFLICT) this.#singles = this.#waiting.length;
         return [response];
       } catch (failure) {
@@ -143,8 +148,9 @@ function* linesOf(body: Uint8Array): Generator<Line> {
     try {
       const timed = withOwnTime(bytes);
       const post = postOf(timed);
-      // If the record cannot be sent over HTTP, try again without the user property that `withOwnTime` added
-      // for its timestamp. That property may have made the headers too large.
+      // If the message cannot be sent over HTTP with its original timestamp attached, try it without. The
+      // timestamp is sent as a user property in the HTTP headers, and may have pushed them over the size
+      // limit.
       yield "unfit" in post ? { bytes, post: postOf(bytes) } : { bytes: timed, post };
     } catch (failure) {
       if (!(failure instanceof ClientFailure)) throw failure;

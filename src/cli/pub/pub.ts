@@ -118,9 +118,10 @@ function queryOf(given: PubOptions): Query {
 }
 
 /**
- * Sends a publish that needs a special HTTP route: `--patch` uses the patch route, and a conditional or
- * recurring message is sent as a transaction. An older node rejects these routes, whereas it would silently
- * ignore a condition or schedule in a plain publish.
+ * Publishes a message that uses `--patch`, a condition or a recurring schedule. A patch goes to the HTTP
+ * patch route, and the others are sent as a transaction. The ordinary publish route is avoided because an
+ * older node would silently ignore the condition or schedule there. On these routes, such a node returns an
+ * error.
  */
 async function patchOrCommit(
   base: URL,

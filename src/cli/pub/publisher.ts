@@ -16,9 +16,9 @@ import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 import type { Post, Unpublishable } from "./records.js";
 
 /**
- * A progress report from `jangada pub` as it works through its input lines. It is either one request, with
- * its number of lines and the node's responses, or one skipped line. `wasRetained` is true if any of the
- * request's lines was an exported message with the retain flag.
+ * The result of one step of `jangada pub` through its input: either a completed request, or a line that had
+ * to be skipped. `lines` is the number of input lines that the request published. `wasRetained` is true if
+ * any of them describes a message that originally had the retain flag.
  */
 export type PublishStep =
   | { readonly lines: number; readonly responses: readonly object[]; readonly wasRetained?: boolean }
@@ -91,8 +91,8 @@ export class PublishRetries {
   #hasResponded = false;
 
   /**
-   * Creates the retry policy of `jangada pub`. `onAway` lets the caller tell the user that it is waiting for
-   * the node. It is called when a request fails for the second time, if an earlier request has succeeded.
+   * Creates the retry policy of `jangada pub`. `onAway` is called when a node that has accepted earlier
+   * requests fails twice in a row, so that the caller can tell the user about the wait.
    */
   constructor(clock: Pick<Clock, "monotonicMs">, onAway: (failure: Error) => void) {
     this.#clock = clock;
@@ -100,8 +100,9 @@ export class PublishRetries {
   }
 
   /**
-   * Runs `task` with retries. On giving up, throws the last failure with an unknown outcome if there was one,
-   * because that attempt may have succeeded. Otherwise throws the last failure.
+   * Runs the publish request `task` with retries, and normally throws the last error if all attempts fail. If
+   * any attempt may have been committed, as after a timeout, throws that attempt's error instead. The user
+   * then knows that the message may have been published.
    */
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
     let firstFailureMs: number | undefined;

@@ -51,15 +51,16 @@ interface CallOptions {
   readonly query?: Query;
   readonly body?: object;
   /**
-   * A custom response timeout. If it is set, the request is sent only once, even if the node asks for a
-   * retry.
+   * How long to wait for the node's HTTP response, instead of the default timeout. Setting this also turns
+   * off retries, even for a response with `Retry-After`.
    */
   readonly responseMsMax?: number | undefined;
 }
 
 /**
- * Calls an API route and returns its JSON response. `shape` lists fields that every release returns, to
- * detect a server that is not a Jangada node. Throws `JangadaError` on failure.
+ * Calls a route of the node's HTTP API, and returns the JSON response. The response must have the fields in
+ * `shape`, which detects a server that is not a Jangada node. List only fields that all Jangada releases
+ * return. Throws `JangadaError` on failure.
  */
 export async function call<Body extends object>(
   base: URL,
@@ -75,7 +76,10 @@ export async function call<Body extends object>(
   return shaped<Body>((await response) ?? withoutBody, shape);
 }
 
-/** Serializes a JSON request body to a `Buffer`, which keeps a large access document off the heap. */
+/**
+ * Serializes `value` as a JSON request body. The body is a `Buffer` instead of a string, so that a large one,
+ * such as a list of all users, does not stay on the JavaScript heap.
+ */
 function contentOf(value: object): Pick<Request, "headers" | "body"> {
   const body = Buffer.from(JSON.stringify(value));
   if (body.length > limits.accessDocumentBytesMax)

@@ -38,9 +38,9 @@ export interface ConnectionCredentials {
 }
 
 /**
- * Returns the HTTP and MQTT credentials for connecting to the URL `asked`. A user name and password in the
- * URL override the CLI's configured credentials, because a proxy may require them and a request has only one
- * Authorization header.
+ * Returns the HTTP and MQTT credentials for connecting to the URL `asked`. If the URL contains a user name
+ * and password, for example for a proxy, they replace the CLI's configured credentials. Both cannot be sent,
+ * because a request has only one Authorization header.
  */
 export function credentialsFor(asked: URL): ConnectionCredentials {
   const url = new URL(asked);

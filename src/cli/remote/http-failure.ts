@@ -28,7 +28,8 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
   if (thrown instanceof SilenceError) return timeoutFailure(url);
   const cause: NodeJS.ErrnoException = thrown;
   const { code = "", syscall } = cause;
-  // A host name with several addresses fails with an `AggregateError` when none of them can be reached.
+  // Report the node as unreachable if no connection could be made. That includes `AggregateError`, which Node
+  // throws when a host name has several addresses and all of them fail.
   if (NEVER_ARRIVED.has(code) || syscall === "connect" || cause instanceof AggregateError) {
     return new ClientFailure(
       "unreachable",

@@ -1,6 +1,7 @@
 /**
- * Finds local nodes through their data directories, and ensures that a node's local secret is sent only to
- * that node's address.
+ * Finds the nodes on this machine. A running node writes its addresses and an administrator secret to its
+ * data directory, where the CLI reads them. This module ensures that each secret is sent only to the node
+ * that wrote it.
  */
 import { readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
@@ -41,9 +42,9 @@ export async function namedDirectory(flag?: string, configFlag?: string): Promis
 }
 
 /**
- * Returns the addresses and administrator secrets that nodes have written to the data directory `directory`,
- * or to the subdirectories that `npm run cluster` creates. The most recent comes first, because a killed node
- * leaves stale details behind, and another node may now have its port.
+ * Returns the addresses and administrator secrets that nodes have written to `directory`, or to the
+ * subdirectories that `npm run cluster` creates. The newest entry comes first. If a killed node has left an
+ * entry for a port that another node now uses, callers thus find the running node first.
  */
 export function localNodes(directory: string): readonly LocalSecret[] {
   return [directory, ...numberedIn(directory), ...numberedIn(join(directory, "cluster"))]
@@ -61,12 +62,12 @@ export function localNodes(directory: string): readonly LocalSecret[] {
 }
 
 /**
- * Finds a running node from the addresses recorded in a data directory. `usualAddress` is the HTTP address
- * that the caller would use otherwise, and is tried first. Returns `undefined` if no node is running, or if
- * `usualAddress` is the only recorded address.
+ * Finds a running node among the addresses that nodes have recorded in the data directory `directory`. The
+ * caller's default HTTP address, `usualAddress`, is preferred. Returns `undefined` if the caller should
+ * simply keep that default, because no other address is recorded or no node is listening.
  *
- * Each port is probed, because a killed node leaves its address behind. Only this machine's addresses are
- * accepted, so that an untrusted directory cannot redirect credentials elsewhere.
+ * Each port is probed, because a killed node leaves its address behind. Addresses of other machines are
+ * ignored, so that a forged entry cannot make the CLI send credentials there.
  */
 export async function runningNode(directory: string, usualAddress: string): Promise<LocalSecret | undefined> {
   const nodes = localNodes(directory);
@@ -115,8 +116,9 @@ function numberedIn(directory: string): readonly string[] {
 const DEFAULT_PORTS = { http: 80, mqtt: 1883 } as const;
 
 /**
- * Returns the local secret of the node that listens at `url`, and the `host:port` to send it to. The secret
- * is read on every call, because it changes whenever the node starts.
+ * Returns the administrator secret that the node at `url` has written to its data directory, and the
+ * `host:port` to send that secret to. The secret is not cached, because the node generates a new one whenever
+ * it starts.
  */
 export function localSecretFor(
   directory: string,
@@ -125,8 +127,9 @@ export function localSecretFor(
   const protocol = url.protocol.slice(0, -1);
   if (protocol !== "http" && protocol !== "mqtt") return undefined;
   const port = url.port || DEFAULT_PORTS[protocol];
-  // Resolve `localhost` to whichever of 127.0.0.1 and [::1] the node listens on. Another program could be
-  // listening on the other address, and must not receive the node's secret.
+  // `localhost` can mean 127.0.0.1 or [::1], so find out which of them the node listens on. The node's
+  // administrator secret must go only to that address, because another program could be listening on the
+  // other.
   const names = url.hostname === "localhost" ? ["127.0.0.1", "[::1]"] : [url.hostname];
   const node = localNodes(directory).find((one) => names.some((name) => one[protocol] === `${name}:${port}`));
   return node && { secret: node.secret, host: node[protocol] };

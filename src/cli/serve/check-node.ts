@@ -17,8 +17,8 @@ import { oneLine } from "../base/output.js";
  * the same cases as `runNode`.
  */
 export async function runStartupCheck(config: ServeConfig, warnings: readonly string[]): Promise<number> {
-  // Call `process.exit` on a signal, so that the exit handler deletes the temporary copy of the state, which
-  // contains signing keys.
+  // Turn stop signals into `process.exit`, so that exit handlers run. `serve --check` works on a temporary
+  // copy of the node's data, which contains signing keys, and an exit handler deletes that copy.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
     process.on(signal, () => process.exit(128 + constants.signals[signal]));
   const warn = (facts: object, text: string): void => say("hm  ", withFacts(text, facts));

@@ -28,12 +28,13 @@ export function networkLines(listening: string, interfaces = networkInterfaces()
 }
 
 /**
- * Returns the shell command that runs `script` from another terminal in `folder`. `path` is the value of the
- * PATH variable.
+ * Returns what the user must type to run this CLI in another terminal, such as `jangada` or `npx jangada`.
+ * `script` is the CLI's entry file, `folder` is the working directory, and `path` is the value of the PATH
+ * variable.
  */
 export function programWords(script: string, folder: string, path: string): string {
-  // Suggest npx only for a local installation. Otherwise npx might download a package of this name from the
-  // registry.
+  // Suggest `npx jangada` only if Jangada is installed in this folder's node_modules. Anywhere else, npx
+  // might download a package of that name instead of running this program.
   if (script === resolve(folder, "node_modules/.bin/jangada")) return "npx jangada";
   // Ignore `.bin` directories in PATH: npm adds them only for its own child processes, so another terminal
   // lacks them.
@@ -52,8 +53,8 @@ export function greeting(
   const program = programWords(process.argv[1] ?? "", process.cwd(), process.env["PATH"] ?? "");
   const url = `http://${localAddress(http)}`;
   const urlFlag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
-  // Add `--data-dir` to the banner's example commands if the node does not use the default directory. Once
-  // the node requires authentication, the commands read an administrator secret from there.
+  // Add `--data-dir` to the example commands in the startup banner, unless the node uses the default
+  // directory. Those commands authenticate with a secret that they read from the node's data directory.
   const isDefault = isEdge || resolve(dataDir) === resolve(DEFAULT_DIRECTORY);
   const flag = isDefault ? urlFlag : `${urlFlag} --data-dir ${quoted(dataDir)}`;
   const lines = [

@@ -41,7 +41,8 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
   logConfigWarnings(config, log, warnings);
 
   const starting = loadAndStart(config, { logger: log, stopAsked: stopping, onCertificate });
-  // Prevent an unhandled rejection if a stop is requested during startup. Startup errors are reported below.
+  // Keep a failed or cancelled startup from counting as an unhandled rejection. The error is not lost,
+  // because the `try` block below awaits the same promise.
   starting.catch(() => undefined);
   let node: RunningNode;
   try {
@@ -156,8 +157,9 @@ function fatal(loud: Logger, thrown: unknown, what: string): number {
 const CLOSING_MS = 1_000;
 
 /**
- * Handles SIGHUP. Calls `stop` if the terminal on standard output or standard error has closed, so that the
- * node does not hold its ports unnoticed. Otherwise calls `reload`.
+ * Handles SIGHUP, which means either that the terminal has closed or that the operator wants a reload. If the
+ * terminal has closed, calls `stop`, so that the node does not keep running unseen and occupy its ports.
+ * Otherwise calls `reload`.
  */
 function onHangUp(stop: () => void, reload: () => void): void {
   const terminals = [1, 2].filter(isatty);

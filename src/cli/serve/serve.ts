@@ -17,8 +17,9 @@ export const settingOptions: Options = {
 };
 
 /**
- * The `--check` flag. It is not a regular setting, because in an environment variable or the settings file it
- * would keep a service from ever starting.
+ * The `--check` flag, which makes `jangada serve` test its startup and exit. Unlike other flags, it cannot be
+ * set in an environment variable or the settings file. If it were left there, the node would exit at every
+ * start.
  */
 const checkOptions = {
   check: {

@@ -21,15 +21,16 @@ import { StartFailures, whyNotStarted } from "./start-failures.js";
 const SAME_SIGNAL_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /**
- * How long the worker waits before exiting when its `--exec` command cannot be started and the job queue
- * seems empty. A concurrent request may still return a job for which the command works.
+ * How long `jangada sub` waits before giving up on an `--exec` command that cannot be started, once a request
+ * for more jobs has returned none. Another request may still be about to deliver a job for which the command
+ * does start.
  */
 const OTHER_PULLS_MS = 1_000;
 
 /**
- * A job whose `--exec` command could not be started. The worker keeps it unacknowledged until it knows
- * whether the job or the command is at fault. The `jobs` iterator that delivered it stays suspended, which
- * keeps the job's lease alive.
+ * A job for which the `--exec` command could not be started. It stays unacknowledged until other jobs show
+ * whether the command is broken or only this job fails. `jobs` is the iterator that delivered the job.
+ * Keeping it open keeps the job's lease alive, so that the job is not redelivered meanwhile.
  */
 interface DeferredJob {
   readonly job: HeldJob;
@@ -68,7 +69,8 @@ export class Worker {
    * finished. Throws the first error of any loop.
    */
   async run(concurrency: number): Promise<number> {
-    // Remove the listener limit, because every loop listens to this abort signal.
+    // Each of the `concurrency` job loops listens to this abort signal. Lift the listener limit, so that Node
+    // does not warn of a leak.
     setMaxListeners(0, this.#stopping.signal);
     for (const signal of SIGNALS) process.on(signal, this.#onSignal);
     const loops = Array.from({ length: concurrency }, () => this.#loop().catch(this.#fail));
@@ -81,7 +83,10 @@ export class Worker {
     return this.#isLastAckConfirmed ? 0 : 1;
   }
 
-  /** Pulls and runs jobs one at a time, so that no job is queued here while another worker is idle. */
+  /**
+   * Repeatedly fetches one job from the node and runs the `--exec` command for it. No job is fetched in
+   * advance, because it would wait here while another worker may be free to run it.
+   */
   async #loop(): Promise<void> {
     let jobs = this.#jobs();
     while (this.#takeTurn()) {
@@ -125,8 +130,9 @@ export class Worker {
   }
 
   /**
-   * Called when a request for jobs returns none. Stops the worker if its `--exec` command could not be
-   * started for earlier jobs, because no job is left that could show that the command works.
+   * Called when a request for jobs returns none. If the `--exec` command could not be started for earlier
+   * jobs, this worker was waiting to try it on another job. Since there is none, the worker concludes that
+   * the command is broken, and stops after a short delay.
    */
   readonly #onEmpty = (): void => {
     if (!this.#notStarted.hasDeferredJobs) return;
@@ -171,9 +177,9 @@ export class Worker {
       note(`${describeJob(job)}: its lease was lost, so its command was ended`);
       return true;
     }
-    // If the worker's shutdown interrupted the `--exec` command, return the job to the queue without counting
-    // a failure. That can happen even on the first signal, which a service manager also sends to child
-    // processes.
+    // If this worker's shutdown interrupted the `--exec` command, return the job to the queue without
+    // counting a failure. The worker itself terminates commands only on its second stop signal. But a service
+    // manager may have sent the first signal to the command too.
     if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending)))
       return acknowledgeJob(job, RELEASE);
     const reason = reasonOf(ending);

@@ -1,6 +1,6 @@
 /**
- * Subscribes to `$SYS` topics with MQTT over WebSocket on the node's HTTP port. They are not stored, so they
- * are not available over SSE.
+ * Subscribes to `$SYS` topics for `jangada sub`, using MQTT over WebSocket. Other topics are read over SSE,
+ * but SSE serves only stored messages, and `$SYS` messages are not stored.
  */
 
 import { once } from "node:events";
@@ -45,8 +45,8 @@ export async function followSys(
     connectTimeout: SILENCE_MS_MAX,
     reconnectOnConnackError: true,
     resubscribe: false,
-    // Send credentials in the WebSocket handshake only in case a proxy requires them. The node itself uses
-    // those in the MQTT CONNECT packet.
+    // Send the user's credentials as HTTP headers too, in case a proxy in front of the node requires them.
+    // The node itself authenticates the client by its MQTT CONNECT packet.
     wsOptions: { headers: isLocal ? {} : headers, ...clientTls().options },
     ...(credentials as IClientOptions),
   });

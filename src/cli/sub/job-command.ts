@@ -11,19 +11,20 @@ import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-
 
 const SIGNALS = "TERM INT HUP";
 /**
- * The shell script that wraps a job's command, which is passed as `$1`.
+ * The shell script through which `jangada sub` runs its `--exec` command, which is passed as `$1`.
  *
+ * - `trap` makes this script and `cat` ignore stop signals, which a service manager sends to every process.
+ *   They must survive to give the command all of its input and to wait for it.
+ * - `read` delays the command until `jangada sub` sends an empty line. By then, the command is known to the
+ *   watchdog process, which kills it if `jangada sub` dies.
  * - `cat` turns standard input into a real pipe. Node gives a child a socket, which cannot be opened as
  *   /dev/stdin.
- * - The wrapper and `cat` ignore stop signals, which a service manager sends to every process. The command
- *   thus gets all of its input, and is waited for.
- * - `read` waits for an empty line, which the worker sends after registering the command with the watchdog.
- *   Otherwise a worker that is killed right away would leave the command running.
  */
 const WRAPPER = `trap '' ${SIGNALS}; read -r _ || exit; command -p cat | { trap - ${SIGNALS}; exec ${SHELL} -c "$1"; }`;
 /**
- * Matches a shell pipeline or command substitution. In these, a signal can kill a program without affecting
- * the exit status, and the next program then processes truncated input.
+ * Matches a shell command that contains a pipeline or command substitution, and whose exit status can
+ * therefore hide a failure. For example, if a signal kills `a` in `a | b`, `b` gets truncated input but may
+ * still exit with 0.
  */
 const HIDES_A_STATUS = /\$\(|`|(?<!\|)\|(?!\|)/;
 /**
@@ -35,15 +36,17 @@ const POLL_MS = 100;
 /** An exit status above this value is how a shell reports that a command was killed by a signal. */
 const SIGNALLED = 128;
 /**
- * After a signal has killed an `--exec` command, how long the worker waits to see whether it is being stopped
- * too. If both were signalled together, the worker may see the command exit before it gets its own signal.
+ * After a signal has killed an `--exec` command, how long `jangada sub` waits to see whether it gets a stop
+ * signal too. If so, the job was interrupted by a shutdown, and has not failed. The wait is needed because
+ * the command's exit may be noticed before a signal sent at the same time.
  */
 const SIGNAL_LAG_MS = 250;
 
 /**
- * Adds a signal trap to the shell command `command`, so that on a stop signal its shell waits for the running
- * program instead of dying at once. If that program succeeds, the rest of the command runs. A command with a
- * pipeline or `$(...)` exits with 143 regardless, because those can hide a failure.
+ * Prefixes the shell command `command` with a trap, so that on a stop signal the shell waits for the program
+ * that it is running. If that program succeeds, the shell carries on, and otherwise it exits with 143. If
+ * `command` has a pipeline or `$(...)`, the shell always exits with 143, because it cannot tell whether the
+ * signal killed a program inside.
  */
 function withSignalTrap(command: string): string {
   return `trap '${HIDES_A_STATUS.test(command) ? "" : "[ $? = 0 ] || "}exit 143' ${SIGNALS}; ${command}`;
@@ -63,8 +66,8 @@ export function mayBeSignalled(ending: Ending): boolean {
 }
 
 /**
- * Throws `ConfigError` if `command` is empty or not valid shell syntax. At run time, a syntax error looks
- * like an ordinary failure and would fail every job.
+ * Throws `ConfigError` if the `--exec` command is empty or not valid shell syntax. Without this check at
+ * startup, a syntax error would look like an ordinary job failure, and every job would be fetched and fail.
  */
 export function checkSyntax(command: string): void {
   if (command.trim() === "") throw new ConfigError("flag --exec: the command is empty");
@@ -101,9 +104,9 @@ const TRACEPARENT = /^(?!ff)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}
 const TRACESTATE = /^[\t -~]{1,16384}$/;
 
 /**
- * Returns the `TRACEPARENT` and `TRACESTATE` environment variables for a job's command, taken from the
- * message's properties. Returns neither without a valid `traceparent`. `TRACESTATE` is cleared if the message
- * has none, because the value inherited from the worker belongs to a different trace.
+ * Returns the environment variables that pass a message's W3C trace context to the `--exec` command. Returns
+ * none unless the message has a valid `traceparent` property. If it has no `tracestate`, `TRACESTATE` is
+ * unset, so that the command does not inherit this process's unrelated value.
  */
 function traceVariables(record: MessageRecord): NodeJS.ProcessEnv {
   const parent = propertyOf(record, "traceparent") ?? "";
@@ -147,9 +150,9 @@ export class JobCommand {
   }
 
   /**
-   * Runs the `--exec` command for `job`, and resolves with how it exited. The command is terminated if the
-   * worker loses its lease on the job. `stopping` is aborted when the worker shuts down, in which case the
-   * command may have been signalled too. Never rejects.
+   * Runs the `--exec` command for `job`, and resolves with how it exited. Never rejects. The command is
+   * terminated if this worker loses its lease on the job. `stopping` tells whether the worker is shutting
+   * down. If `keepsOutput` is true, the result includes the command's standard output.
    */
   async run(job: HeldJob, stopping: AbortSignal, keepsOutput = false): Promise<Ending> {
     const { session, ended } = this.#start(job, keepsOutput);
@@ -162,9 +165,9 @@ export class JobCommand {
     job.lost.addEventListener("abort", onLost);
     const ending = await ended;
     if (mayBeSignalled(ending) && !stopping.aborted) await sleep(SIGNAL_LAG_MS);
-    // If a shutdown or a lost lease interrupted the `--exec` command, wait until all its processes have
-    // exited. The signal may have killed a script but not its child, and the job must not be redelivered
-    // while that child runs.
+    // If the `--exec` command was interrupted by a shutdown or the loss of the job's lease, wait until its
+    // child processes have exited too. A child can outlive a killed script. If the job were returned to the
+    // queue now, another worker could run it while that child is still working on it.
     const isCutShort = (stopping.aborted || job.lost.aborted) && !("status" in ending && ending.status === 0);
     while (isCutShort && hasProcesses(session)) await sleep(POLL_MS);
     job.lost.removeEventListener("abort", onLost);
@@ -223,7 +226,10 @@ export class JobCommand {
     for (const session of this.#running) signalSession(session, signal);
   }
 
-  /** Stops the watchdog process. Call this only after all commands have finished. */
+  /**
+   * Stops the helper process that would kill the `--exec` commands if this worker died. Call this only after
+   * all commands have finished, because it kills any that are still running.
+   */
   close(): void {
     this.#watchdog.close();
   }

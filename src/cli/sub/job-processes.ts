@@ -1,7 +1,7 @@
 /**
- * Finds and signals the processes of a job. Each command runs in its own POSIX session, in which programs
- * such as `timeout` may create more process groups. On Linux, /proc lists all of them. Elsewhere, only the
- * first group is known.
+ * Finds and signals all processes that an `--exec` command has started. Each command runs in its own POSIX
+ * session, which can contain several process groups (`timeout` creates one, for example). On Linux, all
+ * groups are found through /proc. On other systems, only the command's own group is signalled.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -10,9 +10,12 @@ export const IS_WINDOWS = process.platform === "win32";
 export const SHELL = "/bin/sh";
 
 /**
- * A shell script that kills the running `--exec` commands when the worker exits. The worker writes their
- * POSIX session ids to it, one complete list per line. When its input closes, the script kills the sessions
- * in the last list. It uses SIGKILL so that no command goes on to process a truncated payload.
+ * A shell script that kills the running `--exec` commands when `jangada sub` exits or crashes. Each line of
+ * its input lists the POSIX session ids of all running commands. When `jangada sub` dies, that input closes,
+ * and the script kills the sessions on the last line.
+ *
+ * It uses SIGKILL because a command may have received only part of its payload, and must not go on to process
+ * it.
  */
 const WATCHDOG = `trap '' TERM INT HUP
 while read -r line; do sessions=$line; done
@@ -34,7 +37,8 @@ function groupsOf(session: number): ReadonlySet<number> {
       const [state, , group, owner] = line.slice(line.lastIndexOf(")") + 2).split(" ");
       if (Number(owner) === session && state !== "Z") groups.add(Number(group));
     } catch {
-      // The process exited after /proc was listed.
+      // Skip a process whose /proc entry cannot be read, because it has exited since the directory was
+      // listed.
     }
   }
   return groups;
@@ -61,7 +65,8 @@ export function signalSession(session: number, signal: NodeJS.Signals): void {
  * killed.
  */
 export class Watchdog {
-  // No watchdog is needed on Windows, which terminates child processes together with their parent.
+  // The shell process that kills the `--exec` commands if this process dies. It is not needed on Windows,
+  // which terminates child processes together with their parent.
   readonly #process: ChildProcess | undefined = IS_WINDOWS
     ? undefined
     : spawn(SHELL, ["-c", WATCHDOG], { env: {}, stdio: ["pipe", "ignore", "ignore"], detached: true });

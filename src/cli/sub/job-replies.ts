@@ -23,8 +23,9 @@ export class JobReplies {
   }
 
   /**
-   * Returns why a request's response topic is not allowed, or `null` if it is. The check is needed because
-   * the caller chooses the topic, but the reply is published with the worker's permissions.
+   * Returns why this worker must not reply to the job's MQTT response topic, or `null` if it may. The job's
+   * publisher chooses that topic, but the reply is sent with the worker's permissions. Without this check, a
+   * publisher could use the worker to write to a topic that is forbidden to the publisher.
    */
   async checkResponseTopic({ record }: HeldJob): Promise<string | null> {
     try {

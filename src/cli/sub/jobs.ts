@@ -27,8 +27,9 @@ export interface Work {
 }
 
 /**
- * Yields a consumer's jobs until `signal` is aborted. `max` returns the size of the next pull. Throws
- * `JangadaError` on an error that is not retryable.
+ * Fetches jobs from the node's queue named `consumer`, and yields them until `signal` is aborted. `max`
+ * returns how many jobs to ask for in the next request. Throws `JangadaError` on an error that is not
+ * retryable.
  */
 export function jobsOf(
   { base, consumer }: Work,

@@ -1,6 +1,7 @@
 /**
- * The flags that announce a subscriber as online while its stream is open, shared by `jangada sub` and
- * `jangada ticket`. The node validates their values.
+ * The flags with which an SSE subscriber shows others that it is online, through a retained message that
+ * exists while it is connected. `jangada sub` and `jangada ticket` both accept them. The node validates their
+ * values.
  */
 import { printable, text } from "../../config/kinds.js";
 

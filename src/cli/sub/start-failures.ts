@@ -1,7 +1,10 @@
 /**
- * Decides what to do when the `--exec` command of `jangada sub` cannot be started for a job. If the command
- * runs for other jobs, that job is at fault and fails. Until that is known, the job stays unacknowledged and
- * uses up no delivery attempt, so that a broken command creates no dead letters.
+ * Decides what to do when the `--exec` command of `jangada sub` cannot be started for a job. Either the
+ * command is broken, or something in this one job prevents it from starting.
+ *
+ * The job counts as failed only if the command works for other jobs. Until that is known, the job stays
+ * unacknowledged. A broken command thus cannot use up the jobs' delivery attempts and turn them into dead
+ * letters.
  */
 import type { Ending } from "./job-command.js";
 
@@ -14,8 +17,9 @@ const CAUSES: ReadonlyMap<number, string> = new Map([
   [127, "it, or a program that it calls, was not found (exit status 127)"],
 ]);
 /**
- * If the `--exec` command has worked before but now cannot be started, up to this many jobs in a row are
- * treated as faulty. After that, the command itself is suspected, because it may have been removed.
+ * How many jobs in a row are failed when an `--exec` command that used to work cannot be started for them. A
+ * few such failures are probably caused by the jobs. More suggest that the command has been removed, so
+ * further jobs are left unacknowledged instead.
  */
 const BLAMED_MAX = 3;
 /** The worker gives up when its `--exec` command could not be started for this many jobs in a row. */
@@ -29,8 +33,8 @@ export function whyNotStarted(ending: Ending): string | undefined {
 
 export class StartFailures<Job> {
   /**
-   * The ids of the jobs that count as faulty because the `--exec` command could not be started for them. The
-   * set is cleared whenever the command runs, and is `undefined` until its first run.
+   * The ids of the jobs that were failed because the `--exec` command could not be started for them, since it
+   * last started successfully. It is `undefined` if the command has never started.
    */
   #blamed: Set<string> | undefined;
   readonly #deferred: Job[] = [];
@@ -44,9 +48,9 @@ export class StartFailures<Job> {
   }
 
   /**
-   * Decides whether the job `id` is at fault for the `--exec` command failing to start. If this returns
-   * false, the command itself may be broken, and the caller must pass the job to `keep()` instead of failing
-   * it.
+   * Returns whether to fail the job `id`, for which the `--exec` command could not be started. That is so for
+   * the first few such jobs after the command has worked. Otherwise the command itself may be broken, and the
+   * caller must set the job aside with `keep()`.
    */
   blames(id: string): boolean {
     if (this.#blamed !== undefined && this.#blamed.size < BLAMED_MAX) this.#blamed.add(id);

@@ -105,8 +105,9 @@ export async function followStream(
 }
 
 /**
- * Returns the SSE route for `filters`. A single filter uses the topic's own stream, which ends when the topic
- * is deleted. The JSON format preserves binary payloads and event ids.
+ * Returns the HTTP path and query for subscribing to `filters` over SSE. A single filter uses
+ * `/topics/NAME/stream`, which ends if that topic is deleted. Several filters use `/stream`. Messages are
+ * requested as JSON, which preserves binary payloads and event ids.
  */
 export function streamRoute(base: URL, filters: readonly string[]): StreamRoute {
   const [only] = filters;
@@ -121,8 +122,8 @@ async function* connection(
   cursor: Cursor,
   signal: AbortSignal,
 ): AsyncGenerator<StreamItem> {
-  // Use `Last-Event-ID` only when resuming. The user's `--from` value goes in the query, because a header
-  // cannot carry every character.
+  // Send the `Last-Event-ID` header only to resume from an id that the node has sent. The user's `--from`
+  // value goes in the query instead, because it may contain characters that are invalid in a header.
   const isResumed = typeof cursor === "object" && cursor.after !== from;
   const headers = { accept: STREAM_TYPES, ...(isResumed && { "last-event-id": cursor.after }) };
   const query = { retained, from: isResumed ? undefined : from, ...streamQuery(more, cursor === "live") };
@@ -162,9 +163,9 @@ export function noteGap(gap: Gap): void {
 }
 
 /**
- * Explains to the user why a subscription has missed messages. Usually, retention has deleted them. But if
- * the stream resumed at an earlier point than the last message received, the cluster was restored or
- * recovered to an older state.
+ * Returns the text that tells the user why a subscription has missed messages. Usually, retention has deleted
+ * them. But if the stream resumes (`resumedAt`) before the last message received (`after`), the cluster must
+ * have gone back to an older state, as after restoring a backup.
  */
 function gapCause({ after, resumedAt, nothingLeft }: Gap): string {
   if (nothingLeft) return NO_LONGER_KEPT;

@@ -65,8 +65,9 @@ function payloadLine(record: PrintedRecord): Uint8Array {
 const TERMINAL_CONTROLS = /(?![\t\n])\p{Cc}/gu;
 
 /**
- * Formats a payload for a terminal, with control characters replaced and the event name as a prefix. Piped
- * output has no prefix, because programs parse it.
+ * Formats a message's payload for display on a terminal, with control characters replaced. If the message has
+ * an event name, the line starts with `[name]`. This format is not used for piped output, which other
+ * programs parse.
  */
 function harmlessPayloadLine(record: PrintedRecord): string {
   const event = eventOf(record);

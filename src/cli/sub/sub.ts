@@ -28,8 +28,8 @@ import { followStream, type StreamRoute, type SubscriptionHandlers, streamRoute 
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
 
 /**
- * The largest value of `--concurrency`. Each command that is running or waiting for a job needs its own
- * connection.
+ * The largest value of `--concurrency`, the number of jobs that `jangada sub --exec` processes in parallel.
+ * It is limited because each parallel job needs its own HTTP connection to the node.
  */
 const CONCURRENCY_MAX = 1_000;
 
@@ -167,7 +167,10 @@ ${LETTERS_HELP}`,
   },
 };
 
-/** The flags that apply only to a stream of stored topics, and not to `$SYS` topics or a consumer. */
+/**
+ * The flags of `jangada sub` that apply only to ordinary topic subscriptions. They cannot be used for `$SYS`
+ * topics or with `--consumer`.
+ */
 const STREAM_FLAGS = [
   "last",
   "since",
@@ -254,8 +257,8 @@ function dropNote(reason: string, lossless: boolean): string {
 function printer(lineOf: LineOf, count: number): SubscriptionHandlers["onMessage"] {
   let left = count;
   return async (record) => {
-    // Count the message against `--count` before awaiting the write. Stored topics and `$SYS` topics arrive
-    // on separate connections, so this handler may be called again meanwhile.
+    // Count the message before awaiting the write, so that no more than `--count` messages are printed.
+    // During the write, this handler may be called again from the separate connection that `$SYS` topics use.
     left -= 1;
     if (left >= 0) await print(lineOf(record));
     return left > 0 ? "go on" : "end";

@@ -47,8 +47,9 @@ export function caFile(given: TlsOptions): string | undefined {
 }
 
 /**
- * Sets the TLS configuration from flags and environment variables. For an unencrypted address, the variables
- * are ignored, but a TLS flag throws `ConfigError` because the user expects encryption.
+ * Sets the CLI's TLS configuration from flags and environment variables. If the node's URL does not use TLS
+ * (`isEncrypted` is false), the variables are ignored. A flag such as `--ca` then throws `ConfigError`,
+ * because it shows that the user expected an encrypted connection.
  */
 export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promise<void> {
   current = PUBLIC;

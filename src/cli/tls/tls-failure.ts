@@ -51,8 +51,8 @@ export function tlsCause(error: {
   readonly cert?: PeerCertificate;
   readonly message?: string;
 }): string | undefined {
-  // Derive the code from the message for `EPROTO`, because a failed write reports OpenSSL's reason only
-  // there.
+  // If TLS fails during a write, Node reports only the generic code `EPROTO`, and puts OpenSSL's reason in
+  // the message. Turn that message into an `ERR_SSL_...` code, so that it can be looked up like any other.
   const code =
     error.code === "EPROTO"
       ? `ERR_SSL_${error.message?.toUpperCase().replaceAll(" ", "_")}`

@@ -44,8 +44,8 @@ export class FastifyOutlet extends NodeOutlet {
   }
 
   /**
-   * Ends the stream and closes its connection. Otherwise, a Fastify server that is shutting down would wait
-   * for the connection, or respond with 503 to the client's next request on it.
+   * Ends the SSE stream and closes its connection, when the Fastify server shuts down. If the connection
+   * stayed open, it would delay the shutdown, or the client would reuse it and get a 503.
    */
   hangUp(): void {
     const raw: ServerResponse | Http2ServerResponse = this.#reply.raw;
@@ -56,9 +56,9 @@ export class FastifyOutlet extends NodeOutlet {
       const { session } = raw.stream;
       if (session?.destroyed !== false) return;
       session.goaway();
-      // Destroy the HTTP/2 connection's socket after a timeout, because even `session.destroy()` waits
-      // forever for an unresponsive client. `session.socket` is a proxy that forbids `destroy`.
-      // `setMaxListeners` is called only because it returns the real socket.
+      // Get the HTTP/2 session's real socket, to destroy it after a timeout. `session.destroy()` is not
+      // enough, because it waits forever for an unresponsive client. `session.socket` is only a proxy that
+      // forbids `destroy`, but calling `setMaxListeners` on it returns the real socket.
       const connection = session.socket.setMaxListeners(0);
       setTimeout(() => connection.destroy(), HTTP2_HANG_UP_MS).unref();
     } else {

@@ -70,8 +70,9 @@ async function start(app: FastifyInstance, options: BrokerOptions): Promise<Brok
   options.signal?.addEventListener("abort", giveUp, { signal: over.signal });
   if (options.signal?.aborted) giveUp();
   const starting = startBroker({ ...options, logger: options.logger ?? app.log, signal: over.signal });
-  // Abort the broker's startup at Fastify's plugin timeout. Fastify does not notify a plugin that has timed
-  // out, and the broker would keep the failed app's process alive.
+  // Abort the broker's startup when Fastify's `pluginTimeout` passes. Fastify then fails the app's startup
+  // without telling this plugin. The broker would otherwise keep running, and prevent the process from
+  // exiting.
   const { pluginTimeout } = app.initialConfig;
   const tooLate = (): void => {
     app.log.error(

@@ -37,9 +37,9 @@ export function appEventText({ event, data }: StreamEvent, id?: string): string 
 }
 
 /**
- * Converts a message to the SSE event that is sent if the app has no `toEvent`. Its data is the message as
- * JSON, as in the broker's own SSE API. MQTT properties are left out, because a response topic would let the
- * subscriber reply to someone's request.
+ * The default conversion of a message to an SSE event, used unless the app supplies a `toEvent` callback. The
+ * event's data is the message as JSON, as in the broker's own SSE API. MQTT properties are left out, because
+ * a browser that saw a request's Response Topic could forge the reply.
  */
 export function recordEvent(message: TopicMessage): StreamEvent {
   const { id, topic, offset, publishedAt, contentType, event, end, retain } = message;

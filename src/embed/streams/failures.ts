@@ -1,7 +1,10 @@
 /** Classifies the errors thrown by an app's Jangada client. */
 import type { JangadaError } from "jangada";
 
-/** How long a stream request waits for an unreachable broker before the subscriber is told to reconnect. */
+/**
+ * How long an app waits for the broker when a browser opens an SSE stream. After that, the app ends the
+ * response, and the browser tries again.
+ */
 export const BROKER_TIMEOUT_MS = 5_000;
 
 /**

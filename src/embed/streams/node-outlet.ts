@@ -5,7 +5,7 @@ import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.js";
 export class NodeOutlet extends EventStreamOutlet {
   readonly #response: ServerResponse;
   readonly #isHttp1: boolean;
-  /** Whether the response has closed, and no longer holds a connection. */
+  /** Whether the HTTP response has closed, because it has finished or the client has disconnected. */
   protected isGone = false;
 
   constructor(request: IncomingMessage, response: ServerResponse, onGone = (): void => undefined) {
@@ -18,7 +18,8 @@ export class NodeOutlet extends EventStreamOutlet {
       queueMicrotask(onGone);
     };
     response.once("close", leave).on("drain", this.drained);
-    // The client may already have disconnected while the app was authenticating it.
+    // Handle a client that has already disconnected, for example while the app was authenticating it. The
+    // `close` event may then have fired before the listener above was added.
     if (response.destroyed || request.socket?.destroyed) leave();
   }
 

@@ -24,8 +24,8 @@ const HEARTBEAT_MS = 15_000;
 
 export abstract class EventStreamOutlet {
   /**
-   * Whether `end()` has been called on this SSE response. If nothing was written before that, `open()`
-   * already sees it as true, and so knows that the stream is empty.
+   * Whether `end()` has been called on this SSE response. A subclass can check it when sending the headers,
+   * to detect a stream that is ending without any events.
    */
   protected isEnding = false;
   readonly #over = new AbortController();
@@ -61,8 +61,8 @@ export abstract class EventStreamOutlet {
   }
 
   /**
-   * Logs the error, and responds with only its status and code. The message is meant for the app's developer,
-   * and may name other users' topics.
+   * Rejects an SSE request: calls `log`, and responds with the error's HTTP status and code. The error's
+   * message is not sent to the client, because it may name other users' topics.
    */
   refuse({ status = 500, code }: JangadaError, log: () => void): void {
     log();
@@ -91,8 +91,8 @@ export abstract class EventStreamOutlet {
   }
 
   /**
-   * Ends the stream. Even a stream that never started gets status 200, because browsers do not reconnect
-   * after any other status.
+   * Ends the SSE response. If no headers were sent yet, it first sends status 200, so that the browser tries
+   * again. `EventSource` gives up for good after any other status.
    */
   readonly end = (): void => {
     this.isEnding = true;
@@ -113,8 +113,8 @@ export abstract class EventStreamOutlet {
   }
 
   /**
-   * Starts sending heartbeat comments to keep an idle connection open. The stream ends if `isRead` returns
-   * false when a heartbeat is due.
+   * Starts sending periodic SSE comments, which keep an idle connection open. Before each one, `isRead` is
+   * asked whether anything is reading the response. If not, the stream is ended.
    */
   protected startHeartbeat(isRead = (): boolean => true): void {
     this.#heartbeat = setInterval(() => {

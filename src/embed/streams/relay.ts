@@ -1,6 +1,6 @@
 /**
- * Relays a subscription to one SSE client: determines the start position, and forwards messages with
- * backpressure.
+ * Subscribes to the broker on behalf of one SSE client. It decides at which message the stream starts, and
+ * forwards messages only as fast as the client reads them.
  */
 import { type Jangada, JangadaError, type OnInvalid, type TopicMessage } from "jangada";
 import { appEventText, eventText, recordEvent } from "./events.js";
@@ -10,14 +10,14 @@ import { SECRET_TOPIC, type SignedIds } from "./signed-ids.js";
 import type { StreamOptions } from "./types.js";
 
 /**
- * The value that replaces a message id in the id of the final `end` SSE event. A browser sends it back when
- * it reconnects, which tells the server that the stream has already finished.
+ * The event id, before signing, of the last SSE event of a finished stream. A browser reconnects
+ * automatically and sends this id as `Last-Event-ID`, which tells the server that nothing is left to send.
  */
 export const ENDED = "end";
 /**
- * Suffixes for the event id at which a subscription starts. `~retained` tells the broker that the subscriber
- * has yet to receive the retained messages. `~open` says that it is still waiting for an end-of-stream
- * message.
+ * A suffix for the event id from which a subscription starts. It tells the broker that the subscriber still
+ * needs the retained messages. The next suffix, `~open`, says that the subscriber has not yet received the
+ * message that ends its stream.
  */
 const RETAINED_TO_COME = "~retained";
 const END_TO_COME = "~open";
@@ -70,8 +70,8 @@ function positionOf(cursor: string): number {
 async function startOf({ client, outlet, filters, options, newest }: RelayParts): Promise<string> {
   const { from, last, since } = options;
   const wantsHistory = (last ?? since) !== undefined && filters.length > 0;
-  // Choose where the stream starts, as the broker's own SSE API does. An event id in `from` overrides `last`
-  // and `since`, which in turn override `from: "earliest"`.
+  // Choose the first message of the SSE stream. The options have the same precedence as in the broker's own
+  // SSE API: first an event id in `from`, then `last` and `since`, and then `from: "earliest"`.
   if (from !== undefined && !(wantsHistory && from === "earliest")) return from;
   if (!wantsHistory) return newest;
   const historyStart = await client.position(filters, { last, since, signal: outlet.signal });
@@ -120,16 +120,17 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
     write(await textOf(parts, message, id));
     await outlet.waitForDrain();
   }
-  // This already aborted subscription does nothing, except throw if the app has closed its Jangada client.
-  // Closing the client also ends the message loop, but the browser must not be told that its stream is
-  // finished.
+  // Throw if the messages ended only because the app closed its broker client. The next line would otherwise
+  // wrongly tell the browser that the stream is finished. Subscribing with an aborted signal is the test: it
+  // throws on a closed client, and otherwise does nothing.
   await client.subscribe(filters, { signal: AbortSignal.abort() });
   write(until ? eventText("end", "{}", ids.idOf(ENDED)) : eventText("deleted", "{}", id));
 }
 
 /**
- * Encodes a message as an SSE event, or returns "" to skip it. If `toEvent` throws, the message is skipped,
- * because ending the stream would hit the same message on every reconnect.
+ * Encodes a message as an SSE event, or returns "" to skip it. If the app's `toEvent` callback throws, the
+ * error is logged and the message is skipped. Ending the stream instead would make the browser reconnect and
+ * fail on the same message forever.
  */
 async function textOf({ options, note }: RelayParts, message: TopicMessage, id: string): Promise<string> {
   const { toEvent = recordEvent, since } = options;
@@ -149,8 +150,9 @@ async function textOf({ options, note }: RelayParts, message: TopicMessage, id: 
 }
 
 /**
- * Converts a stream's `since` option to the Unix time in milliseconds before which messages are skipped.
- * Returns `NaN` for a relative time such as `10m`, which only decides where the stream starts.
+ * Converts an absolute time in an SSE stream's `since` option to Unix milliseconds, so that older messages
+ * can be filtered out. Returns `NaN`, which filters out nothing, for a relative time such as `10m`. A
+ * relative time is used only to choose the first message.
  */
 function fixedTimeOf(since: StreamOptions["since"]): number {
   return typeof since === "string" && /^\d{4}-/.test(since) ? Date.parse(since) : Number(since);

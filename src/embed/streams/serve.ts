@@ -60,9 +60,9 @@ export async function serveStream(
     else if (!isJangadaError(failure, "client_closed")) onAway(failure.message);
     outlet.end();
   };
-  // If the app's `choose` callback throws `invalid_topic`, send an HTTP error response. That error comes from
-  // building a topic name from bad user input, and rethrowing it would crash a server that has no error
-  // handler.
+  // Call `choose`, the app's callback that selects the topics to stream. It throws `invalid_topic` if it
+  // builds a topic name from bad user input. Turn that into an HTTP error response, so that a bad request
+  // cannot crash a server that has no error handler.
   const chosen = (): Promise<unknown> =>
     Promise.resolve()
       .then(choose)

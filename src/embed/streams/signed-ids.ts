@@ -13,8 +13,8 @@ import { BROKER_TIMEOUT_MS, isJangadaError } from "./failures.js";
 export const SECRET_TOPIC = "jangada/fastify/secret";
 const SECRET_LENGTH_MIN = 32;
 /**
- * How long an app caches the secret that signs SSE event ids before reading it from the broker again. If the
- * stored secret is deleted and recreated, all instances of the app thus pick up the new one.
+ * How long an app caches the secret that signs SSE event ids, before reading it from the broker again. The
+ * cache expires so that all instances of the app switch to the new secret if the stored one is replaced.
  */
 const SECRET_CACHE_MS = 10_000;
 /** The length of an event id's signature in base64url characters, which is 96 bits. */

@@ -35,8 +35,8 @@ export interface StreamOptions extends Passed {
     | ((message: TopicMessage & { readonly value?: unknown }) => Awaitable<StreamEvent | undefined>)
     | undefined;
   /**
-   * A signal that ends the stream. A browser then reconnects, and so goes through the app's authentication
-   * again.
+   * Aborting this signal ends the SSE response. The browser then reconnects automatically, so the app can use
+   * it to check the user's credentials again.
    */
   readonly signal?: AbortSignal | undefined;
 }

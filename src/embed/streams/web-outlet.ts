@@ -1,7 +1,10 @@
 /** Writes an event stream to the body of a Fetch API `Response`. */
 import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.js";
 
-/** The maximum bytes buffered for a slow client, plus one event. Further messages wait at the broker. */
+/**
+ * How many bytes of SSE events are buffered for a slow client. Once the buffer has reached this size, no more
+ * messages are read from the broker. The last event may exceed the limit.
+ */
 const WAITING_BYTES_MAX = 64 * 1024;
 
 export class WebOutlet extends EventStreamOutlet {
@@ -17,8 +20,9 @@ export class WebOutlet extends EventStreamOutlet {
   constructor(request: Request, give: (response: Response) => void) {
     super();
     this.#give = give;
-    // Stop listening for the request's abort once the SSE stream has ended. Until then, this closure keeps
-    // `request` from being garbage-collected, which would stop its abort signal from firing.
+    // Remove the listener for the client's disconnection once the SSE stream has ended. This closure must
+    // refer to `request` itself, to keep it alive until then. If a `Request` is garbage-collected, its signal
+    // no longer reports a disconnection.
     this.signal.addEventListener("abort", () => request.signal.removeEventListener("abort", this.end));
     request.signal.addEventListener("abort", this.end);
     if (request.signal.aborted) this.leave();
@@ -51,14 +55,16 @@ export class WebOutlet extends EventStreamOutlet {
       },
       { highWaterMark: WAITING_BYTES_MAX, size: (chunk) => chunk.length },
     );
-    // Send `Connection: close` if the stream ends before it has any content, as during shutdown. Otherwise
-    // the browser would keep reconnecting over this connection and prevent the server from exiting. The
-    // header is not always sent, because Node warns about it on HTTP/2, and a `Request` does not reveal its
-    // HTTP version.
+    // Send `Connection: close` if the SSE stream ends without any events, as it does during shutdown.
+    // Otherwise the browser would keep retrying over this connection, and the server could never exit.
+    //
+    // Other streams omit the header, because Node warns about it on HTTP/2, and this code cannot tell which
+    // HTTP version is in use.
     const headers = { ...STREAM_HEADERS, ...(this.isEnding && { connection: "close" }) };
     this.give(new Response(body, { headers }));
-    // Start the SSE heartbeats, and end the stream if the response body has no reader when one is due. If the
-    // app discards this `Response`, nothing ever cancels its body, and the subscription would leak.
+    // Start the SSE heartbeats, and check at each one that the response body has a reader (`body.locked`). If
+    // it has none, the app has discarded this `Response`, and the stream is ended so that its subscription
+    // does not leak.
     this.startHeartbeat(() => body.locked);
   }
 

@@ -60,8 +60,9 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan): Promise<void>
 }
 
 /**
- * Turns on access control by adding an administrator without a password. Until it has a user, a node on
- * loopback lets every client do everything, and does not authenticate by certificate.
+ * Turns on the node's access control by adding its first user, an administrator without a password. A node on
+ * loopback that has no users lets every client do everything, and does not authenticate clients by
+ * certificate.
  */
 async function close(run: ImportRun): Promise<void> {
   const body = { name: ADMINISTRATOR, password: null };

@@ -16,8 +16,9 @@ const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** The bridge fields that a node masks as `***` in its responses. */
 const SECRETS = ["password", "key"];
 /**
- * The default values of the bridge settings that mosquitto.conf may omit. A repeated import fills them in
- * before comparing with the existing bridge, so that it notices a line that was removed from the file.
+ * The default values of the bridge settings that mosquitto.conf may omit. When the import is run again, an
+ * omitted setting is compared with the existing bridge using this default. Removing a line from
+ * mosquitto.conf thus counts as a change.
  */
 const UNSET = {
   fallbacks: [],
@@ -36,8 +37,9 @@ export function findConsumer({ consumers }: ImportRun, name: string): Promise<Co
 }
 
 /**
- * Returns whether a bridge was paused by an import and has yet to be started. A paused bridge that has
- * already carried messages was paused by the user.
+ * Returns whether an MQTT bridge was created paused by a mosquitto import, and has not been started yet. That
+ * is assumed for any paused bridge that has never transferred a message. A bridge that has transferred one
+ * must have been paused by the user.
  */
 export function isWaiting({ paused, done, received = 0, to }: Consumer): boolean {
   return paused && Boolean(to) && done + received === 0;
@@ -65,9 +67,9 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
 }
 
 /**
- * Creates or updates the bridges from mosquitto.conf on the Jangada node. If `waits` is true, new bridges are
- * left paused, because mosquitto may still be running them. Returns whether any imported bridge is still
- * paused for that reason.
+ * Creates or updates the MQTT bridges from mosquitto.conf on the Jangada node. Pass `waits` as true if
+ * mosquitto may still be running: new bridges are then created paused, so that the two brokers do not connect
+ * with the same client id. Returns whether any imported bridge is still waiting to be started.
  */
 export async function applyBridges(
   run: ImportRun,
@@ -132,8 +134,9 @@ async function update(run: ImportRun, bridge: PlannedBridge, present: Consumer):
 }
 
 /**
- * Creates an MQTT bridge that is paused from the start. A bridge connects as soon as it has a remote address.
- * So this first creates it as a consumer without an address, pauses it, and then adds the bridge settings.
+ * Creates an MQTT bridge in the paused state, without letting it connect. A bridge connects as soon as it has
+ * a remote address. This function therefore creates a placeholder without an address, pauses it, and only
+ * then applies the real settings.
  */
 async function makePaused(run: ImportRun, { name, body }: PlannedBridge): Promise<void> {
   await run.consumers.set(name, { filters: [`jangada-import/${name}`] });
@@ -147,19 +150,20 @@ async function makePaused(run: ImportRun, { name, body }: PlannedBridge): Promis
 }
 
 /**
- * Waits briefly for a bridge to connect, and prints the outcome. A wrong address, password or certificate
- * becomes apparent only on connecting.
+ * Waits briefly for the imported bridge `name` to connect, and prints the outcome, so that the user learns of
+ * a wrong address, password or certificate. `isFresh` is true if the bridge was just created, and false if it
+ * already existed.
  */
 async function reportLink(run: ImportRun, name: string, isFresh: boolean): Promise<void> {
-  // Remember an existing bridge's last connection error, to tell it apart from errors caused by the new
-  // settings. Read it only after the update, because the old settings can keep failing until then.
+  // If the bridge already existed, remember its last connection error, so that this error is not blamed on
+  // the new settings. It is read now, after the update, to include every error that the old settings caused.
   const before = isFresh ? undefined : await findConsumer(run, name);
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
-    // Report the bridge's connection error only if its timestamp has changed, because an older error may come
-    // from the previous settings. On the last poll, report it anyway: an error that repeats keeps its
-    // timestamp.
+    // Treat the bridge's connection error as new only if its timestamp has changed since the settings were
+    // updated. On the last poll, accept an unchanged error too. The new settings may be failing in the same
+    // way as the old ones, and a repeated error keeps its first timestamp.
     const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
     if (lastError && isNew)
       return noteWarning(

@@ -1,6 +1,7 @@
 /**
- * Copies mosquitto's retained messages to a Jangada node that does not have them yet. Paused bridges are made
- * to skip the copies, because mosquitto has already forwarded those messages to the remote brokers.
+ * Copies retained messages from mosquitto to a Jangada node. mosquitto has already sent these messages over
+ * its bridges. To avoid duplicates at the remote brokers, imported bridges that have not been started yet are
+ * told to skip them.
  */
 
 import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.js";
@@ -64,9 +65,9 @@ export async function applyRetained(
 }
 
 /**
- * Selects the bridges in `names` that should skip the imported retained `messages` instead of forwarding them
- * a second time. Skipping is safe only for a bridge that is still paused by an earlier import and has no
- * backlog. Prints a warning for each other bridge that will forward some of them.
+ * Returns the bridges in `names` that can safely skip the imported retained `messages`, which mosquitto has
+ * already forwarded. Skipping discards everything that a bridge has queued, so only bridges that were never
+ * started and have nothing queued qualify. Prints a warning for each other bridge that will send duplicates.
  */
 async function idleBridges(
   run: ImportRun,

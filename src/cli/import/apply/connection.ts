@@ -110,9 +110,9 @@ export class ImportConnection {
   }
 
   /**
-   * Waits until `isDone()` is true, and then returns true. Returns false if the broker first sends nothing
-   * for `quietMs`. Throws if the MQTT connection fails, or has received nothing for `SILENCE_MS_MAX` in
-   * total.
+   * Waits for packets from the broker until `isDone()` is true, and then returns true. Gives up and returns
+   * false once no packet has arrived for `quietMs`. Throws if the connection fails, or if the silence, which
+   * may span several calls, has lasted `SILENCE_MS_MAX`.
    */
   async until(isDone: () => boolean, quietMs: number = SILENCE_MS_MAX): Promise<boolean> {
     const sinceMs = performance.now();

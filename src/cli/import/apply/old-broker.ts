@@ -113,8 +113,8 @@ export function oldFailure({ url }: ImportDialOptions, error: unknown): ClientFa
 }
 
 /**
- * The CONNACK codes that mean rejected credentials (MQTT 5.0). `REFUSED_VERSION` has the codes that mean an
- * unsupported protocol version (MQTT 3.1.1 and 5.0).
+ * The MQTT 5.0 CONNACK reason codes for rejected credentials: Bad User Name or Password, and Not Authorized.
+ * The next constant lists the MQTT 3.1.1 and 5.0 codes for an unsupported protocol version.
  */
 const REFUSED_CREDENTIALS = [0x86, 0x87];
 const REFUSED_VERSION = [0x01, 0x84];

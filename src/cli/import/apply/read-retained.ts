@@ -1,7 +1,8 @@
 /**
- * Reads all retained messages from a mosquitto broker. A single subscription is not enough, because mosquitto
- * drops the QoS 1 and 2 messages that overflow its queue. So the topics are first listed at QoS 0, which is
- * not queued, and then fetched by name in batches, which also reveals each message's QoS.
+ * Reads all retained messages from a mosquitto broker, with their original QoS. One QoS 2 subscription to `#`
+ * could overflow mosquitto's queue and lose messages, so there are two steps:
+ * 1. Subscribe to `#` at QoS 0, which mosquitto does not queue, to learn the topic names.
+ * 2. Subscribe to those topics in batches at QoS 2, so that each message arrives with its own QoS.
  */
 import type { QoS } from "mqtt-packet";
 import { ClientFailure } from "../../base/failure.js";
@@ -23,7 +24,10 @@ const LISTINGS_MAX = 6;
  * requested 500 at a time. Those whose message did not arrive are retried 10 at a time, and then one by one.
  */
 const BATCHES = [500, 10, 1];
-/** How long to wait without traffic before assuming that mosquitto dropped a response, and sending a ping. */
+/**
+ * How long mosquitto may be silent while the import waits for a response from it. After this time, the import
+ * assumes that the response was dropped, and sends a PINGREQ.
+ */
 const QUIET_MS = 1_000;
 const FIRST_FAILURE_CODE = 0x80;
 /** The encoding overhead of a SUBSCRIBE, per packet and per topic filter. */
@@ -53,8 +57,9 @@ export async function readRetained(dialling: ImportDialOptions): Promise<Retaine
 }
 
 /**
- * Lists the topics that have a retained message. Repeats until two consecutive listings match, because
- * mosquitto silently drops packets when a socket stays full.
+ * Lists the topics that have a retained message on mosquitto, by subscribing to `#`. A listing can be
+ * incomplete, because mosquitto silently drops packets for a slow reader. It is therefore repeated until two
+ * in a row are equal. `isComplete` is false if that never happens.
  */
 async function listTopics(
   wire: ImportConnection,
@@ -94,8 +99,9 @@ function* batchesOf(topics: readonly string[], size: number, bytesMax: number): 
 }
 
 /**
- * Fetches the retained messages for `filters` by subscribing and immediately unsubscribing, and passes each
- * to `take`. A missing UNSUBACK means that mosquitto dropped packets.
+ * Fetches mosquitto's retained messages for `filters` by subscribing and immediately unsubscribing, and
+ * passes each to `take`. In the result, `isRefused` means that the subscription was denied. `isAcknowledged`
+ * is false if no UNSUBACK arrived, which shows that mosquitto dropped packets.
  */
 async function ask(
   wire: ImportConnection,

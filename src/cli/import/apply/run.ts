@@ -21,7 +21,10 @@ export class ImportRun {
    */
   readonly replaces: boolean;
   hasChanged = false;
-  /** Whether the node rejected any item. The import continues with the other items. */
+  /**
+   * Whether the node has rejected anything imported from mosquitto, such as a bridge or a retained message.
+   * The import still continues, but exits with code 1.
+   */
   hasFailed = false;
 
   constructor(base: URL, isDry: boolean, replaces: boolean) {

@@ -18,7 +18,10 @@ import { ImportConnection, type ImportedMessage } from "./connection.js";
 
 export interface Sorted {
   readonly fresh: readonly ImportedMessage[];
-  /** The topics that are skipped because the node already has a different retained message for them. */
+  /**
+   * The topics whose retained message is not imported from mosquitto, because the Jangada node already has a
+   * different one.
+   */
   readonly kept: readonly string[];
 }
 
@@ -80,9 +83,9 @@ export async function writeRetained(
   for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
     if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
     const present = await presentOf(base, unsure);
-    // Remember how many QoS 0 messages are unconfirmed, because polling stops once that number no longer
-    // falls. Add one the first time to allow a second poll, since the first may run before any message is
-    // committed.
+    // Remember how many QoS 0 messages were unconfirmed before this poll, so that the loop ends when a poll
+    // confirms no more. The first poll may run before any message is committed. Adding 1 makes that poll
+    // count as progress regardless.
     before = Number.isFinite(before) ? unsure.length : unsure.length + 1;
     unsure = unsure.filter(({ topic }) => present.get(topic) !== true);
   }

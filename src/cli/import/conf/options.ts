@@ -74,8 +74,8 @@ const SECRETS: ReadonlySet<string> = new Set(
 );
 
 /**
- * Returns whether an option's value may be printed. Unknown options are hidden, because they may be
- * misspelled password options.
+ * Returns whether the import report may print the value of this mosquitto.conf option. Secret values are
+ * hidden. So are those of unknown options, because an unknown option may be a misspelling of `password`.
  */
 export function isShown(option: string): boolean {
   const key = PLUGIN_OPTION.exec(option)?.[1];

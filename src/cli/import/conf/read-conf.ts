@@ -89,9 +89,9 @@ function problemOf({ option, value, word }: ConfLine): string | undefined {
 }
 
 /**
- * Marks a mosquitto.conf line whose option is unknown, and which mosquitto itself would reject. The line is
- * normally reported and skipped. If it looks like a misspelled security option, such as `acl_file`, it fails
- * the whole import.
+ * Records in the import report that a mosquitto.conf line has an option that mosquitto does not know. Such a
+ * line is normally skipped. If it looks like a misspelling of a security option such as `acl_file`, the
+ * import fails instead, because skipping it would drop that protection.
  */
 function sayUnknown(line: ConfLine): void {
   const nearest = nearestWord(line.option, [...SCOPES.keys()]);

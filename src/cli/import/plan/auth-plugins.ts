@@ -1,7 +1,10 @@
 /**
- * Reports how to migrate from the plugins mosquitto-go-auth and mosquitto-auth-plug, which keep users in an
- * HTTP service or a database. The import does not set `login-url`: the service must first be adapted to the
- * node's request format, and would receive every password in the meantime.
+ * Adds advice to the import report for users of mosquitto-go-auth and mosquitto-auth-plug. These plugins
+ * check passwords with an HTTP service or a database.
+ *
+ * Jangada can also check passwords with an HTTP service (`login-url`), but uses a different request format.
+ * The import leaves that setting to the user, so that no passwords are sent to a service that has not been
+ * adapted yet.
  */
 import type { ConfLine, Section, VerdictKind } from "../conf/line.js";
 import { PLUGIN_OPTION } from "../conf/options.js";
@@ -11,9 +14,9 @@ const EXPECTED_RESPONSE =
 const MANUAL = "docs/logins.md has an example";
 
 /**
- * What the import report says about each HTTP option of a mosquitto authentication plugin. A row has a
- * pattern for the option's name without `auth_opt_`, the outcome, and an explanation. No explanation quotes
- * the option's value, because a URL may contain a key.
+ * The import report's advice for the `auth_opt_http_*` options of mosquitto's authentication plugins. Each
+ * row has a pattern for the option's name, an outcome such as "dropped", and the text to print. The texts
+ * never include the option's value, because a URL may contain a secret.
  */
 const OF_HTTP: readonly (readonly [RegExp, VerdictKind, string])[] = [
   [/^http_(host|ip|port|with_tls)$/, "differs", "it is a part of --login-url"],

@@ -65,8 +65,9 @@ export function planAuth(conf: Conf, listeners: readonly Listener[], draft: Draf
 }
 
 /**
- * If `loader` loads mosquitto 2.1's built-in password file or ACL file plugin, returns the option line that
- * names the file.
+ * Returns the mosquitto.conf line that gives a plugin the path of its password file or ACL file, depending on
+ * `kind`. `loader` is the line that loads the plugin. Returns `undefined` unless that is mosquitto 2.1's
+ * built-in plugin for such files.
  */
 function fileOfPlugin(loader: ConfLine, options: Section, kind: "password" | "acl"): ConfLine | undefined {
   if (!new RegExp(`${kind}[-_]file[^/\\\\]*$`).test(loader.value)) return undefined;
@@ -231,8 +232,9 @@ function takePasswords(conf: Conf, guards: readonly ListenerAuth[], draft: Draft
 }
 
 /**
- * Reads the ACL file of the first listener that has one. Other ACL files are dropped, because grants are
- * additive and merging would allow more than either file did.
+ * Reads the ACL file of the first mosquitto listener that has one. Jangada has one set of permissions for all
+ * ports, so other listeners' ACL files are reported as dropped. Merging the files would give clients more
+ * access than they had on any one listener.
  */
 function takeAcl(conf: Conf, guards: readonly ListenerAuth[], draft: Draft): RulesFile | undefined {
   const [first] = guards.flatMap(({ acls }) => acls);

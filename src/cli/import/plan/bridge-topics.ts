@@ -64,9 +64,12 @@ function cleanWaysOf(section: Section): Drops {
 }
 
 /**
- * Converts one `topic` line of a mosquitto bridge to Jangada's topic mappings. `drops` says which directions
- * lose messages while the bridge is disconnected. If they differ, a `both` line becomes two mappings. A
- * mapping gets an `outage` field only to override the bridge's default, which is to drop if `isClean`.
+ * Converts one `topic` line of a mosquitto bridge to Jangada's topic mappings. `drops` says, for each
+ * direction, whether messages are discarded while the bridge is disconnected. A `both` line becomes two
+ * mappings if only one direction discards them.
+ *
+ * `isClean` says whether the bridge discards such messages by default. A mapping that deviates from this
+ * default gets an `outage` field.
  */
 function mappingsOf(
   { pattern, direction, localPrefix, prefix }: Written,
@@ -133,9 +136,9 @@ function readLine(line: ConfLine): Written | undefined {
 }
 
 /**
- * Rewrites a bridge's incoming pattern such as `$share/g/a/#` as the pattern `a/#` with the remote prefix
- * `$share/g/`. The messages of a shared subscription arrive without `$share/g/`, so it must not be part of
- * the local topic.
+ * Rewrites a mosquitto bridge's shared subscription to the remote broker. For example, `$share/g/a/#` becomes
+ * the pattern `a/#` plus the prefix `$share/g/`, which is used only on the remote broker. The prefix must not
+ * apply locally, because the messages arrive with plain topics such as `a/b`.
  */
 function withShareAsPrefix(written: Written): Written {
   const { pattern, direction, localPrefix, prefix } = written;
@@ -145,9 +148,9 @@ function withShareAsPrefix(written: Written): Written {
 }
 
 /**
- * Returns advice for a bridge `topic` line that cannot be imported because its local topics start with `$`.
- * The advice is usually to rename the topics. The import does not do so itself, because that would expose
- * them to every user with a permission on `#`, which does not match `$` topics.
+ * Returns advice for a mosquitto bridge's `topic` line whose local topics start with `$`, which Jangada
+ * cannot store. The advice is usually to remove the `$`. That is left to the user because it widens access: a
+ * permission on `#` does not cover `$a/b`, but does cover `a/b`.
  */
 function wayAroundDollar({ pattern, direction, qos, localPrefix, prefix }: Written): string {
   const local = localPrefix + pattern;

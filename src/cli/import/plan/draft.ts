@@ -22,8 +22,9 @@ export class Draft {
   }
 
   /**
-   * Adds an outcome (`kind`) and its explanation (`detail`) to the import report, under the mosquitto.conf
-   * line `line`. Without a line, as for one of mosquitto's defaults, they are listed for the file as a whole.
+   * Adds an entry to the report of a mosquitto import: an outcome such as "dropped" (`kind`), and its
+   * explanation (`detail`). The entry is listed under `line` of mosquitto.conf. If `line` is undefined, it
+   * becomes a general remark.
    */
   addVerdict(line: ConfLine | undefined, kind: VerdictKind, detail: string): void {
     if (line !== undefined) line.addVerdict(kind, detail);

@@ -6,8 +6,8 @@ import type { Draft } from "./draft.js";
 import type { Listener } from "./listeners.js";
 
 /**
- * The largest value that the setting `max-payload-bytes` accepts. Keep this and the three `_MAX` constants
- * below equal to the limits in config/settings.ts.
+ * The largest value that the setting `max-payload-bytes` accepts. This constant and the next three duplicate
+ * limits in config/settings.ts, and must be changed together with them.
  */
 const PAYLOAD_BYTES_MAX = 8 * 1024 * 1024;
 const CONNECTIONS_MAX = 1_000_000;

@@ -27,8 +27,9 @@ const isWildcard = (host: string): boolean => host === "0.0.0.0" || host === "::
 const reachOf = ({ host }: Listener): number => (isWildcard(host) ? 2 : Number(!isLoopback(host)));
 
 /**
- * Assigns mosquitto's listeners to the node's ports, and returns those that got a port. The first one
- * determines the node's address and certificate.
+ * Assigns mosquitto's listeners to the Jangada node's ports, and returns the listeners that got one. A node
+ * has only one listen address and one certificate, which it takes from the first listener returned. TLS
+ * listeners come first, and then the most widely reachable.
  */
 export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
   const candidates = sectionsOf(conf, draft)
@@ -86,7 +87,8 @@ function sectionsOf(conf: Conf, draft: Draft): readonly Section[] {
 }
 
 /**
- * Returns whether mosquitto defaults `allow_anonymous` to true, without considering password files or
+ * Returns whether mosquitto accepts anonymous clients when `allow_anonymous` is not set. It does in version
+ * 1.6, and in later versions if no listener is configured. The caller must account for password files and
  * plugins.
  */
 export function isAnonymousByDefault(conf: Conf): boolean {
@@ -216,8 +218,8 @@ function leaveToRival({ section, line, port, host }: Listener, rival: Listener, 
 }
 
 /**
- * Chooses port numbers for the Jangada listeners that have no counterpart in mosquitto.conf, such as HTTP. A
- * node opens these ports anyway, so the import report warns if other machines can reach them.
+ * Chooses port numbers for the Jangada listeners that have no counterpart in mosquitto.conf, such as HTTP.
+ * These ports were not open under mosquitto, so the import report warns if other machines can reach them.
  */
 function fillPorts(taken: readonly Listener[], draft: Draft): void {
   const [first] = taken;
@@ -227,8 +229,8 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
     while (port !== 0 && !isFree(port)) port += 1;
     if (!draft.settings.has(name)) draft.set(name, port);
   };
-  // If mosquitto had no unencrypted MQTT listener, no client expects one at a particular port, so use 0 (any
-  // free port).
+  // If mosquitto had no unencrypted MQTT listener, put the node's on any free port (0). No existing client
+  // depends on that port's number.
   fill("mqtt-port", 0);
   fill("http-port", SETTINGS.httpPort.defaultValue);
   if (first?.isTls) {

@@ -20,8 +20,9 @@ export function planLocalClients(conf: Conf, taken: readonly Listener[], auth: A
     const needsCredentials = !auth.isAnonymous && allowsAnonymous(conf, section);
     if (!needsCredentials && !isSocket) continue;
     const { address, before } = relayTargetOf(conf, line, taken, draft);
-    // Replace the import report's earlier advice for this listener, which was to use another port or a TCP
-    // proxy. Neither helps clients that use a Unix socket or have no credentials.
+    // Discard what the import report says about this mosquitto listener so far, to replace it with the advice
+    // below. The general advice, to use another port or a TCP proxy, does not help clients that use a Unix
+    // socket or have no credentials.
     line.verdicts.length = 0;
     line.addVerdict(
       "dropped",
@@ -39,9 +40,10 @@ function allowsAnonymous(conf: Conf, section: Section): boolean {
 }
 
 /**
- * Helps to word the advice to put a relay, such as socat, in place of the mosquitto listener on `line`.
- * `address` is the node's unencrypted MQTT address, to which the relay should forward. `before` tells the
- * user which settings to change first, if any, to free the listener's port.
+ * Returns two text fragments for the import report. The report advises replacing the mosquitto listener on
+ * `line` with a program, such as socat, that forwards its clients to the Jangada node.
+ * - `address` is the node's unencrypted MQTT address, to forward to.
+ * - `before` names any node settings to change first, for example to free the listener's port.
  */
 function relayTargetOf(
   conf: Conf,

@@ -5,8 +5,9 @@
 import type { ConfLine, VerdictKind } from "../conf/line.js";
 
 /**
- * What the import report says about some mosquitto options: their names separated by spaces, the outcome, an
- * explanation, and an optional condition on the line. The first matching row is used.
+ * One row of the table that tells users what becomes of their mosquitto options. `options` lists option
+ * names, separated by spaces. The import report shows the outcome `kind` and the text `detail` for them,
+ * unless `when` returns false for the line. The first matching row is used.
  */
 type Row = readonly [options: string, kind: VerdictKind, detail: string, when?: (line: ConfLine) => boolean];
 

@@ -11,14 +11,15 @@ import {
 import type { AuthPlan, RulesFile } from "./auth.js";
 
 /**
- * The name of the administrator that the mosquitto import creates if there are no other users. Nobody can use
- * this account until it gets a password, because a client certificate never gives administrator permissions.
+ * The name of the administrator that the mosquitto import creates if there are no other users. The account
+ * has no password, so nobody can use it until one is set. Even a client certificate with this name does not
+ * give administrator permissions.
  */
 export const ADMINISTRATOR = "jangada-admin";
 
 /**
- * An ACL that grants nothing. It is needed because the node rejects an empty ACL, and grants everything if
- * the ACL is omitted.
+ * The text of a mosquitto ACL file that grants nothing: it names a user, but no topics. An empty file cannot
+ * be used for this, because `POST /access/import` rejects it. Omitting the file would grant everything.
  */
 const NO_PERMISSIONS = `user ${ADMINISTRATOR}\n`;
 
@@ -46,15 +47,18 @@ export function passwordLines({ passwords }: AuthPlan): ReadonlyMap<string, stri
 }
 
 /**
- * An ACL that allows everything, as mosquitto does without an ACL file. Its patterns also cover clients with
- * certificates, which no password file lists.
+ * The text of a mosquitto ACL file that allows everything, as mosquitto does without an ACL file. It uses
+ * `pattern` lines, which apply to all clients. Lines for individual users would miss the clients that
+ * authenticate by certificate and are in no password file.
  */
 const ALL_PERMISSIONS = "pattern readwrite #\npattern read $SYS/#\n";
 
 /**
- * Builds the body of `POST /access/import` from the `lines` of mosquitto's password files and from its ACL
- * file. Without an ACL file, the users normally get all permissions, as in mosquitto. They get none if the
- * cluster already has access rules (`hasGrants`), or if a mosquitto plugin enforced permissions.
+ * Builds the body of `POST /access/import` from mosquitto's password file `lines` and its ACL file.
+ *
+ * Without an ACL file, the users get all permissions, as in mosquitto. They get none instead if access is
+ * meant to be restricted: the cluster already has access rules (`hasGrants`), or a mosquitto plugin enforced
+ * permissions.
  */
 export function filesOf(auth: AuthPlan, lines: readonly string[], hasGrants: boolean): MosquittoFiles {
   const { acl, hasUnknownRules, isAnonymous } = auth;
