@@ -1,6 +1,6 @@
 /**
- * Remote procedure calls (RPCs) between peers, such as requests to the leader and snapshot downloads. Every
- * call has a timeout, because nothing else detects a lost frame.
+ * Remote procedure calls (RPCs) between nodes, such as requests to the leader and snapshot downloads. Every
+ * call has a timeout, because a request or response can be lost without any error.
  */
 import { asError } from "../common/errors.js";
 import { ClusterError, type ClusterErrorCode } from "./base/errors.js";
@@ -38,8 +38,8 @@ interface PendingCall {
 }
 
 /**
- * The peer error codes that reach the RPC's caller unchanged. Any other code becomes `call_failed` with the
- * peer's message.
+ * The error codes that are passed on unchanged when a peer answers an RPC with an error. Any other code is
+ * replaced by `call_failed`, and only the error's text is kept.
  */
 const SHARED_CODES: readonly ClusterErrorCode[] = [
   "no_leader",
@@ -56,7 +56,10 @@ const SHARED_CODES: readonly ClusterErrorCode[] = [
 const WAITING_MAX = 10_000;
 const NOTHING: CallResponse = { params: {}, bytes: new Uint8Array(0) };
 
-/** A node numbers its RPCs from a random starting value, which is below this limit. */
+/**
+ * The upper bound of the random number at which a node starts counting its RPC ids. A random start keeps a
+ * late response from before a restart from matching a new request.
+ */
 export const FIRST_CALL_MAX = 2 ** 40;
 
 export class Calls {
@@ -119,7 +122,10 @@ export class Calls {
     });
   }
 
-  /** Immediately rejects all pending calls of `method` to peer `to` with `call_timeout`. */
+  /**
+   * Fails the pending RPCs of `method` to the peer `to` with `call_timeout`, without waiting for their
+   * timeouts. Used when that peer has become unreachable.
+   */
   giveUp(to: NodeId, method: string): void {
     for (const [call, waiting] of this.#waiting) {
       if (waiting.to === to && waiting.method === method)
@@ -142,7 +148,10 @@ export class Calls {
     this.#settle(frame.call, error === null ? { params, bytes } : errorOf(error));
   }
 
-  /** Rejects all pending calls with `shutdown`. Afterwards, no requests are sent or handled. */
+  /**
+   * Stops sending and handling RPCs. Those that are still awaiting a response fail with the error code
+   * `shutdown`.
+   */
   stop(): void {
     this.#isStopped = true;
     for (const call of [...this.#waiting.keys()]) this.#settle(call, stopped());

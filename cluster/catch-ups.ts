@@ -47,8 +47,8 @@ export class CatchUps {
   readonly #options: CatchUpsOptions;
   #states = new Map<NodeId, CatchUpState>();
   /**
-   * The leader's commit index when it last measured its followers' lag. Only entries up to this index count
-   * as lag, because newer ones are normally still in transit.
+   * The leader's commit index at the previous measurement of its followers' lag. A follower counts as lagging
+   * only by the entries that it lacks up to this index. Newer entries may simply be on their way to it.
    */
   #due: LogIndex = 0;
 
@@ -81,8 +81,9 @@ export class CatchUps {
       Math.max(0, log.bytes(index + 1) - log.bytes(this.#due + 1));
     const snapshot = sender.unsent(id);
     if (snapshot !== null) return this.#advanced(id, "snapshot", snapshot.bytes + dueAfter(snapshot.index));
-    // The member's lag cannot be measured, because its match index is before the start of the log. Keep the
-    // previous measurement. This happens after an election, and just before and after a snapshot transfer.
+    // The member seems to need entries that compaction has removed, so its lag in bytes cannot be measured.
+    // Keep the previous measurement. This happens briefly after an election, and just before and after a
+    // snapshot transfer.
     if (match + 1 < log.firstIndex()) return this.#states.get(id);
     const bytesLeft = dueAfter(match);
     return bytesLeft < BEHIND_BYTES_MIN ? undefined : this.#advanced(id, "log", bytesLeft);

@@ -1,7 +1,7 @@
 /**
- * Finds the newest cluster version that all members support, by asking each one. The cluster version is a
- * number that identifies the state machine's logic, and increases across releases. Releases that support only
- * version 1 do not implement this RPC.
+ * Asks each member which cluster version it supports, to find the newest one that all can use. The cluster
+ * version identifies the state machine's logic, which must be the same on all members even if they run
+ * different releases. The oldest releases do not answer this RPC, and support only version 1.
  */
 
 import type { NodeId } from "./base/types.js";
@@ -9,15 +9,18 @@ import type { Calls } from "./calls.js";
 import { isCount, objectFields } from "./log/snapshot-meta.js";
 import type { RaftMembership } from "./membership.js";
 
-/** The lowest cluster version, which every release supports. */
+/**
+ * The first version of the replicated state machine's logic. Every release supports it, so a member can be
+ * assumed to support it without being asked.
+ */
 const FIRST_CLUSTER_VERSION = 1;
 const METHOD = "behaviour";
 const TIMEOUT_MS = 1_000;
 
 export class ClusterVersions {
   /**
-   * The highest version of the state machine's logic to which this member lets the cluster upgrade. It only
-   * blocks upgrades: if the cluster already uses a higher version, this member uses it too.
+   * The highest cluster version (the version of the state machine's logic) to which this member agrees to
+   * upgrade. Lowering it does not undo an upgrade that the cluster has already made.
    */
   limit: number;
   readonly #id: NodeId;
@@ -35,8 +38,9 @@ export class ClusterVersions {
   }
 
   /**
-   * Returns the newest cluster version that all members, including learners, support and allow. Returns
-   * `null` if any member does not respond.
+   * Returns the newest version of the state machine's logic to which the cluster can upgrade. That is the
+   * lowest of the limits that its members, including learners, report. Returns `null` if any member does not
+   * respond.
    */
   async common(): Promise<number | null> {
     const versions = await Promise.all(
@@ -46,8 +50,8 @@ export class ClusterVersions {
   }
 
   /**
-   * Returns whether `member` has reported support for the given cluster version. If not, queries the member
-   * in the background, so that a later call can use its response.
+   * Returns whether `member` is known to support `clusterVersion`, a version of the state machine's logic. If
+   * not, it also asks the member in the background, so a later call may return true.
    */
   isKnownTo(member: NodeId, clusterVersion: number): boolean {
     if (clusterVersion <= (this.#known.get(member) ?? FIRST_CLUSTER_VERSION)) return true;

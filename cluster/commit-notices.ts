@@ -1,28 +1,31 @@
 /**
- * Reduces the number of commit notices: the empty append messages that the Raft engine sends to every member
- * after each commit. Under steady load, the next append carries the same commit index a moment later. A
- * notice is therefore delayed briefly, and dropped if another append follows. This is safe because Raft
- * tolerates delayed and lost messages.
+ * Saves Raft messages under load. After each commit, the Raft library sends every follower an empty append
+ * just to announce the new commit index. This module delays that append briefly. If another append follows,
+ * which carries the commit index too, the empty one is dropped. This is safe because Raft tolerates delayed
+ * and lost messages.
  */
 import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
 
 const WAIT_MS = 1;
 /**
- * The leader briefly delays an empty append that only announces a commit, hoping that another append will
- * replace it. If none does, it sends a number of them without delay before trying again. That number doubles
- * up to this limit, so under light traffic fewer than 1% are delayed.
+ * The most commit index updates in a row that the leader sends to a follower without delay.
+ *
+ * The leader normally delays such an update, in case new entries follow that can carry it. Under light
+ * traffic, that only adds latency. So after each useless delay, it sends twice as many updates immediately as
+ * last time, up to this limit. Fewer than 1% are then delayed.
  */
 const PROMPT_MAX = 128;
 /**
- * After a follower forwards a proposal, the leader sends it this many commit index updates without the usual
- * brief delay. One would not be enough, because other entries may commit before that proposal.
+ * How many commit index updates the leader sends immediately to a follower that has just forwarded a
+ * proposal. Updates are normally delayed to save messages, but this follower is waiting for its proposal to
+ * commit. Several are needed, because other entries may commit first.
  */
 const PROMPT_AFTER_PROPOSAL = 16;
 
 interface Member {
   /**
-   * Cancels the delayed sending of an empty append that only tells this member the new commit index. It is
-   * `null` if no such append is waiting.
+   * Cancels the timer that will send this follower an empty append with the new commit index. It is called
+   * when another append makes that message unnecessary. It is `null` if no timer is running.
    */
   cancel: (() => void) | null;
   promptLeft: number;
@@ -51,8 +54,9 @@ export class CommitNotices {
   }
 
   /**
-   * Records that follower `id` forwarded a proposal. Its clients are waiting for that proposal to commit, so
-   * the leader stops delaying the next few commit index updates to it.
+   * Called on the leader when follower `id` forwards a proposal. The leader normally delays commit index
+   * updates briefly, to save messages. It sends this follower the next few immediately, because a client
+   * there is waiting for the commit.
    */
   proposed(id: NodeId): void {
     const member = this.#member(id);

@@ -1,14 +1,15 @@
 /**
- * Keeps a member running when its disk is full. Members report their free space to each other. A member that
- * has no space for an append or a snapshot pauses: it still votes, but drops append messages. This is safe
+ * Keeps a Raft member running when its disk is full. Members tell each other how much free space they have.
+ *
+ * A member with no room for an append or a snapshot still votes, but drops append messages. This is safe
  * because Raft tolerates message loss.
  *
- * Later log entries may delete data, but the paused member cannot reach them without storing the earlier
- * ones. It therefore recovers by installing a snapshot.
+ * Deleting data through the log cannot help that member, since it would first have to store all the entries
+ * before the deletion. It recovers by installing a newer snapshot instead.
  *
- * To make room for the snapshot, the member may have to delete ("shed") its own data. It does so only once a
- * majority has applied an entry beyond the end of its log. It then appends nothing until the snapshot is
- * installed. Its log stays too short to win an election, so it never leads without its data.
+ * To make room for that snapshot, the member may delete its own state. It does so only once a majority has
+ * applied entries beyond the end of its log, and it appends nothing until the snapshot is installed. That
+ * majority will not vote for its shorter log, so it cannot become leader without its state.
  */
 import type { LogIndex, NodeId, PeerMessage } from "./base/types.js";
 import type { Calls } from "./calls.js";
@@ -16,8 +17,9 @@ import { isCount, objectFields } from "./log/snapshot-meta.js";
 import type { RaftCore } from "./raft-core.js";
 
 /**
- * The state of a member's disk. When "full", the member rejects publishes. When "paused", it is also missing
- * log entries and serves no clients.
+ * How a lack of disk space affects a member:
+ * - "full": it rejects publishes.
+ * - "paused": it has also had to stop replicating, and serves no clients until it has caught up.
  */
 export type DiskState = "ok" | "full" | "paused";
 
@@ -29,7 +31,8 @@ export interface MemberDisk {
 }
 
 /**
- * A member's memory usage, as calculated by the application. The replication layer only forwards it to peers.
+ * A member's memory limit and usage. The broker calculates these numbers, and the Raft layer only passes them
+ * on to the other members.
  */
 export interface MemberMemory {
   readonly limitBytes: number;
@@ -43,22 +46,24 @@ export interface MemberMemory {
 }
 
 /**
- * Names one of three levels of free disk space. A member stops accepting log entries below the "pause" level,
- * and starts again above "resume". If the cluster has no quorum without it, it continues down to the lowest
- * level, "last".
+ * The thresholds of free disk space that control whether a member accepts log entries, from highest to
+ * lowest:
+ * - "resume": a member that has stopped accepting entries starts again above this.
+ * - "pause": a member normally stops accepting entries below this.
+ * - "last": replaces both of those if the cluster needs this member for a quorum.
  */
 export type FreeSpaceThreshold = "resume" | "pause" | "last";
 
 /**
- * The interface through which replication checks this member's disk space and frees the space used by the
- * state machine's data.
+ * The callbacks that the Raft layer uses to cope with a full disk. They report this member's free space, and
+ * can delete its state machine's data to make room for a snapshot.
  */
 export interface Space {
   disk(): MemberDisk;
   memory?(): MemberMemory;
   /**
-   * Returns how many more bytes can be written before the free disk space drops to the level `floor`. The
-   * result is negative if it is already lower.
+   * Returns by how many bytes the free disk space exceeds the threshold named by `floor`. The result is
+   * negative if the free space is below that threshold.
    */
   bytesAbove(floor: FreeSpaceThreshold): number;
   /**
@@ -69,8 +74,8 @@ export interface Space {
   /** Returns the disk space that a peer would need to install a snapshot taken now. */
   snapshotBytes(): number;
   /**
-   * Returns the disk space that `shed` would free by deleting the state machine's data to make room for a
-   * snapshot.
+   * Returns how many bytes of disk space this member would gain by deleting its state machine's data, as
+   * `shed` does.
    */
   sheddableBytes(): number;
   /**
@@ -79,8 +84,8 @@ export interface Space {
    */
   shed(): Promise<void>;
   /**
-   * Returns whether this member has deleted its state machine's data to free disk space, and is still waiting
-   * for a peer's snapshot to replace it. The flag survives restarts.
+   * Returns whether this member needs a snapshot from a peer because it has deleted its own state to free
+   * disk space. This is recorded on disk, so it stays true after a restart.
    */
   needsSnapshot(): boolean;
   /**
@@ -93,8 +98,8 @@ export interface Space {
 export interface DiskPressureOptions {
   readonly id: NodeId;
   /**
-   * Provides this member's disk usage. If it is `undefined`, the member never pauses and sends no disk
-   * reports to its peers.
+   * Reports this member's disk usage. If it is `undefined`, the member accepts log entries without checking
+   * for free space, and does not tell its peers about its disk.
    */
   readonly space: Space | undefined;
   readonly calls: Pick<Calls, "call" | "handle">;
@@ -117,26 +122,30 @@ interface Report extends MemberDisk {
 
 const METHOD = "room";
 const TIMEOUT_MS = 1_000;
-/** The number of ticks between disk reports to peers while the disk state is unchanged. */
+/**
+ * How often a member sends its disk usage to its peers, in Raft ticks. An important change, such as the disk
+ * becoming full, is sent on the next tick.
+ */
 const REPORT_TICKS = 20;
 /**
- * The minimum number of Raft ticks between repeats of a costly reaction to a full disk. Examples are
- * transferring leadership, taking a snapshot, and making the leader resend entries.
+ * How many Raft ticks a member waits before it repeats an expensive attempt to recover from a full disk. Such
+ * attempts include transferring leadership, taking a snapshot, and making the leader resend entries.
  */
 const RETRY_TICKS = 60;
 /**
- * The number of times that an entry's payload may be stored on disk: in the Raft log, in the message store
- * and, for retained messages, in the state store.
+ * The factor by which a log entry's size is multiplied when reserving disk space for it. A published payload
+ * is written up to three times: to the Raft log, to its topic's history and, if it is retained, as the
+ * topic's retained message.
  */
 export const COPIES = 3;
 /**
- * A member with a full disk still accepts appends up to this size if the cluster has no quorum without it.
- * Such a small entry may be a delete command that frees the disk.
+ * The largest append that a member accepts despite a full disk, if the cluster needs that member for a
+ * quorum. This lets delete commands, which are small, still commit and free up space.
  */
 const SMALL_BYTES = 4096;
 /**
- * An upper bound on the bytes that the state machine writes to disk in one uninterrupted run of applying
- * entries. A run ends when it applies backpressure through `StateMachine.rest`.
+ * An upper bound on the bytes that applying log entries writes between two checks of the free disk space. The
+ * space is checked each time the state machine takes a break from applying (`StateMachine.rest`).
  */
 const STEP_BYTES = 32 * 1024 * 1024;
 /**
@@ -150,12 +159,13 @@ export class DiskPressure {
   readonly #reports = new Map<NodeId, Report>();
   readonly #memories = new Map<NodeId, MemberMemory>();
   /**
-   * The disk space reservations of entries that were accepted but not yet applied, and so are not fully on
-   * disk.
+   * The log entries that this member has accepted but not yet applied, as the last index and size of each
+   * batch. They will still cause disk writes, so space is reserved for them.
    */
   #admitted: { readonly index: LogIndex; readonly bytes: number }[] = [];
   /**
-   * The disk space needed by the append or snapshot that did not fit, or `null` while appends are accepted.
+   * If this member is dropping Raft appends because its disk is full, the number of bytes that it needs in
+   * order to continue. Otherwise `null`.
    */
   #lackedBytes: number | null = null;
   #isPaused = false;
@@ -186,25 +196,25 @@ export class DiskPressure {
   }
 
   /**
-   * Whether this member is paused for lack of disk space. It is paused from the first entry that does not fit
-   * until it has caught up again.
+   * Whether this member has fallen behind because its disk was full. This becomes true when a log entry does
+   * not fit. It stays true until space is available and the member has caught up with the leader.
    */
   get isPaused(): boolean {
     return this.#isPaused;
   }
 
   /**
-   * Whether a full disk has stopped this member from replicating, and the other voters with free space are no
-   * majority. No deletion can then be committed, so removing old messages locally may be the only way to free
-   * the disk.
+   * Whether this member has stopped replicating because its disk is full, and the cluster cannot commit
+   * without it. Not even a delete command can commit then, so the member may have to free space by removing
+   * old messages on its own.
    */
   get isPausedAndNeeded(): boolean {
     return this.#isPaused && !this.#isDispensable;
   }
 
   /**
-   * Whether fewer than a majority of voters have free disk space. What little space remains must then be kept
-   * for log entries that delete data.
+   * Whether so many voters have full disks that those with free space are not a majority. The little space
+   * that remains must then be saved for delete commands, so that the cluster can recover.
    */
   get isGroupFull(): boolean {
     return this.#isGroupFull;
@@ -212,16 +222,17 @@ export class DiskPressure {
 
   /**
    * Whether this member has stopped applying committed entries because its disk is nearly full. It resumes
-   * once space is freed, by removing old messages locally or by installing a snapshot.
+   * once it has freed space, either by deleting old messages or by replacing its data with a peer's snapshot.
    */
   get holdsEntries(): boolean {
     return this.#holdsEntries;
   }
 
   /**
-   * The memory usage that each peer last reported; older releases report none. A peer that is down stays
-   * listed, because the replicated state must still fit in its memory when it returns. Its memory for clients
-   * counts as 0.
+   * The memory limit and usage that each peer last reported. Peers on older releases do not report them.
+   *
+   * A peer that is down stays listed, with `clientBytes` set to 0. Its limit still matters, because it must
+   * be able to load the replicated state when it returns.
    */
   get memories(): ReadonlyMap<NodeId, MemberMemory> {
     return this.#memories;
@@ -247,9 +258,10 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether the leader should postpone log compaction for a lagging `member`. Normally it should. If
-   * the member's disk is full, it should not once the member asks for a snapshot or the leader's own disk
-   * runs low.
+   * Returns whether the leader should keep the log entries that a lagging `member` needs, instead of
+   * compacting them. It should, with two exceptions for a member whose disk is full:
+   * - The member has asked for a snapshot, so it no longer needs the entries.
+   * - The leader is running out of disk space too.
    */
   keepsLogFor(member: NodeId): boolean {
     const report = this.#reports.get(member);
@@ -258,22 +270,25 @@ export class DiskPressure {
   }
 
   /**
-   * Returns false if an incoming Raft message must be dropped for lack of disk space. Otherwise reserves
-   * space for its entries. If they do not fit, this member may stop accepting appends until space is freed.
+   * Checks an incoming Raft message against the free disk space. If its entries fit, reserves space for them
+   * and returns true. If not, returns false, and the caller must drop the message. Later appends may then be
+   * dropped too, until space is freed.
    */
   admits(message: PeerMessage): boolean {
     const { kind, index, entries, snapshot } = message;
     if (this.#dropsAppends) {
       if (snapshot !== null) return !this.#isShedding && this.#isDue("offer");
-      // The disk is full, so drop any append that Raft could store. An append that starts beyond the end of
-      // the log may pass: Raft rejects it, which tells the leader this member's last index.
+      // The disk is full, so drop appends and leadership transfers. Let an append through only if it would
+      // leave a gap in the log. Raft rejects such an append without writing it, and the rejection tells the
+      // leader where this member's log ends.
       return kind === MSG.append ? index > this.#options.core.lastIndex : kind !== MSG.timeoutNow;
     }
     if (entries.length === 0 || index > this.#options.core.lastIndex) return true;
     const bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
     if (this.#reserve(index + entries.length, bytes, this.#floor("pause"), index)) return true;
-    // The append does not fit on disk. Do not pause replication while earlier entries still have space
-    // reserved: once they are applied, the leader's retry may fit.
+    // This append does not fit on disk, so drop it. Stop accepting further appends only if no space is
+    // reserved for unapplied entries. Those reservations are pessimistic, so once they are released, the
+    // leader's retry may fit.
     if (this.#admitted.length === 0) this.#pause(COPIES * bytes);
     return false;
   }
@@ -288,8 +303,8 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether there is disk space to download a snapshot of this size. Pauses this member if there is
-   * not.
+   * Returns whether the disk has room to download a snapshot of size `bytes`. If not, this member also stops
+   * accepting log entries until space is freed.
    */
   admitsSnapshot(bytes: number): boolean {
     const { space } = this.#options;
@@ -299,9 +314,10 @@ export class DiskPressure {
   }
 
   /**
-   * Returns false if an outgoing Raft message should be dropped because this member's disk is full. Pre-votes
-   * are dropped, so that it starts no election. So are most heartbeat responses, because each makes the
-   * leader resend entries. Nothing is dropped if the cluster needs this member for a quorum.
+   * Returns whether an outgoing Raft message may be sent. A member whose disk is full suppresses two kinds,
+   * unless the cluster needs it for a quorum:
+   * - Pre-votes, so that it cannot become leader.
+   * - Most heartbeat responses, because each makes the leader resend entries that this member cannot store.
    */
   maySend({ kind }: PeerMessage): boolean {
     if (!this.#dropsAppends || !this.#isDispensable) return true;
@@ -310,12 +326,12 @@ export class DiskPressure {
   }
 
   /**
-   * Stops applying committed entries if disk space has run low. Called each time the state machine's
-   * backpressure ends. The check is needed because applying an entry can write far more than its size in the
-   * log.
+   * Checks the free disk space between batches of applied entries, and stops applying if it is too low.
+   * Checking when entries are appended is not enough, because applying one can write far more than its own
+   * size.
    *
-   * The leader keeps applying, and so does every member if no majority has free space. One of the entries may
-   * be a delete command that frees the disk.
+   * The leader never stops, and no member stops if the voters with free space are not a majority. They must
+   * go on, because a later entry may be the delete command that frees the disks.
    */
   stepEnded(): void {
     const { space, core } = this.#options;
@@ -326,7 +342,10 @@ export class DiskPressure {
     this.#pause(this.#isDispensable ? 0 : STEP_BYTES);
   }
 
-  /** Resumes accepting appends. Called after a snapshot from a peer has been installed. */
+  /**
+   * Called after this member has installed a snapshot from a peer. If a full disk had made it drop Raft
+   * appends, it now accepts them again.
+   */
   installed(): void {
     this.#lackedBytes = null;
   }
@@ -354,9 +373,11 @@ export class DiskPressure {
   }
 
   /**
-   * Reserves disk space for new log entries that total `bytes` and end at `index`. Returns false if free
-   * space would drop below the level `floor`. The new entries overwrite the log beyond index `after`, so
-   * earlier reservations for that part are dropped.
+   * Reserves disk space for a batch of log entries of total size `bytes`. Returns false if that would leave
+   * less free space than the threshold `floor`.
+   *
+   * The batch follows the log index `after` and ends at `index`. It replaces any existing entries beyond
+   * `after`, so their reservations are released.
    */
   #reserve(index: LogIndex, bytes: number, floor: FreeSpaceThreshold, after: LogIndex): boolean {
     const { space, core } = this.#options;
@@ -380,9 +401,10 @@ export class DiskPressure {
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
     const isSmall = !this.#isDispensable && lackedBytes <= COPIES * SMALL_BYTES;
-    // Accept appends again despite the full disk if this member is the leader. Also do so if it stopped
-    // applying entries and has since learned that no majority has free space. It must then help to commit a
-    // delete command that frees all the disks.
+    // A member must resume despite its full disk in two cases:
+    // - It is the leader.
+    // - It stopped applying entries, but the voters with free space are not a majority. Without this member,
+    //   the cluster could not commit a delete command to free the disks.
     const isNeeded = core.isLeader || (this.#holdsEntries && this.#isGroupFull);
     if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || isNeeded)) {
       this.#lackedBytes = null;
@@ -401,8 +423,9 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether `peer` has all of this member's data: it has applied entries beyond the end of this
-   * member's log. Returns false if a full disk has stopped the peer from accepting appends.
+   * Returns whether `peer` is still accepting appends and has applied entries beyond the end of this member's
+   * log. If that holds for a majority, this member can safely delete its own data to make room for a
+   * snapshot.
    */
   #isAhead(peer: NodeId): boolean {
     const report = this.#reports.get(peer);
@@ -438,8 +461,8 @@ export class DiskPressure {
   }
 
   /**
-   * Returns the live voters that have free disk space. A voter whose release sends no disk reports is assumed
-   * to have space.
+   * Returns the reachable voters whose disks are not full. A voter that has not reported its disk usage, such
+   * as one on an older release, is included.
    */
   #votersWithFreeSpace(): NodeId[] {
     return this.#liveVoters().filter((voter) => (this.diskOf(voter)?.state ?? "ok") === "ok");

@@ -1,27 +1,29 @@
 /**
- * Shortens a follower's election timeout after the leader closes its connection, which usually means that the
- * leader's process has exited. If the leader is alive after all, no harm is done. Its heartbeats still reset
- * the timeout, and members in contact with it ignore pre-votes.
+ * Speeds up failover by shortening a follower's election timeout when the leader's connection closes. That
+ * usually means that the leader's process has exited.
  *
- * The timeout counts timer ticks, not elapsed time. If this process freezes for a while, it therefore does
- * not conclude that its peers have failed.
+ * A false alarm is harmless. A live leader's heartbeats still reset the timeout, and members that hear from
+ * the leader ignore pre-votes.
+ *
+ * The timeout is counted in timer ticks, not elapsed time. No ticks occur while this process is frozen, so a
+ * freeze does not trigger an election.
  */
 import type { NodeId, Term } from "./base/types.js";
 import type { Engine } from "./engine.js";
 
 const SPEEDUP = 4;
 /**
- * After the leader's connection closes, a follower's election timer runs faster for this many normal election
- * timeouts. That is enough for several split votes. The timer then returns to normal speed, in case an
- * election needs more time.
+ * How long a follower uses a shortened election timeout after losing its connection to the leader, as a
+ * multiple of the normal timeout. This allows for several split votes. The normal timeout then returns, in
+ * case the short one is too short for an election to finish.
  */
 const SPEEDUP_TIMEOUTS = 2;
 
 export class ElectionClock {
   #fastTicks = 0;
   /**
-   * The Raft term in which the leader last closed its connection. The election timer stops running fast once
-   * a later term has a leader.
+   * The Raft term in which this follower last lost its connection to the leader, and so shortened its
+   * election timeout. The timeout returns to normal once a later term has a leader.
    */
   #term: Term = 0;
 

@@ -1,9 +1,10 @@
 /**
- * Loads the Raft engine, a TypeScript port of etcd's Raft. Patches how it measures entries, reads the log and
- * draws random numbers. Also converts between the engine's classes and this project's plain types.
+ * Adapts the Raft library (the "engine"), a TypeScript port of etcd's Raft. It patches how the library
+ * measures entries, reads the log and picks election timeouts. It also converts between the library's classes
+ * and this project's plain types.
  *
- * Use the engine through raft-core.ts, which documents how to call it safely. Only that file and its helpers
- * election-clock.ts, log-sender.ts and own-removal.ts import this one.
+ * Other code should use raft-core.ts, which documents how to call the library safely. Only raft-core.ts,
+ * election-clock.ts, log-sender.ts and own-removal.ts import this module.
  */
 
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
@@ -53,16 +54,17 @@ type EngineLog = InstanceType<typeof engineLog.RaftLog>;
 type EngineMessage = InstanceType<typeof pb.Message>;
 
 /**
- * The random number generator for the Raft engine that is being constructed. Each engine's generator is
- * normally looked up in `randomOfCore`. The constructor, however, picks an election timeout before the engine
- * can be added to that map.
+ * The random number generator for the Raft instance that is currently being constructed. Existing instances
+ * find their generator in the map `randomOfCore`. A new one needs this variable, because its constructor
+ * picks an election timeout before the instance can be added to that map.
  */
 let randomOfNewCore: () => number = () => 0;
 const randomOfCore = new WeakMap<EngineRaft, () => number>();
 
 /**
- * Replace the Raft engine's size functions. The originals measure an entry's JSON encoding, which overstates
- * binary data tenfold. The engine calls both through the exports object, so assigning them takes effect.
+ * Replace the two functions with which the Raft library measures log entries. The originals use the length of
+ * the JSON encoding, which overstates binary data tenfold. The library looks them up on `engineUtil` at every
+ * call, so it uses these replacements.
  */
 engineUtil.payloadSize = payloadSize;
 engineUtil.limitSize = limitSize;
@@ -72,14 +74,14 @@ engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSee
 };
 
 /**
- * The maximum number of entries in one append message. The Raft engine spreads them as arguments twice, and
- * too many would overflow the stack.
+ * The maximum number of entries in one append message. The Raft library passes the entries as separate
+ * function arguments (`...entries`), so too many would overflow the stack.
  */
 const APPEND_ENTRIES_MAX = 8_192;
 
 /**
- * Replaces the method with which the Raft engine selects the entries for an append message. The original
- * limits only their total size, and this version also limits their number.
+ * Patches the Raft library to put at most `APPEND_ENTRIES_MAX` entries in an append message. The original
+ * method limits only their total size, and a very large number of tiny entries would overflow the stack.
  */
 engineLog.RaftLog.prototype.entries = function forOneAppend(this: EngineLog, from, bytesMax) {
   const end = Math.min(this.lastIndex() + 1, from + APPEND_ENTRIES_MAX);
@@ -87,9 +89,9 @@ engineLog.RaftLog.prototype.entries = function forOneAppend(this: EngineLog, fro
 };
 
 /**
- * The Raft engine's original method for reading a range of log entries. It can overflow the stack, because it
- * spreads the entries that are not yet on disk, and a slow disk can leave any number of them. The replacement
- * below uses `concat` instead.
+ * The Raft library's own method for reading a range of log entries, saved so that the patch below can call
+ * it. It passes the entries that are not yet on disk as function arguments, which overflows the stack if a
+ * slow disk lets them pile up. The patch uses `concat` instead.
  */
 const portedSlice = engineLog.RaftLog.prototype.slice;
 engineLog.RaftLog.prototype.slice = function withoutSpread(this: EngineLog, lo, hi, bytesMax) {
@@ -124,7 +126,8 @@ export function fromEngineEntry(entry: EngineEntry): RaftEntry {
   if (entry.type === pb.EntryType.EntryNormal) {
     return { term, index, kind: EntryKind.Command, data: entry.data ?? NO_BYTES };
   }
-  // The entries that the Raft engine appends to leave a joint configuration (auto-leave) have no data.
+  // `entry.data` can be missing, because the Raft library ends a joint consensus by appending an empty
+  // membership change.
   const change = new pb.ConfChangeV2(entry.data ?? {});
   return { term, index, kind: EntryKind.ConfChange, data: ENCODER.encode(JSON.stringify(change)) };
 }
@@ -144,8 +147,8 @@ export function toEngineChange(change: MembershipChange): InstanceType<typeof pb
 type EngineConfState = InstanceType<typeof pb.ConfState>;
 
 /**
- * Copies a Raft membership configuration into a plain object. It copies only the fields that the Raft engine
- * uses, so the members' addresses (`roster`) are left out.
+ * Copies a Raft membership configuration, meaning the ids of the voters and learners, into a plain object.
+ * Any member addresses in `state` are left out, because the Raft library does not use them.
  */
 export function fromEngineConfState(
   state: EngineConfState | ConfState,
@@ -235,8 +238,9 @@ export class LogStorage {
   }
 
   /**
-   * Supplies already loaded log entries to the Raft engine. While `task` runs, the engine receives `entries`
-   * whenever it reads the log. They must start at the index that the engine will ask for.
+   * Runs `task`, and meanwhile answers the Raft library's log reads from `entries` instead of from disk. This
+   * lets the caller load entries asynchronously, although the library reads synchronously. `entries` must
+   * start at the index that the library will ask for.
    */
   serving<Result>(entries: readonly RaftEntry[], task: () => Result): Result {
     this.#served = entries;
@@ -278,8 +282,9 @@ export class LogStorage {
   }
 
   /**
-   * Returns the newest snapshot, or an empty one. Never returns the "temporarily unavailable" error, because
-   * the Raft engine checks for it incorrectly and would throw.
+   * Gives the Raft library the newest snapshot, or an empty one if there is none. etcd's storage interface
+   * also allows a "snapshot temporarily unavailable" error. That is never returned, because a bug in the
+   * library makes it throw on that error.
    */
   Snapshot(): [InstanceType<typeof pb.Snapshot>, EngineError] {
     return [this.snapshot === null ? new pb.Snapshot() : toEngineSnapshot(this.snapshot), null];
@@ -342,9 +347,9 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
 }
 
 /**
- * Lets the caller postpone applying entries. While `isHeld` returns true, the Raft engine reports no
- * committed entries to apply. The engine's own limit is not enough, because it counts bytes, and a small
- * entry can cause a lot of work.
+ * Patches the Raft library so that it hands over no committed entries while `isHeld` returns true. This lets
+ * a busy state machine postpone applying them. The library's limit on bytes per batch cannot bound the work,
+ * because even a small entry can be expensive to apply.
  */
 export function holdCommitted({ raft: { raftLog } }: Engine, isHeld: () => boolean): void {
   const { hasNextEnts, nextEnts } = raftLog;

@@ -1,6 +1,6 @@
 /**
- * The leader's queue of command batches forwarded by followers. Dropping a batch is safe, because the
- * follower resends it until it is applied.
+ * The leader's queue of proposals that followers have forwarded to it. The leader may safely drop a proposal,
+ * because the follower keeps resending it until it has been applied.
  */
 
 import type { RateLimitedLog } from "../common/rate-limited-log.js";
@@ -20,8 +20,8 @@ export interface ForwardedProposalsOptions {
  */
 const RECEIVED_BYTES_MAX = 64 * 1024 * 1024;
 /**
- * The maximum number of entries in one proposal. The Raft engine spreads them as arguments, and too many
- * would overflow the stack.
+ * The maximum number of entries passed to the Raft library in one call. The library turns them into separate
+ * function arguments (`...entries`), so too many would overflow the stack.
  */
 const APPEND_ENTRIES_MAX = 1_000;
 
@@ -39,8 +39,8 @@ export class ForwardedProposals {
   }
 
   /**
-   * Queues a batch forwarded by a follower. Drops a batch that cannot be decoded, because applying it would
-   * stop every node.
+   * On the leader, queues a proposal that the follower `from` has forwarded. A proposal that cannot be
+   * decoded is dropped. If it were committed, every node would fail to apply it and stop.
    */
   received(from: NodeId, payload: Uint8Array): void {
     const { core, canRead, warnings } = this.#options;
@@ -66,8 +66,9 @@ export class ForwardedProposals {
     const { core } = this.#options;
     const payloads = this.#received;
     if (payloads.length === 0) return;
-    // A new leader cannot append until it has applied its predecessors' entries. Keep the followers'
-    // proposals meanwhile, because it is usually ready long before they would be resent.
+    // A new leader accepts no proposals until it has applied the entries from earlier terms. Leave the
+    // forwarded proposals queued until then. That is usually much faster than dropping them and waiting for
+    // the followers to resend.
     if (core.isLeader && !core.canAppend) return;
     this.#received = [];
     this.#receivedBytes = 0;

@@ -1,6 +1,7 @@
 /**
- * Skips heartbeats to a member that is receiving and acknowledging appends, because an append does everything
- * that a heartbeat does. This is safe because Raft tolerates message loss.
+ * Saves messages by letting the leader skip heartbeats to a follower that is receiving and acknowledging
+ * appends. Those appends already show both sides that the other is alive. To Raft, a skipped heartbeat is
+ * just a lost message, which it tolerates.
  */
 import {
   MSG_APPEND,
@@ -11,15 +12,16 @@ import {
 } from "./base/types.js";
 
 /**
- * The maximum number of consecutive heartbeats to skip. A member may be acknowledging old appends while new
- * ones are stuck in the send queue, so some heartbeats must always be sent.
+ * The maximum number of heartbeats in a row that the leader skips for a follower that is acknowledging
+ * appends. Those acknowledgements may be for old appends, while new ones are stuck in the send queue. Without
+ * any heartbeats, the follower could then start an election.
  */
 const SKIPPED_MAX = 3;
 
 interface Member {
   /**
-   * Whether the leader sent this follower entries during the current heartbeat interval. If the follower also
-   * acknowledged an append (`hasAcknowledged`), the next heartbeat may be skipped.
+   * Whether the leader has sent this follower entries since the last heartbeat was due. If so, and the
+   * follower has acknowledged an append, the next heartbeat is redundant and can be skipped.
    */
   wasSentEntries: boolean;
   hasAcknowledged: boolean;
@@ -30,8 +32,9 @@ export class Heartbeats {
   readonly #members = new Map<NodeId, Member>();
 
   /**
-   * Returns false if the message is a heartbeat that can be skipped. Must be called for every outgoing Raft
-   * message.
+   * Returns whether an outgoing Raft message needs to be sent. It is false only for a heartbeat to a follower
+   * that has just received and acknowledged appends. Call it for every outgoing message, because it also
+   * records those appends.
    */
   isNeeded({ kind, to, entries, context }: PeerMessage): boolean {
     if (kind === MSG_APPEND && entries.length > 0) this.#member(to).wasSentEntries = true;

@@ -1,7 +1,9 @@
 /**
- * Accepts or rejects peers, and records the address and tag from each handshake. A tag is a random value
- * created with a node's data directory. A known node id with a different tag has lost its votes and log
- * entries, and is rejected permanently.
+ * Decides which peers may connect, and remembers their addresses.
+ *
+ * Each peer presents a random id, its `tag`, which was generated with its data directory. If a known node
+ * presents a new tag, it has lost its disk, with its votes and log entries. That is unsafe for Raft, so the
+ * node is rejected permanently.
  */
 import { ClusterError } from "./base/errors.js";
 import type { NodeId, Roster } from "./base/types.js";
@@ -22,8 +24,9 @@ export class KnownPeers {
   }
 
   /**
-   * Records peer addresses that come from the configuration or from other members. They let this node connect
-   * before it knows the membership, and after members have changed address.
+   * Adds peer addresses to try, taken from the configuration or learned from other members. They are needed
+   * when this node does not know the Raft membership yet, or when the addresses in that membership are
+   * outdated.
    */
   expect(contacts: ReadonlyMap<NodeId, string>): void {
     for (const [id, address] of contacts) this.#contacts.set(id, address);
@@ -36,9 +39,9 @@ export class KnownPeers {
     if (roster.removed.includes(id)) return "member_removed";
     const known = roster.members[id];
     if (known === undefined) {
-      // Accept a peer that has this cluster's id, even though it is not a known member. This node may not
-      // have applied the log entry that added it yet. The peer may even be the leader that has to send that
-      // entry.
+      // The peer is not a known member, but accept it if it has this cluster's id. It may have joined through
+      // a log entry that this node does not have yet. If it is now the leader, rejecting it would keep this
+      // node from ever receiving that entry.
       const isOurs = roster.clusterId === "" || clusterId === roster.clusterId;
       return isOurs || this.#contacts.has(id) ? null : "member_unknown";
     }
@@ -47,19 +50,19 @@ export class KnownPeers {
   }
 
   /**
-   * Remembers a node's address and the random id (`tag`) of its data directory. Called after each handshake
-   * with a peer, and for this node itself.
+   * Remembers the address that a node presented in its handshake, and the random id (`tag`) of its data
+   * directory. This node's own details are recorded in the same way.
    */
   meet({ id, tag, address }: PeerIdentity): void {
     this.#met.set(id, { peer: address, tag });
   }
 
   /**
-   * Returns the peers that this node should connect to, with the addresses to try for each.
+   * Returns the peers that this node should connect to, with the addresses to try for each. Besides the Raft
+   * `members`, it includes newly joined peers that have contacted this node, so that it can answer them.
    *
-   * Besides `members`, it lists peers that have connected but are not known as members yet, so that this node
-   * can respond to them. The address from a peer's latest handshake comes first. The one in the Raft
-   * membership may be outdated, and cannot be corrected until a majority has connected.
+   * The address from a peer's latest handshake is tried first. The address in `members` may be outdated, and
+   * updating it takes a Raft commit, which itself needs working connections.
    */
   reachable(members: ReadonlyMap<NodeId, string>): ReadonlyMap<NodeId, readonly string[]> {
     const { members: known, removed } = this.#roster();
@@ -73,8 +76,8 @@ export class KnownPeers {
   }
 
   /**
-   * Returns the address and tag from a peer's latest handshake, or `undefined` if there has been none since
-   * this node started.
+   * Returns the address and data directory id that the peer `id` presented in its latest handshake. Returns
+   * `undefined` if it has not connected since this node started.
    */
   get(id: NodeId): MetPeer | undefined {
     return this.#met.get(id);

@@ -1,7 +1,7 @@
 /**
- * Sends a lagging member the log entries that are no longer in memory. On its own, the Raft engine would read
- * them synchronously and would not limit the bytes in flight. This module defers the append until an
- * asynchronous read has loaded the entries, with one read at a time per member.
+ * Lets the leader send a lagging follower old log entries, which must be read from disk. The Raft library
+ * would block the event loop to read them, and would not limit the unacknowledged bytes. This module reads
+ * them asynchronously, one read at a time per follower, and then lets the library send them.
  */
 
 import { isDamage } from "../common/errors.js";
@@ -14,8 +14,8 @@ export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax" 
   readonly storage: LogStorage;
   readonly log: LogStore;
   /**
-   * Runs a `task` that uses the Raft engine after an asynchronous log read. The task is skipped if Raft has
-   * stopped in the meantime. If it throws, the node stops.
+   * Runs `task`, which calls into the Raft library once a disk read has completed. It skips `task` if Raft
+   * was shut down during the read. An exception from `task` stops the node.
    */
   readonly input: (task: () => void) => void;
 }
@@ -48,8 +48,9 @@ export class LogSender {
   }
 
   /**
-   * Sends a member its next entries, or starts loading them if they are only on disk. Returns whether a
-   * message was sent.
+   * Sends the follower `to` its next log entries, and returns whether a message was sent. If they are not in
+   * memory, it starts reading them from disk, to be sent later. `sendIfEmpty` allows an append without
+   * entries.
    */
   #append(to: NodeId, sendIfEmpty: boolean): boolean {
     const { log, storage, messageBytesMax, inflightMessagesMax } = this.#options;
@@ -57,11 +58,11 @@ export class LogSender {
     if (progress === undefined || !this.#isOnlyOnDisk(progress.next) || progress.IsPaused())
       return this.#engineAppend(to, sendIfEmpty);
     const { state, match, next } = progress;
-    // Count the bytes sent to this follower but not yet acknowledged. The Raft engine limits only the number
-    // of messages, and a message with one large entry can far exceed `messageBytesMax`.
+    // Count the bytes that this follower has not acknowledged yet, in order to limit them. The Raft library's
+    // limit on the number of messages is not enough, because one large entry can make a message very big.
     const inflightBytes = state === StateReplicate ? log.bytes(match + 1) - log.bytes(next) : 0;
-    // If the follower has too many unacknowledged bytes, send no more entries, but still allow an empty
-    // append. If the follower rejects it, the leader learns that an earlier append was lost.
+    // If too many bytes are unacknowledged, send the follower only empty appends. These detect loss: if an
+    // earlier append never arrived, the follower rejects the empty one, and the leader resends the entries.
     const isFull = inflightBytes >= messageBytesMax * inflightMessagesMax;
     const entries = isFull ? [] : this.#unsent(to);
     if (isFull || entries.length > 0)
@@ -93,8 +94,9 @@ export class LogSender {
     this.#reading.delete(to);
     input(() => {
       if (read.status === "rejected") {
-        // A corrupt log file need not stop this node if compaction has removed it or is going to. The lagging
-        // follower gets those entries from the next leader or in a snapshot.
+        // Reading log entries for a lagging follower failed, which normally stops this node. Keep running if
+        // the cause is a corrupt log file that compaction has removed or is about to remove. The follower can
+        // catch up from a snapshot or from the next leader.
         if (isDamage(read.reason) && (from < log.firstIndex() || log.repairs?.damaged().length)) return;
         throw read.reason;
       }

@@ -4,7 +4,9 @@
  * broker's presence feature or by the client itself.
  */
 
-/** A chat message. `id` identifies duplicates. */
+/**
+ * A chat message. Its `id` is unique, so that a receiver can ignore a second delivery of the same message.
+ */
 export interface ChatMessage {
   readonly id: string;
   readonly from: string;
@@ -26,9 +28,9 @@ export const GRACE_SECONDS = 3;
 /** The number of recent messages that each kind of client shows when a user enters a room. */
 export const LAST_MESSAGES = { terminal: 20, page: 100 } as const;
 /**
- * Matches a payload such as `here 30`, which shows a user as in the room for 30 seconds. A chat client sends
- * it if it cannot have the broker announce its departure, for example with an MQTT will. The six-digit limit
- * keeps the value within the range of a timer.
+ * Matches a payload such as `here 30`, which means "show this user as in the room for 30 seconds". The time
+ * limit is for chat clients that cannot use an MQTT will or similar to announce that they have left. At most
+ * six digits are allowed, so that the time does not overflow `setTimeout`.
  */
 const HERE_FOR = /^here (\d{1,6})$/;
 
@@ -66,8 +68,9 @@ export class DuplicateFilter {
 }
 
 /**
- * Tracks the users in a room. A node sends no notification when a retained message expires, so this class
- * runs its own expiry timers.
+ * Tracks which users are in a chat room, from the retained messages that announce them. An announcement can
+ * expire, and the broker does not notify subscribers when it does. This class therefore uses its own timers
+ * to remove those users.
  */
 export class People {
   readonly #expiries = new Map<string, ReturnType<typeof setTimeout> | undefined>();

@@ -37,7 +37,8 @@ for (const key of Object.keys(process.env)) if (key.startsWith("JANGADA_")) dele
 const { PORT = "3000" } = process.env;
 const data = mkdtempSync(join(tmpdir(), "jangada-example-"));
 const flags = ["--http-port", "0", "--mqtt-port", "0"];
-// The htmx page needs CORS because it subscribes without a ticket. Tickets work from any origin.
+// Only the htmx example needs CORS to be configured. The other examples subscribe with signed URLs (tickets),
+// which the node accepts from any origin.
 if (name === "htmx") flags.push("--cors-origins", `http://localhost:${PORT}`);
 const node = spawn(process.execPath, [PROGRAM, "serve", "--data-dir", data, ...flags], {
   stdio: ["ignore", "pipe", "inherit"],

@@ -29,7 +29,10 @@ export type ClusterErrorCode =
   | "member_wiped"
   | "shutdown";
 
-/** An error of `cluster/`, with a stable code and a message that says what to do. */
+/**
+ * An error from the Raft replication layer. `code` is a stable identifier for programs to check, and the
+ * message tells an operator how to fix the problem.
+ */
 export class ClusterError extends Error {
   readonly code: ClusterErrorCode;
 
@@ -46,8 +49,9 @@ export function isSnapshotDamage(error: unknown): error is ClusterError {
 }
 
 /**
- * Wraps a system error in a `disk_full` or `disk_failed` error. A `ClusterError` or `FatalError` is returned
- * unchanged.
+ * Converts a file system error to a `ClusterError` with the code `disk_full` or `disk_failed`. `doing`
+ * describes the failed operation, for the error message. An existing `ClusterError` or `FatalError` is
+ * returned unchanged.
  */
 export function toDiskError(error: unknown, doing: string): Error {
   if (error instanceof ClusterError || error instanceof FatalError) return error;

@@ -15,13 +15,19 @@ export function isNodeId(value: unknown): value is NodeId {
   return typeof value === "string" && NODE_ID.test(value);
 }
 
-/** The number of a Raft group. Only group 0 exists, but every format includes the number. */
+/**
+ * The id of a Raft group. The disk and network formats include it, although a cluster currently runs only one
+ * group, with id 0.
+ */
 export type GroupId = number;
 
 /** Raft term: a safe integer, 0 before the first election. */
 export type Term = number;
 
-/** The index of an entry in the Raft log, a safe integer. The first entry after bootstrap has index 2. */
+/**
+ * The index of an entry in the Raft log, a safe integer. A new cluster starts from a snapshot at index 1, so
+ * its first entry has index 2.
+ */
 export type LogIndex = number;
 
 /** The kinds of Raft log entry: an application command, or a membership change (see change-data.ts). */
@@ -63,8 +69,8 @@ export interface RosterMember {
 }
 
 /**
- * The identities and addresses of the cluster's members. The roster is stored with the Raft membership in log
- * entries, snapshots and snapshot markers.
+ * The identities and network addresses of the cluster's members. Raft's own membership lists only node ids,
+ * so these details are stored alongside it, in the log and in snapshots.
  */
 export interface Roster {
   /** The cluster's id, shared by all members. A node with a different cluster id is rejected. */
@@ -116,15 +122,19 @@ export const EMPTY_ROSTER: Roster = Object.freeze({ clusterId: "", members: {}, 
 export interface MembershipChange {
   readonly kind: "add-learner" | "promote" | "remove" | "update";
   readonly id: NodeId;
-  /** The member's new record in the roster; `null` for a removal. */
+  /**
+   * The member's address and other details after this membership change, or `null` if the member is being
+   * removed.
+   */
   readonly member: RosterMember | null;
 }
 
 /**
- * The Raft message types that members may send to each other, by etcd's numbers: MsgApp, MsgAppResp, MsgVote,
- * MsgVoteResp, MsgSnap, MsgHeartbeat, MsgHeartbeatResp, MsgTimeoutNow, MsgPreVote and MsgPreVoteResp. Other
- * types are local to a node, or would let a peer bypass the checks on proposals, reads and leadership
- * transfers.
+ * The Raft message types that a node accepts from peers, by etcd's numbers: MsgApp, MsgAppResp, MsgVote,
+ * MsgVoteResp, MsgSnap, MsgHeartbeat, MsgHeartbeatResp, MsgTimeoutNow, MsgPreVote and MsgPreVoteResp.
+ *
+ * etcd's types for forwarding proposals, reads and leadership transfers are excluded, because they would
+ * bypass this project's validation of those requests. The remaining types never leave a node.
  */
 export const PEER_MESSAGE_KINDS: ReadonlySet<number> = new Set([3, 4, 5, 6, 7, 8, 9, 14, 17, 18]);
 export const MSG_APPEND = 3;
@@ -179,8 +189,8 @@ export interface EngineLimits {
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
   /**
-   * The maximum payload bytes in one append message to a peer. `applyBytesMax` limits the committed entries
-   * that the Raft engine hands over for applying in one batch.
+   * The maximum total payload size of the entries in one Raft append message. The next field,
+   * `applyBytesMax`, is the corresponding limit for one batch of committed entries to apply.
    */
   readonly messageBytesMax: number;
   readonly applyBytesMax: number;

@@ -1,7 +1,10 @@
 /**
- * The log format of a membership change: the Raft engine's change as JSON, with a JSON-encoded
- * `MembershipChange` in its `context` field. Entries from peers are validated here first, because a malformed
- * one would make the engine stop the node.
+ * Decodes and validates the log entries that change the cluster's membership. Their payload is the Raft
+ * library's `ConfChangeV2` as JSON, whose `context` field holds this project's `MembershipChange`, also as
+ * JSON.
+ *
+ * Entries from peers must be validated before the library sees them, because a malformed one would stop the
+ * node.
  */
 
 import { isNodeId, type MembershipChange, type RaftEntry } from "../base/types.js";
@@ -19,8 +22,8 @@ const KINDS: ReadonlySet<unknown> = new Set<MembershipChange["kind"]>([
 ]);
 
 /**
- * Decodes the membership change in a `ConfChange` entry. Returns `null` if the Raft engine wrote the entry
- * itself.
+ * Decodes the membership change in a `ConfChange` log entry. Returns `null` for the empty entry that the Raft
+ * library appends by itself to end a joint consensus.
  */
 export function changeOf(entry: RaftEntry): MembershipChange | null {
   const { context } = JSON.parse(DECODER.decode(entry.data));

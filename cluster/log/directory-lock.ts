@@ -43,8 +43,9 @@ export interface DirectoryLock {
  */
 const ADDRESS_BYTES_MAX = 103;
 /**
- * How long to wait for a response on another process's lock socket. A running process responds immediately.
- * After the timeout the lock counts as held, so a suspended process (SIGSTOP) keeps it.
+ * How long to wait when asking another process, over its Unix socket, whether it has locked the data
+ * directory. A running process answers immediately. No answer counts as "yes", because the process may only
+ * be suspended (SIGSTOP).
  */
 const PROBE_TIMEOUT_MS = 1000;
 const ASK_AGAIN_MAX = 5;
@@ -54,9 +55,9 @@ const LOCK_FILE = "lock";
 const O_EXLOCK = 0x20;
 
 /**
- * Tells other processes that this one is still trying to lock the data directory. Each competing process
- * listens on a Unix socket. It sends its state, `TRYING` or `HELD`, to whoever connects, and again when the
- * state changes.
+ * The byte that means "this process is still trying to lock the data directory". Processes that compete for
+ * the lock connect to each other's Unix sockets. Each sends `TRYING` on those connections, and `HELD` once it
+ * has the lock.
  */
 const TRYING = "t";
 const HELD = "h";
@@ -104,9 +105,9 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 }
 
 /**
- * Returns whether a running process has locked the data directory, by connecting to the `lock-*.sock` sockets
- * in it. A lock taken with the flock fallback is not detected. The check changes nothing, so it cannot
- * disturb a node that is starting.
+ * Returns whether a running process has locked the data directory, which it does by listening on a
+ * `lock-*.sock` socket there. This check never takes the lock, so it cannot make a starting node fail. It
+ * does not detect the flock that is used on file systems without Unix sockets.
  */
 export async function isLocked(directory: string): Promise<boolean> {
   const names = (await readdir(directory).catch(() => [])).filter((name) => VISIBLE.test(name));
@@ -122,9 +123,11 @@ export async function isLocked(directory: string): Promise<boolean> {
 }
 
 /**
- * Throws `directory_locked` if the data directory contains any `lock-*.sock` file. Used on file systems
- * without Unix sockets, where another node must have created that file through a different mount. Connecting
- * to it always fails, so there is no way to tell whether that node still runs.
+ * Throws `directory_locked` if the data directory contains another node's lock socket (`lock-*.sock`).
+ *
+ * Used when this process has the directory mounted without support for Unix sockets, although the other
+ * node's mount supports them. This process cannot connect to check whether that node still runs, so it
+ * assumes so.
  */
 async function refuseSockets(directory: string): Promise<void> {
   const name = (await readdir(directory)).find((each) => VISIBLE.test(each));
@@ -136,8 +139,10 @@ async function refuseSockets(directory: string): Promise<void> {
 }
 
 /**
- * Locks the directory's lock file, and returns a descriptor that holds the flock until it is closed. The file
- * is never deleted, because two processes could then lock two different files.
+ * Takes an flock on the data directory's lock file, and returns the descriptor. Closing it releases the lock.
+ *
+ * The file is never deleted. Otherwise one process could lock the deleted file while another locks a new file
+ * with the same name.
  */
 async function lockFile(directory: string): Promise<number> {
   const { O_CREAT, O_NONBLOCK, O_RDWR } = constants;
@@ -180,9 +185,9 @@ async function flock(file: number): Promise<boolean> {
 }
 
 /**
- * Returns whether `error` may mean that the file system does not support Unix sockets. Drivers use many codes
- * for this; exFAT over FUSE even uses EIO. A real fault with one of these codes makes the fallback lock file
- * fail too.
+ * Returns whether `error`, from creating a Unix socket, may mean that the file system does not support
+ * sockets. Drivers report that with many codes; exFAT over FUSE even uses EIO. A wrong guess hides nothing:
+ * the caller tries a lock file next, which a real fault makes fail too.
  */
 function lacksSockets(error: unknown): boolean {
   return isUnsupported(error) || ["EPERM", "EACCES", "EIO"].includes(systemCode(error));
@@ -227,8 +232,10 @@ class SocketAddresses {
 }
 
 /**
- * The result of probing another process's lock socket: the socket is stale ("dead"), the process holds or
- * will hold the lock ("held"), or it closed the connection ("left").
+ * The result of asking another process, over its Unix socket, whether it has locked the data directory:
+ * - "dead": nobody is listening on the socket.
+ * - "held": the process has the lock, or has priority for it.
+ * - "left": the process closed the connection without a definite answer.
  */
 type ProbeResult = "dead" | "held" | "left";
 
@@ -280,8 +287,9 @@ class Contender {
     for (const name of await readdir(directory)) {
       if (!VISIBLE.test(name) || name === this.#name) continue;
       let outcome = await this.ask(name);
-      // If the other process closed the connection ("left"), ask it again. It may still hold the directory
-      // lock and merely be out of file descriptors. Only a refused connection proves that it has exited.
+      // If the other process closed the connection without a definite answer ("left"), ask again. A process
+      // that is out of file descriptors does that too, while it still holds the directory lock. Only a
+      // refused connection proves that it has exited.
       for (let again = 0; outcome === "left" && again < ASK_AGAIN_MAX; again += 1)
         outcome = await this.ask(name);
       if (outcome !== "dead") return false;
@@ -305,9 +313,10 @@ class Contender {
   }
 
   /**
-   * Connects to another process's socket `name` to learn whether that process has locked the data directory.
-   * If both are still trying, the socket name that sorts first wins. If that is this process's, it waits
-   * until the other has withdrawn or reports that it has the lock.
+   * Asks the process that listens on the socket `name` whether it has locked the data directory.
+   *
+   * If that process is still trying to, the lower socket name has priority. If `name` is lower, the result is
+   * "held". Otherwise this waits until that process either gives up or reports that it has the lock.
    */
   ask(name: string): Promise<ProbeResult> {
     return new Promise((resolveOutcome) => {

@@ -1,12 +1,13 @@
 /**
- * The end mark is a small file next to the log segments that records the last frame known to be completely
- * written. Without it, corruption of the last frame would look like an unfinished write, and acknowledged
- * entries would be silently truncated.
+ * Maintains `end.mark`, a small file that records how far the Raft log is known to be completely written. The
+ * log is a sequence of numbered records, called frames. At startup, a damaged last frame looks like a write
+ * interrupted by a crash. Without this file, it would be discarded even if its entries had been acknowledged.
  *
- * The mark is written when the log is idle, at least once a second under load, and at a clean shutdown. An
- * append never waits for it, so newer frames are unprotected until the next write. The file has two slots, 4
- * KiB apart, which are written alternately so that a torn write leaves the previous mark intact. Slot layout,
- * little-endian:
+ * The file is updated when the log is idle, at least once a second under load, and at a clean shutdown.
+ * Appends do not wait for that, so the newest frames are briefly unprotected.
+ *
+ * The file has two slots, 4 KiB apart. They are written alternately, so that a torn write leaves the other
+ * intact. Slot layout, little-endian:
  *
  *     u32 magic, u32 version, f64 sequence of the last complete frame, u32 CRC-32 of the first 16 bytes
  */
@@ -24,8 +25,8 @@ export const END_MARK_NAME = "end.mark";
 const END_MARK_VERSION = 1;
 
 /**
- * The magic number that starts each of the two records in `end.mark`, the file that says how far the Raft log
- * is completely written.
+ * The magic number of the records in `end.mark`, the file that says how far the Raft log is completely
+ * written.
  */
 const MAGIC_NUMBER = Buffer.from("JNGE", "latin1").readUInt32LE(0);
 const SLOT_BYTES = 20;
@@ -34,8 +35,8 @@ const SLOT_STEP = 4096;
 const FILE_BYTES = 2 * SLOT_STEP;
 
 /**
- * Encodes a record for the `end.mark` file. It states that the Raft log is completely written up to and
- * including the frame numbered `sequence`.
+ * Encodes the content of `end.mark`, the file that says how far the Raft log is completely written.
+ * `sequence` is the sequence number of the log's last complete on-disk record.
  */
 export function encodeEndMark(sequence: number, version: number = END_MARK_VERSION): Buffer {
   const slot = Buffer.alloc(SLOT_BYTES);
@@ -47,9 +48,9 @@ export function encodeEndMark(sequence: number, version: number = END_MARK_VERSI
 }
 
 /**
- * Decodes one record of the `end.mark` file, and returns the number of the Raft log's last completely written
- * frame. Returns 0 if the record is unwritten, torn or corrupt. Throws `log_version` if its format is too
- * new.
+ * Decodes one slot of `end.mark`, the file that says how far the Raft log is completely written. Returns the
+ * sequence number of the log's last complete record, or 0 if the slot is empty or corrupt. Throws
+ * `log_version` if its format is too new.
  */
 export function decodeEndMark(slot: Buffer, path: string): number {
   if (slot.byteLength < SLOT_BYTES || slot.readUInt32LE(0) !== MAGIC_NUMBER) return 0;
@@ -73,8 +74,8 @@ async function readSlots(file: DiskFile, path: string): Promise<readonly [number
 }
 
 /**
- * Returns the sequence number of the Raft log's last completely written frame, as recorded in the `end.mark`
- * file, or 0 if none is recorded. Does not modify the file.
+ * Returns the sequence number of the last Raft log record that is known to be completely written, or 0 if
+ * there is none. It reads that number from the `end.mark` file in `directory`, without modifying the file.
  */
 export async function readEndMark(disk: Disk, directory: string): Promise<number> {
   const path = join(directory, END_MARK_NAME);
@@ -90,8 +91,8 @@ export class EndMark {
   readonly #file: DiskFile;
   #sequence: number;
   /**
-   * Which of the two records in `end.mark` to overwrite next. It is never the newest valid one, so that one
-   * survives a torn write.
+   * Which of the two slots in the `end.mark` file to write next. Writes alternate between them, so that a
+   * crash during a write leaves the previous value intact in the other slot.
    */
   #slot: 0 | 1;
   #turn: Promise<void> = Promise.resolve();
@@ -128,8 +129,8 @@ export class EndMark {
   }
 
   /**
-   * Records that all log frames up to and including `sequence` are on disk. Resolves once the record is
-   * durable.
+   * Saves in the `end.mark` file that the Raft log is completely written up to and including its record
+   * number `sequence`. Resolves once that update is on disk.
    */
   write(sequence: number): Promise<void> {
     const done = this.#turn.then(async () => {

@@ -43,7 +43,10 @@ export class EntryIndex {
     this.#next = first;
   }
 
-  /** The log index of the first indexed entry. It equals `next` if there are no entries. */
+  /**
+   * The Raft log index of the oldest entry whose disk location this object tracks. It equals `next` if there
+   * are no entries.
+   */
   get first(): LogIndex {
     return this.#first;
   }
@@ -105,7 +108,10 @@ export class EntryIndex {
     return this.#read(index, (chunk, nth) => chunk.segments[nth]);
   }
 
-  /** Returns the byte offset, within its segment file, of the frame that contains entry `index`. */
+  /**
+   * Returns where to find the log entry `index` in its log file: the byte offset of the record that contains
+   * it.
+   */
   offset(index: LogIndex): number {
     return this.#read(index, (chunk, nth) => chunk.offsets[nth]) * OFFSET_UNIT;
   }

@@ -1,7 +1,7 @@
 /**
- * Reads old log entries from the segment files: synchronously for this node's replay, and asynchronously for
- * a lagging member. Whole frames are read and both checksums verified, so that corruption that occurred after
- * startup is detected instead of being sent to a follower.
+ * Reads Raft log entries that are no longer in memory from the log's files. Reads are synchronous when this
+ * node replays its own log, and asynchronous when it serves a lagging follower. Every read verifies the
+ * checksums, so that data corrupted since startup is never sent to a follower.
  */
 import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
@@ -27,8 +27,9 @@ export class ByteBudget {
   }
 
   /**
-   * Counts a log entry of size `bytes` against the size limit of one read. Returns false, and counts nothing,
-   * if it would exceed the limit. The first entry always fits.
+   * Deducts a log entry's size, `bytes`, from the bytes that the current read may still return. Returns
+   * false, without deducting, if too few remain. The first entry is always allowed, so that even an oversized
+   * entry can be read.
    */
   take(bytes: number): boolean {
     if (!this.#empty && bytes > this.#left) return false;
@@ -39,9 +40,9 @@ export class ByteBudget {
 }
 
 /**
- * Reads the Raft log entries in [`lo`, `hi`) from disk and appends them to `out`. Returns false if it stopped
- * early at the size limit `budget`. The payloads stay valid, because their buffers are not reused. Throws
- * `log_corrupt`.
+ * Reads the Raft log entries in `range` (`hi` is exclusive) from disk, and appends them to `out`. Returns
+ * false if it stopped early because they exceeded the size limit `budget`. The caller may keep the entries
+ * without copying their payloads. Throws `log_corrupt`.
  */
 export function readEntries(
   index: EntryIndex,
@@ -78,8 +79,9 @@ export function openSegment(segments: readonly SegmentFile[], number: number): S
 }
 
 /**
- * Asynchronously reads about `bytes` of Raft log entries from the file `segment`, starting at index `lo`. It
- * may read more, because it never splits an on-disk record. Rejects with `log_corrupt`.
+ * Asynchronously reads Raft log entries from the log file `segment`, starting at index `lo`. `bytes` is an
+ * approximate size limit: entries are stored in batches, and the last batch is always read whole. Rejects
+ * with `log_corrupt` if the file is damaged.
  */
 export async function loadEntries(
   index: EntryIndex,
@@ -129,9 +131,9 @@ function recordAt(reader: FrameReader, segment: SegmentFile, offset: number): Re
 }
 
 /**
- * Returns the first log index after `from` that is not stored in the same on-disk `record`, or `hi` if that
- * is lower. The record's own entry count is not enough, because Raft may since have overwritten its last
- * entries.
+ * Returns the log index (exclusive, at most `hi`) at which to stop reading entries from `record`, the on-disk
+ * batch that contains entry `from`. That can be before the end of the batch, because a new leader may have
+ * replaced its last entries with ones stored elsewhere.
  */
 function endOfFrame(index: EntryIndex, record: RecordView, from: LogIndex, hi: LogIndex): LogIndex {
   const limit = Math.min(hi, record.firstIndex + record.count);

@@ -1,7 +1,7 @@
 /**
- * Stores snapshots on disk, one per directory. A snapshot is written to a `tmp-*` directory, where its files
- * are synced and listed in a manifest. The directory is then renamed to `snapshot-*`, and the parent is
- * synced. The highest number is the newest snapshot, and older ones are deleted once it is durable.
+ * Stores Raft snapshots on disk, one per directory. A snapshot's files and a manifest that lists them are
+ * first written and synced in a `tmp-*` directory. That is then durably renamed to `snapshot-N`, where N
+ * increases with each snapshot. Only then are older snapshots deleted.
  */
 import { basename, join } from "node:path";
 import { crc32 } from "node:zlib";
@@ -89,8 +89,9 @@ export class FileSnapshotStore implements SnapshotStore {
           this.#onDamaged();
           return null;
         });
-      // Sync before deleting older snapshots. A snapshot renamed just before a crash may be visible but not
-      // yet durable.
+      // Make the newest snapshot durable before deleting older ones. The previous process may have crashed
+      // after renaming it into place but before syncing. A power failure could then undo the rename and leave
+      // no snapshot.
       await this.#disk.syncDirectory(this.#dir);
       for (const name of names) {
         if (TEMPORARY.test(name)) await this.#remove(name);
@@ -182,8 +183,8 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   /**
-   * Completes the snapshot in the temporary directory `aside`. Writes the manifest that lists its files, then
-   * durably renames the directory, which makes it the newest snapshot.
+   * Turns the temporary directory named `aside` into the newest snapshot. It writes `manifest`, the list of
+   * the snapshot's files, and then durably renames the directory to its final name.
    */
   async #finish(aside: string, manifest: SnapshotManifest): Promise<FileSnapshot> {
     const name = directoryName(this.#serial);
@@ -254,8 +255,9 @@ class FileSnapshot implements SnapshotSource {
   async linkTo(name: string, path: string): Promise<boolean> {
     const known = this.files.find((file) => file.name === name);
     assertInvariant(known !== undefined, `the snapshot has no file ${name}`);
-    // A snapshot's file may be a hard link to a file that is still being appended to. If it has grown since
-    // the snapshot was taken, a new link would include the extra data, so refuse.
+    // Do not hard-link a file that is now larger than the snapshot recorded, because the link would expose
+    // data from after the snapshot. This happens when the snapshot shares the file with the running node,
+    // which keeps appending to it.
     if ((await this.#with(known, (file) => file.size())) !== known.bytes) return false;
     try {
       return await tryLink(this.#disk, join(this.directory, name), path);
@@ -363,9 +365,10 @@ async function checksumOf(
 }
 
 /**
- * Writes the files of one snapshot to a temporary directory, and computes their checksums 1 MiB at a time. An
- * append-only file may be hard-linked into the previous snapshot too. Its old checksum is then reused, so
- * that only the newly appended bytes are read.
+ * Writes the files of one snapshot to a temporary directory, and computes their checksums 1 MiB at a time.
+ *
+ * Successive snapshots share append-only files through hard links. For such a file, the checksum continues
+ * from the previous snapshot's value, so only the bytes appended since then are read.
  */
 class SnapshotWriter implements SnapshotSink {
   readonly #disk: Disk;
@@ -483,9 +486,9 @@ class SnapshotWriter implements SnapshotSink {
   }
 
   /**
-   * Returns the size and checksum that the file at `path` had in the previous snapshot, or `undefined` if it
-   * was not part of it. Hard-linked files only grow, so only the bytes beyond that size still need
-   * checksumming.
+   * If the file at `path` is also hard-linked into the previous snapshot, returns the size and checksum that
+   * it had there. Otherwise returns `undefined`. Such files are append-only, so the caller only needs to
+   * checksum the bytes added since.
    */
   async #knownPart(name: string, path: string, bytes: number): Promise<SnapshotFile | undefined> {
     const known = this.#previous?.files.find((file) => file.name === name);

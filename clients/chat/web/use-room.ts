@@ -22,7 +22,10 @@ export interface Room {
   readonly words: readonly ChatMessage[];
   /** The names of the users in the room. Empty if the current user has no permission to read the list. */
   readonly here: readonly string[];
-  /** The connection status or error to display, or `null` while the stream is open. */
+  /**
+   * The text to show while the chat room is not connected, such as "reconnecting" or an error message. It is
+   * `null` while the room is connected.
+   */
   readonly trouble: string | null;
   readonly say: (text: string) => Promise<unknown>;
 }
@@ -87,8 +90,8 @@ async function trackPresence(room: string, name: string, people: People, signal:
       for await (const list of jangada.presences(hereTopic(room, "+"), { ...own, signal })) {
         people.keep(new Set(list.map(nameOf)));
         for (const one of list) {
-          // Each list of online users repeats the unchanged entries. Skip those, because handling an entry
-          // again would restart the timer that removes its user from the room.
+          // Handle each user's "I am here" announcement only once, although every update of the list repeats
+          // it. An announcement can have an expiry timer, which handling it again would restart.
           if (!heard.has(one)) people.hear(nameOf(one), one.info || "here");
           heard.add(one);
         }

@@ -151,8 +151,8 @@ function columnsOf(
   nodes: NodeStatistics,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
-  // Formats a number of log entries for a member's row, or shows a dash if the member's match index is
-  // unknown. Even the leader does not know it for a member that has been down since the election.
+  // Formats a table cell that is derived from a member's Raft match index. Shows a dash if that index is
+  // unknown: either the status did not come from the leader, or the member has been down since the election.
   const known = ({ alive, matchIndex }: Member, entries: number): string =>
     knowsAll && (alive || matchIndex !== 0) ? formatNumber(entries) : "-";
   return [

@@ -12,8 +12,9 @@ export interface CommandLine {
 }
 
 /**
- * The node's MQTT ports and advertised address, from `GET /node`. If `mqttsPort` is set, `mqttPort` listens
- * only on loopback, and `mqttAdvertise` is a TLS address.
+ * Where MQTT clients can connect to the node, as reported by `GET /node`. If the node has a TLS port
+ * (`mqttsPort`), its plain port (`mqttPort`) accepts only local connections. The advertised address
+ * (`mqttAdvertise`) then requires TLS.
  */
 export type MqttEndpoint = Pick<Node, "mqttPort" | "mqttsPort" | "mqttAdvertise">;
 

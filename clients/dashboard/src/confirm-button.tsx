@@ -7,8 +7,8 @@ import { Prose } from "./prose.js";
 interface ConfirmButtonProps {
   readonly label: string;
   /**
-   * The labels of the confirm button (`confirmLabel`) and the dismiss button (`dismissLabel`). Override them
-   * if the action itself is called "Cancel".
+   * The text of the dialog's confirm button. Set this and `dismissLabel` for an action named "Cancel",
+   * because both of the dialog's buttons would otherwise say "Cancel".
    */
   readonly confirmLabel?: string;
   readonly dismissLabel?: string;

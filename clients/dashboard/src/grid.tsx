@@ -18,8 +18,9 @@ export interface Column<Row> {
 }
 
 /**
- * How a table is sorted. `by` is the current sort key. Column headings are links that open the dashboard page
- * `view` with another key. The node does the sorting, because the browser has only the first rows.
+ * A table's current sort key (`by`), and the dashboard page that shows the table (`view`). Clicking a column
+ * heading opens that page with a new sort key. The server sorts the rows, because the browser has not loaded
+ * all of them.
  */
 interface Sorting {
   readonly by: string;
@@ -42,9 +43,9 @@ export function columnsFor<Row>(mayAct: boolean, columns: readonly Column<Row>[]
 }
 
 /**
- * Returns whether `frame` is too narrow for its table. A media query cannot decide this, because the table's
- * width depends on its content. Uses the largest width seen so far, so that the layout does not flip as
- * values change.
+ * Returns whether the container element `frame` is too narrow for the table inside it. It measures the table,
+ * because a CSS media query cannot know how wide the content is. The widest measurement so far is used, so
+ * that the result does not flip back and forth as cell values change.
  */
 function useIsTooNarrow(frame: RefObject<HTMLElement | null>): boolean {
   const [isTooNarrow, setIsTooNarrow] = useState(false);

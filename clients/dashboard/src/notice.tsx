@@ -21,8 +21,8 @@ export const useRunAction = (): RunAction => useContext(RunActionContext);
 
 interface NoticeProps {
   /**
-   * The name of the logged-in user. When this user is logged out, the result of their last action is removed
-   * from the page.
+   * The name of the logged-in user. The status line is cleared when this user logs out, so that the next user
+   * does not see the previous user's message.
    */
   readonly user: string | null | undefined;
   readonly children: ComponentChildren;

@@ -24,8 +24,9 @@ export interface ChartSpec {
 }
 
 /**
- * Matches the options at the end of a chart encoded as `topic#field#?kind=…&unit=…`. A JSON key that contains
- * `#?` cannot match by accident, because the field part writes such a key as `["key"]`.
+ * Matches the `#?kind=…&unit=…` suffix of the string that describes a chart, `topic#field#?kind=…&unit=…`. A
+ * field name that contains `#?` is written as `["name"]`. It never matches, because the pattern allows no
+ * quotes or brackets.
  */
 const OPTIONS = /#\?([\w%&=+.*-]*)$/;
 

@@ -29,8 +29,8 @@ export function defaultRange(messages: number): Range {
 }
 
 /**
- * The default time range for a chart of a topic filter. It is fixed, because the number of matching messages
- * is unknown.
+ * The default time range for a chart of a topic filter. For a single topic, the default depends on how many
+ * messages the topic has. That count is not known for a filter, so a constant is used.
  */
 export const FILTER_DEFAULT_RANGE: Range = "24h";
 
@@ -92,8 +92,9 @@ const SPAN_MS_MIN = 10 * SECOND;
 export const shorter = (one: Range, other: Range): Range => (RANGES[other].ms < RANGES[one].ms ? other : one);
 
 /**
- * Computes the time axis shared by all charts. Its end advances in steps of about one pixel, because every
- * change redraws all charts.
+ * Computes the time axis shared by all charts on the screen. The axis ends at the current time, rounded up to
+ * about one pixel's worth of time. Without the rounding, the charts would be redrawn for shifts too small to
+ * see.
  */
 export function sharedTimeAxis(
   chosen: Range | undefined,

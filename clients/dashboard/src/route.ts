@@ -36,8 +36,9 @@ export interface Route {
   /** The payload field that the topic's chart plots. */
   readonly field: string;
   /**
-   * The options of the topic's chart. `kind` is "reading", "counter" or "state". `unit` is shown after each
-   * value. `lines` is a topic filter, for which the chart draws one line per matching topic.
+   * The kind of value that the selected topic's chart plots: "reading", "counter" or "state". The next two
+   * fields also configure that chart. `unit` is shown after each value, and `lines` is a topic filter that
+   * gives one line per matching topic.
    */
   readonly kind: string;
   readonly unit: string;

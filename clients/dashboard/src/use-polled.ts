@@ -25,9 +25,11 @@ export async function untilVisible(signal: AbortSignal): Promise<void> {
 }
 
 /**
- * Calls `load` repeatedly, waiting `everyMs` after each result. A poll that is due while the browser tab is
- * hidden runs as soon as it is visible again. `load` must be stable across renders, and its signal aborts
- * when the result is no longer needed.
+ * A hook that polls by calling `load`, and waits `everyMs` after each result. Polling pauses while the
+ * browser tab is hidden.
+ *
+ * Memoize `load`, because a new function restarts the polling. The signal passed to `load` is aborted when
+ * its result is no longer needed.
  */
 export function usePolled<Result>(
   load: (left: AbortSignal) => Promise<Result>,
@@ -48,8 +50,8 @@ export function usePolled<Result>(
         setResult(() => now);
         setFailure(null);
       } catch (error) {
-        // Do not show `login_required` as an error. Either the login form is about to appear, or the user has
-        // changed their own password and is about to get a new cookie.
+        // Hide a `login_required` error, because the page is about to show the login form instead. The error
+        // also occurs briefly after users change their own password, until the new session cookie arrives.
         const isLoggedOut = error instanceof JangadaError && error.code === "login_required";
         if (!over.signal.aborted && !isLoggedOut) setFailure(messageOf(error));
       }

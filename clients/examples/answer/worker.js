@@ -29,8 +29,9 @@ and goes on with the next word. The last message is marked as the end, and there
 async function write(job) {
   const { topic, question } = JSON.parse(job.text());
   console.log(`Worker ${process.pid} begins attempt ${job.attempt}`);
-  // This job may be a retry, so publish "start" to make the web page clear any partial answer. A worker from
-  // an earlier attempt cannot add to that answer, because `job.publish` requires the job's current lease.
+  // If this job is a retry, the page may be showing a partial answer, so publish "start" to make it clear
+  // that. The previous attempt's worker can publish no more words, because `job.publish` fails once a worker
+  // has lost the job's lease.
   await job.publish(topic, job.attempt, { event: "start" });
   for await (const word of model(question, job.signal)) await job.publish(topic, word);
   // Publish the end marker and acknowledge the job in one transaction, so that a completed answer is never

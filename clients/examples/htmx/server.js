@@ -8,8 +8,8 @@ import { file, jangada, jangadaUrl, serve } from "../back-end.js";
 const STREAM = `${jangadaUrl}/stream?topic=board/questions&topic=board/news&event=name&format=raw&last=20`;
 
 /**
- * Escapes text for HTML. htmx inserts each message into the page as HTML, so user input must be escaped, and
- * only the back end may publish to the topics.
+ * Escapes user input for HTML, because htmx inserts each published message into the page as raw HTML. For the
+ * same reason, users must not be allowed to publish to these topics directly.
  * @param {string} text
  */
 const escaped = (text) => text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);

@@ -1,14 +1,15 @@
 /**
- * The back end of the example with private notifications and presence. Only the back end has a Jangada
- * account. It gives each of its own users a ticket, which is a signed URL for one stream.
+ * The back end of an example app that sends private notifications and shows who is online. The app's users
+ * have no Jangada accounts. Instead, the back end gives each a ticket: a signed URL that lets them subscribe
+ * to certain topics.
  */
 import { randomUUID } from "node:crypto";
 import { topic } from "jangada";
 import { file, jangada, serve } from "../back-end.js";
 
 /**
- * The display names by user id. The ids become topic levels, so the `topic` template tag rejects any id that
- * contains `/`, `+` or `#`.
+ * Maps each user id to a display name. The ids are used in topic names, so they must not contain `/`, `+` or
+ * `#`.
  */
 const NAMES = new Map([
   ["ana", "Ana"],

@@ -46,7 +46,8 @@ async function follow(user) {
     onConnection: ({ state }) => tell(state === "open" ? `You are ${user}.` : "Reconnecting…"),
   });
   for await (const message of messages) {
-    // Every topic ends in CUSTOMER/ROOM/KIND. So does an alarm's, which ends with the topic that it monitors.
+    // The last three topic levels are CUSTOMER/ROOM/KIND, as in `customers/bakery/shop/reading`. This also
+    // holds for alarms, whose topic is `$alarms/offline/` followed by a thermostat's topic.
     const [customer, room = "", kind = ""] = message.topic.split("/").slice(-3);
     const path = `customers/${customer}/${room}`;
     const show = cards.get(path) ?? addCard(path, room);

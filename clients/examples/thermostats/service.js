@@ -46,7 +46,8 @@ async function writeReports(jangada, job) {
     const { points } = await jangada.series(topic, { field: "celsius", since: "24h", step: "1h" });
     const min = Math.min(...points.map((hour) => hour.min));
     const max = Math.max(...points.map((hour) => hour.max));
-    // If the thermostat sent no readings all day, publish an empty payload to clear its outdated report.
+    // Publish the day's temperature range as a retained message. If the thermostat sent no readings, publish
+    // an empty payload instead, which deletes the previous day's range.
     await job.publish(topicOf(thermostatOf(topic), "report"), points.length > 0 ? { min, max } : "", {
       retain: true,
     });

@@ -54,8 +54,8 @@ serve({
   "GET /": file(new URL("index.html", import.meta.url)),
   "GET /page.js": file(new URL("page.js", import.meta.url)),
   "GET /page.css": file(new URL("page.css", import.meta.url)),
-  // Give the broker the same host name as the page, because browsers send the session cookie only within one
-  // site.
+  // Tells the page the broker's URL. It uses `localhost`, like the page itself, because the browser would not
+  // send the session cookie to a different site.
   "GET /broker": () => new Response(`http://localhost:${new URL(broker.url).port}`),
   "GET /eventsource-parser.js": file(import.meta.resolve("eventsource-parser")),
   ...Object.fromEntries(modules.map((name) => [`GET /jangada/${name}`, file(new URL(name, client))])),

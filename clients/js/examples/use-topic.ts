@@ -22,7 +22,8 @@ export function useTopic(filter: string, { from = "earliest", keep = 100 } = {})
       for await (const message of jangada.subscribe(filter, { from, signal: ending.signal, onConnection })) {
         change(({ messages }) => ({ messages: [...messages, message].slice(-keep) }));
       }
-      // Without an abort, a subscription ends only when its topic is deleted.
+      // The subscription has ended without an error. Unless this hook aborted it, that means its topic was
+      // deleted.
       change(() => ({ isOpen: false, failure: new Error("the topic was deleted") }));
     };
     change(() => ({ messages: [], isOpen: false, failure: null }));

@@ -14,15 +14,18 @@ export function addressAt(node: URL, path: string, query: Query = {}): URL {
     if (given === undefined || given === false) continue;
     for (const value of [given].flat()) url.searchParams.append(name, String(value));
   }
-  // Encode spaces as "%20", because a "+" that fills a whole topic level could be mistaken for a wildcard.
+  // `URLSearchParams` encodes a space as "+", which the node could mistake for the MQTT wildcard. Use "%20"
+  // instead.
   url.search = url.search.replaceAll("+", "%20");
   return url;
 }
 
 /**
- * Returns a topic's URL path, `topics/NAME`, plus the suffix `rest`, such as "/messages". A name with slashes
- * is also sent as `?topic=NAME`, because many proxies decode the path and merge its slashes. Throws
- * `invalid_request` if the name is empty.
+ * Returns the URL path `topics/NAME` followed by `rest`, such as "/messages". Throws `invalid_request` if the
+ * name is empty.
+ *
+ * A name with slashes is repeated in the query as `?topic=NAME`. Many proxies would alter such a name in the
+ * path, for example from `a//b` to `a/b`.
  */
 export function topicPath(topic: string, rest = ""): string {
   // Also reject a missing name, which in plain JavaScript would become the topic "undefined".
@@ -40,8 +43,8 @@ export function topicPath(topic: string, rest = ""): string {
 export const ESCAPED_SLASH_ERRORS = /^(?:http_40[034]|not_found)$/;
 
 /**
- * Rewrites a topic path so that the topic name appears only in the query. This is the fallback for proxies
- * that reject escaped slashes.
+ * Removes the topic name from a URL path, for proxies that reject `%2F` there. For example,
+ * `topics/a%2Fb/messages?topic=a%2Fb` becomes `topic/messages?topic=a%2Fb`.
  */
 export function withoutSlashes(path: string): string {
   return path.replace(/^topics\/[^/?]*%2F[^/?]*/, "topic");

@@ -37,8 +37,8 @@ export interface AlarmMessage {
   readonly topic: string;
   readonly value: number | string | null;
   /**
-   * The time at which the silence or condition began (for a raised alarm) or ended (for a cleared one), in
-   * Unix milliseconds.
+   * When the cause of the alarm, such as a missing message or a high value, began, in Unix milliseconds. For
+   * a cleared alarm, it is when that cause ended.
    */
   readonly since: number;
 }

@@ -16,8 +16,8 @@ export interface FailoverOptions {
   readonly signal?: AbortSignal | undefined;
   readonly pauseMsMax?: number;
   /**
-   * Called when a request fails with a retryable error. If it returns true, the error is thrown instead of
-   * retried.
+   * Lets the caller stop the retries of a request. Return true to throw `failure`, even though such an error
+   * is normally retried.
    */
   readonly isFinal?: (failure: JangadaError) => boolean;
   /** An additional error code to treat as retryable for this request. */
@@ -56,8 +56,8 @@ export function withFailover<Result>(
     return attemptAt(node);
   };
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
-    // Ignore one node's Retry-After header while there are other nodes left to try. Always obey it if the
-    // user has exceeded their own rate limit or quota.
+    // Decide whether to obey the Retry-After header. It normally concerns only the node that sent it, so obey
+    // it only once all nodes have been tried. Always obey it if the user has exceeded a rate limit or quota.
     const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
     const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
     const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);
@@ -70,8 +70,10 @@ export function withFailover<Result>(
 }
 
 /**
- * Sends a request to one node, and returns the parsed JSON response. If a proxy may have rejected an escaped
- * slash in the path, retries once with the topic in the query.
+ * Sends a request to one node, and returns the parsed JSON response.
+ *
+ * Some proxies reject a URL path in which a topic name contains `%2F`. If the error looks like that, the
+ * request is retried once with the topic name only in the query string.
  */
 export async function askAt(node: URL, request: Request): Promise<unknown> {
   try {

@@ -195,8 +195,9 @@ export class Jangada {
   }
 
   /**
-   * Removes the session cookie, which closes the subscriptions that depend on it in all tabs. Throws if a
-   * host is unreachable, in which case that host's cookie remains.
+   * Logs the browser out by removing the session cookie. Subscriptions that needed the login are closed in
+   * all tabs. Each node's host name has its own cookie. If a host cannot be reached, its cookie remains and
+   * the call throws.
    */
   logOut(options: Cancellable = {}): Promise<void> {
     return this.#change("logOut", options, CANCELLABLE, ({ signal }) =>
@@ -387,8 +388,9 @@ export class Jangada {
    * on a non-retryable error.
    */
   presences(filters: Subscribed, options: PresencesOptions = {}): PendingSubscription<readonly Presence[]> {
-    // Awaiting the subscription must advance its generator twice. The first step yields the initial list of
-    // who is online. Only the second opens the connection that announces this client as online.
+    // `await presences()` must not resolve until this client is shown as online. That takes two `next()`
+    // calls on the generator. The first only reads who is online, and the second opens the connection that
+    // announces this client.
     const steps = 2;
     return subscription(
       (own) => this.#presences(filters, { ...options, ...own }),
@@ -629,8 +631,8 @@ export class Jangada {
   }
 
   /**
-   * Replies to a request that was received as a message or a job. Throws `JangadaError`, for example with the
-   * code `reply_topic_refused`.
+   * Publishes `payload` as the reply to `request`, a message or job that names a response topic. Throws
+   * `JangadaError`, for example with the code `reply_topic_refused` if replying on that topic is not allowed.
    */
   reply<Of extends Schema | undefined = undefined>(
     request: TopicMessage,
@@ -679,9 +681,9 @@ export class Jangada {
   }
 
   /**
-   * Throws `unsupported` if a publish uses the `event` or `end` option and the cluster is so old that it
-   * would ignore them. The test is whether the cluster supports delayed messages, which arrived in the same
-   * release.
+   * Throws `unsupported` if a publish uses the `event` or `end` option on a cluster so old that it would
+   * ignore them. Those options were released together with delayed messages, so this reuses the check for
+   * delayed message support.
    */
   async #checkEventSupport(topic: string, { event, end, signal, timeoutMs }: BatchOptions): Promise<void> {
     if (this.#supportsDelays || (event === undefined && end !== true)) return;
@@ -697,8 +699,8 @@ export class Jangada {
     this.#run(request, (own) => ask(this.#nodes, { credentials: this.#credentials, ...own }, timeoutMs));
 
   /**
-   * Runs `call` as in-flight work of this client. `close` waits for it, and aborts it through the signal in
-   * its options if the wait times out.
+   * Runs `call` and tracks it, so that the client's `close()` waits for it to finish. `call` receives a copy
+   * of `options`, whose `signal` is also aborted if `close()` gives up waiting.
    */
   #run<Options extends Cancellable, Result>(
     options: Options,
@@ -708,8 +710,9 @@ export class Jangada {
   }
 
   /**
-   * Runs `call`, the body of a client method that changes data, as an operation that `close` waits for. First
-   * checks `options` against the types in `declared`. `name` is the method's name, for error messages.
+   * Implements the common steps of the client methods that change data. It validates `options` against the
+   * types in `declared`, then runs `call` and makes the client's `close()` wait for it. `name` is the
+   * method's name, for error messages.
    */
   async #change<Options extends Cancellable, Result>(
     name: string,

@@ -7,7 +7,7 @@ export class Condition {
     for (const wake of this.#waiting) wake();
   }
 
-  /** Resolves at the next `notify`, or when `signal` is aborted. */
+  /** Waits until `notify()` is next called on this condition variable, or until `signal` is aborted. */
   wait(signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {

@@ -154,8 +154,8 @@ export class Job extends TopicMessage {
   async retry(options: RetryOptions = {}): Promise<boolean> {
     checkOptions("job.retry", options, { afterSeconds: "any", reason: "any" });
     const { afterSeconds, reason } = options;
-    // Validate the delay here, because a node would reject the whole batch, including other jobs'
-    // acknowledgements.
+    // Validate `afterSeconds` before sending it. Acknowledgements of several jobs are sent in one request,
+    // and one invalid value would make the node reject them all.
     if (afterSeconds !== undefined && !(afterSeconds >= 0 && afterSeconds <= AFTER_SECONDS_MAX))
       refuse(`afterSeconds is a number from 0 to ${AFTER_SECONDS_MAX}`);
     const seconds = afterSeconds === undefined ? undefined : Number(afterSeconds);
@@ -174,8 +174,8 @@ function textOf(reason: unknown): string | undefined {
 }
 
 /**
- * One `PullCoordinator` for each client and consumer name. It pauses the client's other `consume` loops while
- * a job suspected of crashing workers runs. A client is identified by its `Nodes` object.
+ * Lets a client's `consume` loops for the same consumer share one `PullCoordinator`, which pauses them when a
+ * job must run alone. The outer key is the client's `Nodes` object, and the inner key is the consumer's name.
  */
 const COORDINATORS = new WeakMap<Nodes, Map<string, PullCoordinator>>();
 
@@ -200,9 +200,9 @@ export function consume(
   options: ConsumeOptions & AnySchema & InvalidOptions,
 ): AsyncGenerator<Job, void, void> {
   const all = jobs(worker, name, options, worker.lifetime.isClosing);
-  // Let only the loss of a job's lease (`job.signal`) abort the schema validation of its payload. The
-  // caller's `options.signal` must take effect between jobs, because an interrupted validation would abandon
-  // the job.
+  // Abort the validation of a job's payload only if the job's lease is lost (`job.signal`). If the caller's
+  // `options.signal` could abort it, stopping the loop would leave that job neither processed nor
+  // acknowledged.
   const checking = { ...options, signalOf: (job: Job) => job.signal };
   // Dead-letter a job whose payload is invalid, because it would fail again. Retry if the validator itself
   // failed, because it may work next time.

@@ -21,7 +21,10 @@ export interface ConsumerChange extends Optional<Omit<Wire.ConsumerChange, "ownR
 
 type Retries = "maxAttempts" | "backoffSeconds";
 type Common = "filters" | "from" | "to" | "as" | "body" | "order" | "maxOpen" | "ackWaitSeconds" | Retries;
-/** The settings that only some consumers have. */
+/**
+ * The names of the settings that do not apply to every kind of consumer, and so may be missing from a
+ * response.
+ */
 type Extra = Exclude<keyof ConsumerSettings, Common>;
 
 export interface Consumer extends Omit<Wire.Consumer, Extra>, Pick<ConsumerChange, Extra> {}

@@ -66,8 +66,9 @@ export class Consumers {
   ): Promise<string> {
     checkOptions("consumers.rotateSecret", options, { ...CANCELLABLE, graceSeconds: "a number" });
     const { graceSeconds, signal } = options;
-    // Do not retry if the rotation may have succeeded. A second rotation would invalidate the secret that the
-    // receiver still uses.
+    // Do not retry if the first request may already have replaced the webhook's signing secret. Only one old
+    // secret stays valid, so replacing it twice would invalidate the one that the webhook's receiver still
+    // uses.
     const isFinal = ({ mayBeDone }: JangadaError): boolean => mayBeDone;
     const request = { path: consumerPath(name, "/rotate"), ...json({ graceSeconds }), signal, isFinal };
     const response = await this.#send({ method: "POST", ...request });
@@ -136,8 +137,9 @@ export class Consumers {
 }
 
 /**
- * Returns the URL path of a job. Rejects an empty id, `.` and `..`: URL resolution would remove `..`, and the
- * request would then affect all jobs.
+ * Returns the URL path `consumers/NAME/jobs/ID`, followed by `rest`. Rejects the ids "", "." and "..", which
+ * would address a different route. For example, `jobs/../discard` resolves to `discard`, which discards all
+ * dead letters.
  */
 function jobPath(name: string, id: string, rest = ""): string {
   if (typeof id !== "string" || /^\.{0,2}$/.test(id))

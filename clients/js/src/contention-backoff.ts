@@ -1,33 +1,37 @@
 /**
- * Backoff for compare-and-swap updates of a contended topic. Before each attempt, a writer waits for a random
- * time within a backoff window. The window is kept per topic and across calls. If only failed attempts backed
- * off, the last successful writer would start its next update immediately and starve the others.
+ * Random backoff for clients whose compare-and-swap updates of the same topic keep conflicting.
+ *
+ * After recent conflicts on a topic, a client waits before every attempt, even the first of a new update. If
+ * it waited only before retries, the client that just succeeded would start again at once and starve the
+ * others.
  */
 import { pause } from "./retry.js";
 
 const WINDOW_MS_MIN = 20;
 const WINDOW_MS_MAX = 10_000;
 /**
- * The maximum backoff delay of compare-and-swap updates is multiplied by 1.25 after a conflict, and by 0.9
- * after a success. With these factors, it settles where about one attempt in three conflicts.
+ * The factor by which the maximum backoff delay grows when a compare-and-swap conflicts. Each success
+ * multiplies the delay by 0.9. Growth and shrinkage balance when about one attempt in three conflicts.
  */
 const AFTER_LOSS = 1.25;
 const AFTER_WIN = 0.9;
 /**
- * The maximum backoff delay of compare-and-swap updates halves in this time. It shrinks most for the client
- * that waits longest, so competing clients converge on similar delays.
+ * The half-life of a client's maximum backoff delay between compare-and-swap attempts. A client that waits
+ * longer has its delay decay more, which evens out the delays of competing clients.
  */
 const HALF_LIFE_MS = 3_000;
 /**
- * Makes a client that wins a contended compare-and-swap leave time for other writers. Its next random backoff
- * ranges up to at least 4 times the duration of the winning attempt, so it averages twice that duration.
+ * After a compare-and-swap succeeds on a contended topic, the maximum backoff delay is at least this multiple
+ * of that attempt's duration. The winner then pauses for two such durations on average, which gives other
+ * writers time to succeed.
  */
 const TRIES_IN_WINDOW_MIN = 4;
 /** How long a topic's backoff state is kept after its last conflict. */
 const MEMORY_MS = 5_000;
 /**
- * A client runs its `update` calls for a topic one at a time, but starts the next anyway after this long.
- * Otherwise a callback that hangs, or awaits another update of the same topic, would block them all.
+ * How long an `update` call may keep the same client's next update of that topic waiting. Without a limit, an
+ * update whose callback hangs would block all later ones. So would a callback that awaits another update of
+ * the same topic.
  */
 const TURN_MS_MAX = 1_000;
 
@@ -73,9 +77,9 @@ export class ContentionBackoff {
   }
 
   /**
-   * Returns a random delay in milliseconds before the next compare-and-swap attempt on `topic`. `losses`
-   * counts this update's conflicts so far. More conflicts give a shorter delay, which favours updates that
-   * keep losing.
+   * Returns a random delay in milliseconds before the next compare-and-swap attempt on `topic`. `losses` is
+   * how often this update has already conflicted. Unlike ordinary backoff, the delay is divided by
+   * `1 + losses`, so that an update that keeps losing gets ahead of newer ones.
    */
   waitMs(topic: string, losses: number): number {
     for (const [name, { lostAtMs }] of this.#topics) {

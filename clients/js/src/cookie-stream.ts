@@ -1,7 +1,9 @@
 /**
- * A browser subscription that authenticates with the session cookie, which can change at any time. Tabs share
- * a stream only if they have the same identity, which is checked before each connection. When the identity
- * changes, the subscription resumes from its cursor with the new user's permissions.
+ * Runs a browser subscription that authenticates with the session cookie. A login or logout can change the
+ * user at any time. The subscription then resumes from its last event id, with the new user's permissions.
+ *
+ * Tabs may share a connection only if they have the same user and permissions, so these are checked before
+ * connecting.
  */
 import { isRetryable } from "./errors.js";
 import { type ConnectionState, follow } from "./follow.js";
@@ -15,8 +17,9 @@ import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-ite
 import { streamName, type Tabs } from "./tabs.js";
 
 /**
- * The maximum random delay before resubscribing after the logged-in user or their permissions have changed.
- * Nodes behind a load balancer may briefly disagree about such a change.
+ * The maximum random delay before resubscribing when a node reports a different logged-in user or different
+ * permissions. Nodes behind a load balancer may briefly disagree about these. Without a delay, the
+ * subscription would then restart in a tight loop.
  */
 const RESTART_MS_MAX = 1_000;
 
@@ -76,8 +79,9 @@ async function* followUnderOneIdentity(
 ): AsyncGenerator<StreamItem, void, void> {
   const { nodes, tabs, onConnection } = stream;
   if (tabs === undefined) return yield* follow(nodes, stream, start, onConnection);
-  // Ask the node who is logged in, because browser tabs share a stream only if their user is the same. If
-  // that fails, use an unshared stream. The node may be down, or a proxy may forward only stream requests.
+  // Ask the node who is logged in, because only tabs with the same user may share a connection. This request
+  // can fail, for example if the node is down or a proxy blocks the route. This tab then uses its own
+  // connection.
   const identity = await fetchIdentityKey(nodes.current, stream).catch(() => undefined);
   const readFrom: ReadFrom = (cursor, signal, onState, retained = false) => {
     const request = { ...stream, signal, retained };

@@ -42,7 +42,10 @@ export interface Credentials {
   readonly withCredentials?: boolean | undefined;
   /** A custom function for sending requests. Defaults to the global `fetch`. */
   readonly fetch?: Fetch | undefined;
-  /** Whether `token` is a stream ticket, which is sent as a query parameter instead of a header. */
+  /**
+   * Whether `token` is the secret from a signed subscription URL (a ticket). If so, it is sent in the query
+   * string instead of the `Authorization` header.
+   */
   readonly isTicket?: boolean;
 }
 

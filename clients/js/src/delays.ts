@@ -66,12 +66,16 @@ export const DELAY_OPTIONS: OptionChecks<DelayOptions> = {
 
 export type NoDelay = Without<Start> & Without<Schedule>;
 
-/** The result of a delayed publish. The message gets its id and offset only when it becomes due. */
+/**
+ * The response to a delayed publish. It has no event id or offset, because those are assigned only when the
+ * delay ends and the message is published.
+ */
 export interface Delayed extends Wire.Delayed {}
 
 /**
- * Returns whether the publish options ask for a recurring message. A time `zone` alone also counts. That
- * mistake is then rejected by the schedule's validation, instead of causing an immediate publish.
+ * Returns whether the publish options ask for a recurring message. It also returns true if `zone` is given
+ * without `cron`. That way the incomplete schedule is validated and rejected, instead of being published as
+ * an ordinary message.
  */
 export function isScheduled({
   every,
@@ -100,16 +104,16 @@ export function delayQuery({ delay, at, key, every, cron, zone }: DelayOptions):
 }
 
 /**
- * Formats a duration for a request. A number of seconds is converted to whole milliseconds, because a tiny
- * number would be printed in exponent notation.
+ * Formats a duration for a query string. A string is unchanged, and a number of seconds becomes whole
+ * milliseconds, such as "1500ms". The rounding keeps a tiny number from being printed as `1e-7`.
  */
 function durationOf(time: number | string | undefined): string | undefined {
   return typeof time === "number" ? `${Math.ceil(time * 1_000)}ms` : time;
 }
 
 /**
- * The client tests a cluster's support for delayed messages by cancelling one with a random key. The key has
- * this many bytes, so that it matches no real message.
+ * The number of random bytes in a made-up key for a delayed message, enough that no real message has that
+ * key. The client tries to cancel this message to test whether the cluster supports delays.
  */
 const UNUSED_KEY_BYTES = 16;
 
@@ -117,9 +121,9 @@ const UNUSED_KEY_BYTES = 16;
  * Throws `delay_unsupported` if a node is too old for delayed messages. Such a node would ignore `?delay=`
  * and publish immediately.
  *
- * The test is to `cancel` a delayed message that does not exist. The response is `delayed_not_found` only if
- * all nodes support delays, so it does not matter which node a proxy picks next. Other errors of `cancel` are
- * rethrown.
+ * The test calls `cancel` for a delayed message that does not exist, and expects the error
+ * `delayed_not_found`. A node returns that only if the whole cluster supports delays, so one test covers all
+ * nodes. Unrelated errors are rethrown.
  */
 export async function checkDelaySupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
   const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");
@@ -129,8 +133,8 @@ export async function checkDelaySupport(cancel: (key: string) => Promise<unknown
     if (!(failure instanceof JangadaError)) throw failure;
     const { code, message, status, retryAfterMs, cause } = failure;
     if (code === "delayed_not_found") return;
-    // Copy the error without its "outcome unknown" flag (`mayBeDone`). Only the test for delay support
-    // failed, so the caller's message was certainly not published.
+    // Rethrow the error without its `mayBeDone` flag, which would tell the caller that their message may have
+    // been published. It was not: the request that failed was only a preliminary test for delay support.
     if (code !== "not_found") throw new JangadaError(code, message, { status, retryAfterMs, cause });
     const advice = "the node does not know delays, so nothing was published: upgrade all nodes";
     throw new JangadaError("delay_unsupported", advice, { status });
@@ -138,9 +142,9 @@ export async function checkDelaySupport(cancel: (key: string) => Promise<unknown
 }
 
 /**
- * Throws `unsupported` if the cluster is too old for the publish options `event` and `end`. Every node that
- * supports delayed messages supports them too, so this tests for delays. `cancel` sends the test request,
- * which cancels a nonexistent delayed message.
+ * Throws `unsupported` if the cluster is too old for the publish options `event` and `end`. They were
+ * released together with delayed messages, so this tests for those instead. `cancel` must send the test
+ * request, which cancels the delayed message with the given key.
  */
 export function checkEventSupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
   return checkDelaySupport(cancel).catch((failure: unknown) => {

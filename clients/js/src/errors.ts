@@ -18,7 +18,10 @@ export type ClientErrorCode =
   | "cookie_refused"
   /** The node is too old for `delay` and `at`. Nothing was published. */
   | "delay_unsupported"
-  /** The node is too old for an option or a call, and would give a wrong result. Nothing was published. */
+  /**
+   * The node runs an older release that does not support the method or one of its options. Nothing was
+   * published.
+   */
   | "unsupported"
   /**
    * A message that should have been delayed was published immediately, because an older node received it or a
@@ -26,8 +29,8 @@ export type ClientErrorCode =
    */
   | "delay_ignored"
   /**
-   * A `patch` call succeeded, but its result cannot be returned. The request had to be retried, and by then
-   * retention had removed the patched message.
+   * A `patch` call was applied, but the patched value cannot be returned. The first response was lost, and
+   * retention had removed the resulting message by the time the client retried.
    */
   | "no_longer_kept"
   /** The reply to a request reports an error. */
@@ -90,7 +93,10 @@ export class JangadaError extends Error {
    * errors.
    */
   readonly version: string | null | undefined;
-  /** The part of a transaction that failed, such as `if[1]` or `done[0]`. */
+  /**
+   * Which element of a transaction caused the error. For example, `if[1]` is its second condition, and
+   * `done[0]` is its first job acknowledgement.
+   */
   readonly part: string | undefined;
   /**
    * The validation errors of an `invalid_payload` error, or `undefined` if the validator itself threw or

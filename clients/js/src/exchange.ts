@@ -79,7 +79,10 @@ export class Exchange {
     throw problemOf(response, await this.wholeText(response), this.#isWrite);
   }
 
-  /** Awaits the node's next data for at most `silenceMsMax` milliseconds. Throws `JangadaError`. */
+  /**
+   * Awaits `listening`, a promise for the HTTP response's headers or its next body chunk. Aborts the request
+   * if that takes more than `silenceMsMax` milliseconds. Throws `JangadaError`.
+   */
   async receive<Received>(listening: Promise<Received>, silenceMsMax = RESPONSE_MS_MAX): Promise<Received> {
     const timer = setTimeout(() => {
       this.#isSilent = true;
@@ -142,9 +145,9 @@ export class Exchange {
       const fail = (cause: unknown): void => {
         clearTimeout(timer);
         const isTicket = this.#request.credentials?.isTicket;
-        // If fetching a ticket (a signed stream URL) failed with a `JangadaError`, pass that error on instead
-        // of the retryable `unreachable`. A rejected request or a malformed ticket would fail in the same way
-        // again.
+        // Errors in obtaining credentials are normally wrapped as `unreachable`, so that the request is
+        // retried. Do not wrap a `JangadaError` from obtaining a ticket (a signed URL). It may be permanent,
+        // such as a denied request or a malformed ticket.
         if (isTicket && cause instanceof JangadaError) reject(cause);
         else
           reject(

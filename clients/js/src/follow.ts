@@ -16,10 +16,10 @@ const FIRST_WAIT_MS_MAX = 1_000;
  * Yields the events of an SSE subscription from `start` on, exactly once and in order, reconnecting as
  * needed. Throws `JangadaError` on a non-retryable error.
  *
- * It ends when the request is aborted or the caller stops iterating. It also ends when a single subscribed
- * topic is deleted, or when the `until` option is met.
+ * Besides an abort, two things end the subscription: its only topic is deleted, or it has `until: "end"` and
+ * receives the final message.
  *
- * `beforeConnecting` runs before each connection, and its errors count as connection errors.
+ * `beforeConnecting` runs before each connection attempt. If it throws, that attempt fails.
  */
 export function follow(
   nodes: Nodes,
@@ -45,9 +45,9 @@ export function follow(
       attempt,
       failure = new JangadaError("unreachable", `the node at ${node.origin} ended the stream`),
     ) {
-      // `unsupported` means that this node is too old for the subscription, but during a rolling upgrade
-      // others may be newer. Retry if some nodes are untried, or if one has served this subscription before
-      // and may come back.
+      // `unsupported` means that this node's release is too old for the subscription. During a rolling
+      // upgrade, another node may be newer. So retry until every node has refused. Keep retrying if the
+      // subscription has connected before, since that proves that a newer node exists.
       const isOneOld = failure.code === "unsupported" && (wasOpen || tooOld.add(node).size < nodes.count);
       if (!isOneOld && !isRetryable(failure)) throw failure;
       nodes.leave(node);
@@ -59,8 +59,9 @@ export function follow(
 }
 
 /**
- * Opens the connections of a resumable stream, and decides when to retry. The CLI has its own implementation,
- * with its own authentication and TLS settings.
+ * The callbacks with which the reconnect loop of an SSE subscription opens connections and decides when to
+ * retry. This is an interface so that the CLI can use the same loop with its own authentication and TLS
+ * settings.
  */
 export interface StreamSource {
   /**
@@ -94,8 +95,8 @@ async function* renewing(
 }
 
 /**
- * Joins successive connections into one stream. Each connection resumes from the cursor that the previous one
- * reached.
+ * Yields the events of an SSE subscription from `start` on. Whenever the connection is lost, it opens a new
+ * one through `source` and resumes after the last event id received.
  */
 export async function* resuming(
   start: Cursor,

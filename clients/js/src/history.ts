@@ -48,11 +48,12 @@ export async function* historyRecords(
 ): AsyncGenerator<MessageRecord, void, void> {
   let { after } = options;
   const before = timeInQuery(options.before);
-  // If the caller gave an end (`before`) but no start, ask for the history since time 0. Without a start, the
-  // node would return only the newest page.
+  // History is read oldest first. If the caller gave only an end (`before`), add `since: 0` to start at the
+  // oldest message. The node would otherwise return only the last page before that end.
   const first = before === undefined || isReplay(options) ? replayQuery(options) : { since: 0 };
-  // With the `last` or `since` option, use `/messages` even for a single topic. An older node would silently
-  // ignore those options on `/topics/NAME/messages`, but it lacks `/messages` and so returns a clear error.
+  // Use the single-topic route, `/topics/NAME/messages`, only if `last` and `since` are not set. Older nodes
+  // silently ignore those options there. The general route, `/messages`, is safe because those nodes reject
+  // it with an error.
   const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isReplay(options);
   // Yield at most `last` messages, even if more are published while the pages are being read.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;

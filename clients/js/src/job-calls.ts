@@ -24,8 +24,8 @@ export class JobCalls {
   readonly #ask: Ask;
   readonly #stopping: AbortSignal | undefined;
   /**
-   * The job's latest publish or acknowledgement, or `undefined` once it has settled. The job's next request
-   * waits for it.
+   * The promise of the latest request made for this job, such as `job.publish` or `job.done`. The next
+   * request awaits it, which keeps the requests in order. It is `undefined` if none is in flight.
    */
   #last: Promise<unknown> | undefined;
   #isAcknowledged = false;
@@ -71,15 +71,16 @@ export class JobCalls {
       return this.#held.acknowledge(ack);
     };
     if (this.#last === undefined) return send();
-    // An earlier `job.publish` is still in flight. If it fails, a "done" acknowledgement must not be sent.
-    // Other acknowledgements, such as "retry" and "dead", are sent either way.
+    // Wait for the earlier `job.publish` that is still in flight. If it fails, do not mark the job as done,
+    // because its output would be missing. A "retry" or "dead" acknowledgement is sent either way.
     const onFailure = ack.outcome === "done" ? undefined : send;
     return this.#asLast(this.#last.then(send, onFailure)).catch(this.#falseIfLost);
   }
 
   /**
-   * Waits for this job's unfinished publishes and acknowledgement, which the application may not have
-   * awaited. Called before `consume` moves to the next job, because they still need this job's lease.
+   * Waits for calls such as `job.publish` and `job.done` that the application started but may not have
+   * awaited. The `consume` loop does this before it gives up the job's lease, because those calls would fail
+   * without the lease.
    */
   async leave(): Promise<void> {
     this.#isLeft = true;
@@ -87,13 +88,13 @@ export class JobCalls {
   }
 
   /**
-   * Sends a transaction that succeeds only while this worker holds the job's lease. It first waits for the
-   * job's earlier requests. Marks the lease as lost if the node says that it has ended or the consumer is
-   * gone.
+   * Sends `request`, a transaction that requires this job's lease, once the job's earlier requests have
+   * finished. Marks the lease as lost if the node reports that it has ended or that the job's consumer was
+   * deleted.
    *
-   * `receiptPart` names the element of the transaction that checks the lease, such as `if[0]`. `namesOthers`
-   * means that the transaction also refers to other consumers, so `consumer_not_found` may be unrelated to
-   * this job.
+   * - `receiptPart` is where the transaction checks the lease, such as `if[0]` for its first condition.
+   * - `namesOthers` says that the transaction involves other consumers too. A `consumer_not_found` error then
+   *   does not prove that this job's consumer was deleted.
    */
   #fenced<Result>(
     request: Promise<Request>,

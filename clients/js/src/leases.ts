@@ -23,8 +23,8 @@ export const RELEASE: JobAck = { outcome: "release" };
 export type Acks = Partial<Record<keyof Wire.Acknowledgement, unknown[]>>;
 
 /**
- * Sends job acknowledgements or lease extensions to a node, and resolves with its response. For lease
- * extensions, `extension` gives the request's timeouts and a signal that should stop its retries.
+ * Sends a request that acknowledges jobs or extends their leases, and resolves with the node's response.
+ * `extension` is passed only when extending leases, and holds that request's timeouts and abort signal.
  */
 export type SendAcks = (acks: Acks, extension?: Extension) => Promise<unknown>;
 
@@ -36,8 +36,9 @@ export interface Extension {
    */
   readonly responseMsMax: number;
   /**
-   * The maximum delay between attempts to extend a job's lease, in milliseconds. It must be shorter than the
-   * lease: leases are frozen during a cluster outage, but count down again as soon as it ends.
+   * The maximum delay between retries of a request that extends job leases, in milliseconds. It must be
+   * shorter than a lease. Leases do not expire while the cluster is down, but after it recovers, the next
+   * retry has to arrive before they do.
    */
   readonly pauseMsMax: number;
 }
@@ -48,8 +49,9 @@ export interface Lease {
   readonly receipt: string;
   readonly attempt: number;
   /**
-   * Whether the worker must run no other job alongside this one. An earlier attempt let its lease expire, so
-   * the job may have crashed that worker.
+   * Whether the worker must run this job on its own. This is set if the job's lease expired in an earlier
+   * attempt, which suggests that the job crashed its worker. Running it alone keeps another crash from
+   * failing other jobs too.
    */
   readonly isAlone: boolean;
   /** Aborted when a node's response shows that this worker no longer holds the job's lease. */
@@ -60,8 +62,8 @@ export interface Lease {
    */
   counted?: Promise<boolean>;
   /**
-   * Whether a transaction that acknowledges the job is in flight. If the node meanwhile refuses to extend the
-   * lease, it is not treated as lost, because the transaction may just have completed the job.
+   * Whether a transaction that marks this job as done is in flight. Completing a job ends its lease, so a
+   * concurrent request to extend the lease may be refused. While this flag is set, such a refusal is ignored.
    */
   isFinishing?: boolean;
 }
@@ -69,8 +71,8 @@ export interface Lease {
 interface Batch {
   readonly acks: Acks;
   /**
-   * Resolves when the node has responded to this batch of job acknowledgements. The set holds the lease ids
-   * (receipts) of those that it rejected because the lease had already ended.
+   * Resolves once the node has processed this batch of job acknowledgements. The result lists the leases that
+   * had already ended, whose acknowledgements were therefore rejected.
    */
   readonly stale: Promise<ReadonlySet<unknown>>;
   size: number;
@@ -114,8 +116,8 @@ export class Leases {
   #sent: Promise<unknown> = Promise.resolve();
 
   /**
-   * Creates the tracker of a worker's job leases. `send` sends acknowledgements and lease extensions to a
-   * node. During an outage, acknowledgements are retried until `isOver` reports that the worker is stopping.
+   * Creates the object that extends a worker's job leases and sends its acknowledgements, both through
+   * `send`. While the cluster is unavailable, acknowledgements are retried until `isOver` returns true.
    */
   constructor(send: SendAcks, isOver: () => boolean) {
     this.#isOver = isOver;
@@ -123,9 +125,9 @@ export class Leases {
   }
 
   /**
-   * Keeps extending the leases of newly fetched jobs, which would otherwise expire after `ackWaitSeconds`. No
-   * earlier jobs may still be held. Resolves when every job has been acknowledged or dropped, and no
-   * acknowledgement is in flight.
+   * Periodically extends the leases of a newly fetched batch of jobs, which would otherwise expire after
+   * `ackWaitSeconds`. Resolves once the worker has finished with all of them and their acknowledgements have
+   * been sent. Call it for only one batch at a time.
    */
   async hold(leases: readonly Lease[], ackWaitSeconds: number): Promise<void> {
     for (const lease of leases) this.#held.add(lease);
@@ -149,8 +151,8 @@ export class Leases {
   }
 
   /**
-   * Extends the held leases if an extension is due. The pull loop calls this between jobs, because work that
-   * never yields to the event loop prevents the extension timer from firing.
+   * Extends the leases of the worker's jobs, if it is time to. A timer normally does this, but cannot fire
+   * while jobs keep the event loop busy. The worker therefore also calls this between jobs.
    */
   async extendIfDue(): Promise<void> {
     if (performance.now() >= this.#extendAtMs) await this.#extend();
@@ -267,8 +269,9 @@ export class Leases {
 }
 
 /**
- * Retries `send` until it succeeds, fails permanently, or `isOver` returns true. There is no deadline: leases
- * do not count down while the cluster has no leader, so even a very late acknowledgement can succeed.
+ * Retries `send`, a request that acknowledges jobs, until it succeeds, fails permanently, or `isOver` returns
+ * true. There is no time limit. Job leases do not expire while the cluster has no leader, so an
+ * acknowledgement can still succeed after a long outage.
  */
 export async function retryThroughOutage(
   send: () => Promise<unknown>,
@@ -278,7 +281,8 @@ export async function retryThroughOutage(
     try {
       return await send();
     } catch (failure) {
-      // Do not retry `upgrade_pending`. An upgrade can take days, and an operator needs to see the error.
+      // Do not retry `upgrade_pending`, which means that some nodes still run an older release. That can last
+      // for days, and retrying would hide the error from the operator.
       if (!isRetryable(failure) || failure.code === "upgrade_pending" || isOver()) throw failure;
       await pause(ACK_RETRY_MS, undefined);
     }

@@ -15,7 +15,10 @@ const GIVE_UP_MS_MAX = 1_000;
 /** The longest delay that `setTimeout` supports. A timer with a longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** An in-flight operation that `close` waits for. */
+/**
+ * An operation that the client has in progress, such as a request. Closing the client waits for it to finish,
+ * and aborts it through `cut` if it takes too long.
+ */
 interface Work {
   readonly cut: AbortController;
   /**
@@ -25,8 +28,9 @@ interface Work {
   readonly giveUp: (() => Promise<void>) | undefined;
 }
 
-// Tracks the loops and calls that `close` must stop. They are kept in sets instead of listening to one
-// `AbortSignal`, because Node warns of a leak when a signal has more than ten listeners.
+// Tracks a client's subscriptions, `consume` loops and requests, so that closing the client can stop them.
+// One shared `AbortSignal` would be simpler, but Node.js prints a leak warning when a signal has more than
+// ten listeners.
 export class Lifetime {
   readonly #loops = new Set<() => void>();
   readonly #works = new Set<Work>();
@@ -46,9 +50,11 @@ export class Lifetime {
   }
 
   /**
-   * Runs `task` with a signal that is aborted when the caller's signal is aborted or the client has closed.
-   * New tasks are still accepted while the client is closing, because a job or reply may need them to finish.
-   * Throws `client_closed` once the client has closed.
+   * Runs `task`, and makes the client's `close()` wait for it. The task's signal is aborted if `signal` is,
+   * or if `close()` stops waiting.
+   *
+   * Throws `client_closed` once `close()` has finished. Until then new tasks are allowed, so that a running
+   * job can still send its acknowledgement, for example.
    */
   async run<Result>(
     signal: AbortSignal | undefined,

@@ -17,8 +17,8 @@ function join(): Channel | undefined {
   try {
     return channel("jangada login", tellListeners);
   } catch {
-    // Creating a BroadcastChannel throws if the browser blocks site storage. Cookies are then blocked too, so
-    // there are no logins to announce to other tabs.
+    // Creating a BroadcastChannel throws if the browser blocks site storage. The channel is not needed then:
+    // it tells other tabs about logins, and nobody can log in while the session cookie is blocked too.
     return undefined;
   }
 }

@@ -18,8 +18,8 @@ export type Send = (request: Request & FailoverOptions) => Promise<unknown>;
 export const CANCELLABLE: OptionChecks<Cancellable> = { signal: "an AbortSignal" };
 
 /**
- * Validates the options of a modifying call whose only option is `signal`, and returns that signal. Throws
- * `invalid_request` for invalid options.
+ * Validates `options` for a client method that accepts only `signal`, and returns that signal. Throws
+ * `invalid_request` if they are invalid. `call` is the method's name, for the error message.
  */
 export function signalOf(
   call: string,
@@ -31,8 +31,8 @@ export function signalOf(
 }
 
 /**
- * Matches the names of the settings that a caller may set to `Infinity`. JSON encodes it as `null`, which a
- * node reads as "unlimited" only for these settings. For all others, `null` means "use the default".
+ * Matches the names of the settings that may be `Infinity`. JSON turns `Infinity` into `null`, which for
+ * these settings means "unlimited". For any other setting, `null` would restore the default instead.
  */
 const MAY_BE_INFINITE = /^(?:last|maxRate|bytes)$/;
 
@@ -84,8 +84,8 @@ export async function* paged<Row extends object>(
 }
 
 /**
- * Returns whether `failure` has the given code and may have been caused by an earlier attempt of the same
- * request whose response was lost.
+ * Returns whether `failure` has the error `code` and may only be a side effect of retrying. For example, if a
+ * delete succeeds but its response is lost, the retry fails with "not found".
  */
 export function mayFollowOwnAttempt(failure: unknown, code: string): boolean {
   return failure instanceof JangadaError && failure.code === code && failure.mayBeDone;

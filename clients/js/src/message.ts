@@ -45,8 +45,9 @@ export class TopicMessage {
    */
   readonly isRetained: boolean;
   /**
-   * The version to pass as `ifVersion` for a compare-and-swap, which is the `id` of a retained message. It is
-   * `null` if the message is not retained, or clears its topic's retained message.
+   * The version of a retained message, which equals its `id`. Pass it as `ifVersion` to publish only if the
+   * topic's retained message has not changed since. It is `null` if this message lacks the retain flag or has
+   * an empty payload.
    */
   readonly version: string | null;
   readonly #text: string | undefined;
@@ -121,7 +122,7 @@ export function objectIn(data: string): Readonly<Record<string, unknown>> {
     const value: unknown = JSON.parse(data);
     if (typeof value === "object" && value !== null) return { ...value };
   } catch {
-    // Invalid JSON falls through to the error below.
+    // The event's data is not valid JSON. Report that with the `bad_answer` error below.
   }
   throw new JangadaError("bad_answer", "an event is not what a Jangada node sends");
 }

@@ -1,7 +1,7 @@
 /**
- * Validates the options of client methods that change data. In plain JavaScript, writing `{ expires: 30 }`
- * for `expiresSeconds` would otherwise silently publish a message that never expires. Other unknown names are
- * allowed, because programs spread their own settings into the options.
+ * Catches mistaken options in calls that change data. For example, `{ expires: 30 }` instead of
+ * `{ expiresSeconds: 30 }` would otherwise publish a message that never expires. Unknown names that resemble
+ * no real option are allowed, because applications often pass objects that also hold their own settings.
  */
 import { JangadaError } from "./errors.js";
 import { warn } from "./warnings.js";
@@ -25,9 +25,9 @@ const KINDS = {
 } satisfies Record<string, (value: unknown) => boolean>;
 
 /**
- * Returns whether `String(value)` is `[object ...]` or empty. Such an object is useless as a text option,
- * because different values would be sent as the same text. Returns false for objects with a useful
- * `toString`, such as database ids.
+ * Returns whether converting `value` to a string loses its content, giving `[object ...]` or "". Such a value
+ * is rejected where an option expects text. An object with a meaningful `toString`, such as a database id, is
+ * accepted.
  */
 function isOpaque(value: unknown): boolean {
   return /^(?:\[object |$)/.test(String(value));
@@ -42,8 +42,9 @@ export type OptionChecks<Options> = {
 };
 
 /**
- * What a client method does: write data, remove it, or act on many items at once ("takes many"). This decides
- * which unknown options are treated as mistakes. For example, `ttl` is one only in a write.
+ * Classifies a client method: it writes data, removes data, or acts on many items at once ("takes many").
+ * Each class rejects different unknown options. For example, only a write rejects `ttl`, since the caller
+ * probably meant `expiresSeconds`.
  */
 export type OperationKind = "writes" | "removes" | "takes many";
 
@@ -53,8 +54,8 @@ export type OperationKind = "writes" | "removes" | "takes many";
  */
 interface Meaning {
   /**
-   * Matches option names that are certainly mistakes, such as `ttl` for `expiresSeconds`. A call that uses
-   * one is rejected.
+   * Matches option names that are certainly mistakes, such as writing `ttl` instead of `expiresSeconds`. A
+   * client method that is given such an option throws.
    */
   readonly sure?: RegExp;
   /**
@@ -68,8 +69,8 @@ interface Meaning {
    */
   readonly options?: readonly string[];
   /**
-   * Limits this check for wrong option names to some kinds of client method, such as writes. By default it
-   * applies to all.
+   * The kinds of client method in which these option names count as mistakes. For example, `ttl` is rejected
+   * only by methods that write. By default, the names are mistakes in every method.
    */
   readonly of?: readonly OperationKind[];
 }
@@ -123,8 +124,9 @@ const letters = (name: string): string => [...plain(name)].sort().join("");
 const EVENT_ID = /^\d+-\d+-\w{4}$/;
 
 /**
- * Validates a call's options. Throws `invalid_request` if an option has the wrong type, or if an unknown
- * option is unsafe to ignore because it looks like a filter, a precondition, a delay, an expiry or a dry run.
+ * Validates the `options` of the client method named `call` against the types in `declared`. Throws
+ * `invalid_request` for a wrong type. Also throws for an unknown option that would be dangerous to ignore,
+ * such as a misspelt dry run, precondition, filter, delay or expiry.
  */
 export function checkOptions<Options extends object>(
   call: string,
@@ -155,8 +157,9 @@ function checkUnknown(
   known: readonly string[],
   effect: OperationKind,
 ): void {
-  // A caller may forward a received message by passing `{ ...message }` as the publish options. Its `version`
-  // and `expiresAt` fields are then not misspelt options.
+  // A caller may republish a received message and pass `{ ...message }` as the options. Ignore that message's
+  // `version` and `expiresAt` fields, which would otherwise be taken as mistakes for `ifVersion` and
+  // `expiresSeconds`.
   if ("id" in given && "offset" in given && /^(version|expiresAt)$/.test(name)) return;
   const misspelt = known.find((option) => letters(option) === letters(name));
   const word = plain(misspelt ?? name);
@@ -165,8 +168,9 @@ function checkUnknown(
   );
   const intended = misspelt ?? meaning?.options?.find((option) => known.includes(option));
   if (meaning === undefined && intended === undefined) return;
-  // An unknown option set to `null` is harmless, unless it resembles `ifVersion` (`MEANINGS[0]`). There,
-  // `null` means "write only if no value exists", which must not be silently ignored.
+  // Ignore an unknown option whose value is `null`, unless it looks like a misspelt `ifVersion`
+  // (`MEANINGS[0]`). `ifVersion: null` means "write only if no value exists", so ignoring it could overwrite
+  // a value.
   if (given[name] === null && meaning !== MEANINGS[0]) return;
   const remedy = intended === undefined ? `it takes ${known.join(", ")}` : `use ${intended}`;
   if (meaning?.sure?.test(word) || isMeant(intended, given[name], given))
@@ -175,9 +179,9 @@ function checkUnknown(
 }
 
 /**
- * Returns whether the caller clearly meant the option `intended` by a similar, unknown name. It judges by
- * that option's `value` and the other options `given`. For example, `version` must mean `ifVersion` if its
- * value is an event id.
+ * Returns whether an unknown option is certainly a mistake for the real option `intended`. `value` is the
+ * unknown option's value, and `given` holds all options of the call. For example, `version` is certainly a
+ * mistake for `ifVersion` if its value is an event id.
  */
 function isMeant(
   intended: string | undefined,

@@ -40,9 +40,10 @@ export function position(
     signal,
   };
   const attemptAt = async (node: URL): Promise<string> => {
-    // Only a response header is needed, so prefer HEAD, which leaves the connection reusable. The `last` and
-    // `since` options need GET, because HEAD ignores them. After an error status, repeat with GET to receive
-    // the body that explains it.
+    // The event id comes in a response header, so use HEAD, which keeps the connection reusable. GET is
+    // needed in two cases:
+    // - The caller set `last` or `since`, which the node ignores in a HEAD request.
+    // - HEAD returned an error status, whose explanation is in the body.
     if (isReplay(options)) return positionAt(node, get);
     return positionAt(node, { ...get, method: "HEAD", responseMsMax: NEWEST_MS_MAX }).catch(
       (failure: unknown) => {

@@ -22,8 +22,9 @@ export interface Presence {
 
 export interface PresenceSource {
   /**
-   * Reads the retained messages that show who is online, and passes each to `onRetained`. Resolves with the
-   * cursor from which to subscribe to later changes, or with `undefined` if aborted.
+   * Reads the current list of online clients, which is stored as retained messages, and passes each message
+   * to `onRetained`. Resolves with the event id from which to subscribe to changes in the list, or with
+   * `undefined` if aborted.
    */
   snapshot(onRetained: (record: MessageRecord) => void, onOpen: () => void): Promise<Cursor | undefined>;
   changes(
@@ -34,8 +35,9 @@ export interface PresenceSource {
 }
 
 /**
- * Yields the full presence list, oldest first, at the start and after each change. The list is reloaded after
- * a disconnect or a gap, because retention may have removed a message that announced a departure.
+ * Yields the full list of online clients, longest online first, at the start and after each change. The list
+ * is reloaded after a disconnect, or if retention has removed unread messages. Otherwise a client whose "went
+ * offline" message was missed would stay listed.
  */
 export async function* presenceLists(
   source: PresenceSource,
@@ -84,8 +86,8 @@ function presenceIn(message: TopicMessage): Presence {
     if (typeof user === "string" && typeof since === "number" && (typeof info === "string" || info === null))
       return { topic, user, since: new Date(since), info };
   } catch {
-    // The payload is not the JSON with which the broker announces an online client. Any client with write
-    // permission may have published it, so treat it as plain text.
+    // The broker announces an online client with a JSON payload, but a client may also publish its own
+    // announcement in any format. This one is not the broker's JSON, so return it as plain text.
   }
   return { topic, user: "", since: message.publishedAt, info: message.text() };
 }

@@ -83,8 +83,9 @@ export const MESSAGE_OPTIONS: OptionChecks<MessageOptions & AnySchema> = {
 
 export interface CallOptions {
   /**
-   * The key for deduplication: repeating a call with the same key publishes nothing. Each call generates a
-   * key for its own retries. Pass one to make separate calls idempotent too.
+   * A key that prevents duplicates: a second call with the same key publishes nothing. The client's automatic
+   * retries are safe without it, because each call gets a random key by default. Set it if your own code may
+   * repeat the call.
    */
   readonly idempotencyKey?: string;
   /** Aborts the call; the message may be published anyway. */
@@ -114,7 +115,10 @@ const KEY_BYTES = 16;
  */
 const ARGUMENTS_MAX = 8_192;
 const LINES_TYPE = "application/x-ndjson";
-/** Matches a single non-blank line. Nodes skip blank lines in a batch. */
+/**
+ * Matches a payload that is valid in a batch publish, which sends one payload per line. It must have no line
+ * break, and must not be blank, because the node would skip a blank line.
+ */
 const ONE_LINE = /^(?=.*[^ \t])[^\n]*[^\r\n]$/;
 
 /**
@@ -199,8 +203,10 @@ interface EncodedPayload {
 }
 
 /**
- * Serializes a payload: a string as it is, and anything else as JSON. With a schema, subscribers parse the
- * text, so a string such as "12" is JSON-quoted to keep it from becoming a number.
+ * Serializes a payload: a string as it is, and anything else as JSON.
+ *
+ * With a `schema`, a string that is itself valid JSON is quoted too. Subscribers with a schema parse payloads
+ * as JSON, so they would otherwise read the string "12" as the number 12.
  */
 function textOf(payload: unknown, schema: Schema | undefined): string {
   if (schema !== undefined && payload === undefined) return "";
@@ -209,9 +215,9 @@ function textOf(payload: unknown, schema: Schema | undefined): string {
 }
 
 /**
- * Encodes a payload as bytes, and validates it if there is a schema. Validation sees the payload as
- * subscribers will, after serialization, so a `Date` is a string. The schema's transformations are not
- * applied to what is sent, because subscribers apply them.
+ * Encodes a payload as bytes, and validates it if there is a schema. The serialized form is validated,
+ * because that is what subscribers receive: a `Date`, for example, has become a string. The payload is sent
+ * without the schema's transformations, so that subscribers do not apply them a second time.
  */
 export async function encodePayload(
   payload: unknown,
@@ -242,7 +248,8 @@ function asBytes(text: string): Uint8Array<ArrayBuffer> {
 }
 
 export function jsonOf(payload: unknown): string {
-  // JSON.stringify accepts bytes and files but loses their content.
+  // Reject binary data and files. `JSON.stringify` would not throw, but would silently garble them, for
+  // example as `{}`.
   const isJsonValue = !(
     payload instanceof Blob ||
     payload instanceof ArrayBuffer ||

@@ -1,30 +1,34 @@
 /**
- * Makes a worker's concurrent `consume` loops wait while one of them runs a suspect job. A job is suspect if
- * an earlier attempt let its lease expire, because it may have crashed that worker. If it crashes this worker
- * too, no other job uses up an attempt.
+ * Lets a worker run one job alone, by pausing its other `consume` loops.
+ *
+ * This is done for a job whose lease expired in an earlier attempt, which suggests that it crashed its
+ * worker. If it crashes this worker too, no other jobs fail with it and lose one of their limited attempts.
  */
 import { Condition } from "./condition.js";
 import { pause } from "./retry.js";
 
 /**
- * Before a job suspected of crashing workers runs alone, it waits this long for the worker's other requests
- * for jobs to return. A slower request is just long-polling, so it holds no jobs that a crash could affect.
+ * Before a worker runs a job alone, it waits this long for its outstanding requests for other jobs, so that
+ * it can hand those jobs back. A request that takes longer is assumed to be a long poll that has found no
+ * jobs.
  */
 const PULL_MS_MAX = 500;
 
 /**
- * Represents the jobs that a worker fetched in one request, until their acknowledgements are sent. It tells
- * the worker when they may run, because a job suspected of crashing workers must run alone.
+ * Controls when a batch of jobs that a worker has just fetched may run. Normally it runs at once. The
+ * exception is when the worker has a job that may have crashed a worker before, because such a job must run
+ * alone.
  */
 export interface PullTurn {
   /**
-   * Whether the jobs just fetched must be returned to the queue unprocessed. This happens while the worker is
-   * reserved for one job that is suspected of causing crashes.
+   * Whether the worker must return the jobs that it just fetched to the queue, without running them. This is
+   * the case while it has another job that must run alone, because that job may crash the worker.
    */
   readonly mustRelease: boolean;
   /**
-   * Waits until the fetched jobs may start. Only a job suspected of crashing workers has to wait, for the
-   * worker's other jobs to finish. Calling `end` or aborting `signal` also ends the wait.
+   * Resolves when the jobs that the worker just fetched may start, which is normally at once. A job that may
+   * crash the worker must run alone, so it waits for the worker's other jobs to finish. Calling `end` or
+   * aborting `signal` also ends the wait.
    */
   ready(signal?: AbortSignal): Promise<void>;
   end(): void;
@@ -37,8 +41,8 @@ export class PullCoordinator {
   #alone: PullTurn | undefined;
 
   /**
-   * Fetches jobs by calling `request`. If the worker is running a job suspected of causing crashes, waits for
-   * that job to finish first. Throws the error of `request`, or the signal's reason on abort.
+   * Fetches more jobs for a worker by calling `request`. If the worker has a job that must run alone, waits
+   * for that job to finish first. Throws the error of `request`, or the signal's reason on abort.
    */
   async pull(request: () => Promise<unknown>, signal?: AbortSignal): Promise<unknown> {
     await this.#until(() => this.#alone === undefined, signal);

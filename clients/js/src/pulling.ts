@@ -20,8 +20,8 @@ export interface JobSource {
   pull(waitSeconds: number): Promise<unknown>;
   readonly ack: SendAcks;
   /**
-   * Shared by a worker's concurrent job loops. It pauses the others while one runs a job that is suspected of
-   * crashing workers.
+   * Lets a job run alone if it may have crashed a worker before. All of a worker's concurrent job loops share
+   * this object, which pauses them while one of them runs such a job.
    */
   readonly coordinator?: PullCoordinator;
   onOpen(): void;
@@ -39,7 +39,7 @@ export interface JobSource {
   onLost(attempt: number, failure: JangadaError): number;
 }
 
-/** A leased job that the pull loop has yielded for processing. */
+/** A job that a worker has fetched and is processing, with the methods that acknowledge it. */
 export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
   readonly lost: AbortSignal;
   /** Acknowledges the job. Resolves with false if the lease was already lost. */
@@ -55,8 +55,8 @@ export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
    */
   lose(): void;
   /**
-   * Declares that the worker is not actively processing this job, although it keeps the lease. A job that has
-   * to run alone in the worker then need not wait for this one.
+   * Marks this job as idle, while keeping its lease. A job that must run alone normally waits for the
+   * worker's other jobs to finish, but it does not wait for idle ones.
    */
   setAside(): void;
 }
@@ -134,8 +134,10 @@ interface Pull {
 }
 
 /**
- * Waits until newly fetched jobs may start. A job suspected of crashing workers must run alone. If the worker
- * has such a job, in `pulled` or from another request, the other fetched jobs are returned to the queue.
+ * Waits until the newly fetched jobs in `pulled` may start. They start at once, unless some job must run
+ * alone because it may crash the worker:
+ * - If that job was fetched earlier, all of `pulled` is returned to the queue.
+ * - If it is in `pulled`, the rest is returned, and it waits for the worker's running jobs to finish.
  */
 async function admit(
   pulled: readonly Lease[],
@@ -170,8 +172,8 @@ async function* pulls(
     const wasOpen = isOpen;
     let pull: Pull;
     try {
-      // Do not long-poll on the first pull from a node, so that the caller learns immediately that it is
-      // connected.
+      // The worker counts as connected once a request for jobs has returned. So make the first request return
+      // immediately instead of long-polling, even if there are no jobs.
       pull = pullIn(await coordinator.pull(() => source.pull(wasOpen ? waitSeconds : 0), signal));
     } catch (failure) {
       if (isOver()) return;
@@ -195,9 +197,10 @@ async function* pulls(
 }
 
 /**
- * Returns the long-poll timeout for fetching jobs, which is kept below the lease duration (`ackWaitSeconds`).
- * If a worker freezes, its open polls must end before its job's lease expires. Otherwise the job would be
- * redelivered to those polls, using up its attempts while a healthy worker waits.
+ * Returns how long a request for jobs may long-poll. It is shorter than a job's lease (`ackWaitSeconds`).
+ *
+ * When a worker freezes, its leases expire and its jobs are redelivered. Its long polls must have ended by
+ * then, or the jobs could go to the frozen worker again and waste their attempts.
  */
 function waitSecondsFor({ ackWaitSeconds }: Pull): number {
   const leftAtExtension = ackWaitSeconds - ackWaitSeconds / EXTENSIONS_PER_LEASE;

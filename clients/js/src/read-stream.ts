@@ -23,8 +23,8 @@ export interface StreamRequest {
   readonly retained: boolean;
   readonly more?: StreamOptions;
   /**
-   * Whether to also report SSE `id:` lines that come without a message, as items of kind `place`. They
-   * advance the event id from which the stream can be resumed.
+   * Whether to yield an event of kind `place` when the node sends an SSE `id:` line without a message. Such a
+   * line tells the client the event id from which to resume.
    */
   readonly tellsPlaces?: boolean;
   readonly credentials: Credentials;
@@ -32,24 +32,28 @@ export interface StreamRequest {
 }
 
 /**
- * The `Accept` header of SSE requests. Listing `application/problem+json` asks the node to report temporary
- * failures as error responses. It does not do so for a browser's `EventSource`, which lacks that type.
+ * The `Accept` header of SSE requests. `application/problem+json` tells the node that this client can handle
+ * an error response. Without it, the node avoids error responses for temporary failures, because a browser's
+ * `EventSource` never reconnects after one.
  */
 export const STREAM_TYPES = "text/event-stream, application/problem+json";
 /**
- * The `Accept` header of SSE requests from browsers. `renew=true` affects streams that show their client as
- * online: the node may close them periodically, and the reconnect proves that the client is alive. Other
- * programs omit it, because one that is busy with a message would reconnect too late.
+ * The `Accept` header of SSE requests from browsers.
+ *
+ * `renew=true` applies to subscriptions that show their client as online. It lets the node check that the
+ * client is alive, by periodically closing the stream and expecting a prompt reconnect. It is not sent
+ * outside browsers, where a program may be too busy with a message to reconnect in time.
  */
 const RENEWED_STREAM_TYPES = "text/event-stream;renew=true, application/problem+json";
 /**
- * The SSE `retry:` value with which a node signals a renewal: it closes the stream and expects an immediate
- * reconnect.
+ * A special value of the SSE `retry:` field. A node sends it when it closes a stream on purpose, to test
+ * whether the client is still alive. The client must then reconnect immediately.
  */
 const RENEWAL_RETRY_MS = 250;
 /**
- * The header of an SSE response that gives the node's newest event id. If the request asks for past messages
- * with `last` or `since`, it gives the event id just before those messages instead.
+ * The SSE response header with the event id after which a new subscription starts. This is normally the
+ * node's newest event id. If the request asks for past messages with `last` or `since`, it is the id just
+ * before the first of them.
  */
 export const POSITION_HEADER = "jangada-position";
 /**
@@ -117,8 +121,9 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
   const parser = createParser({
     maxBufferSize: EVENT_LENGTH_MAX,
     onError: refuseEndless,
-    // An SSE comment with an event id is a heartbeat: the node has sent everything up to that id, including
-    // retained messages. Ignore the empty comment with which every stream opens.
+    // The node sends heartbeats as SSE comments. Each contains an event id, and confirms that all messages up
+    // to that id have been sent, including retained ones. The empty comment at the start of a stream is not a
+    // heartbeat.
     onComment: (upTo) => {
       if (upTo !== "") ready.push({ kind: "idle", upTo });
     },
@@ -127,8 +132,8 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
     },
     onEvent: (event) => ready.push(...itemsOf(event)),
   });
-  // The last characters received. They are searched for `id:` lines that come without data, which the SSE
-  // parser library does not report.
+  // The most recent characters of the SSE stream. The parser library ignores an event that has an `id:` line
+  // but no data, so this code finds such events by searching the raw text.
   let recent = "\n";
   const feedLine = (line: string): void => {
     parser.feed(line);
@@ -144,8 +149,8 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
 }
 
 /**
- * Builds the HTTP request for a stream. The cursor is sent in the query, because a header would require a
- * CORS preflight for every cross-origin connection.
+ * Builds the HTTP request for an SSE subscription that starts at `cursor`. The start goes in the query
+ * string, because a `Last-Event-ID` header would make every cross-origin connection need a CORS preflight.
  */
 function httpRequest(
   { filters, retained, more = {}, credentials, signal }: StreamRequest,
@@ -163,9 +168,9 @@ function httpRequest(
 }
 
 /**
- * Returns the event id from which to resume a stream that is disconnected before its first event. A
- * subscription to new messages only ("live") has no id of its own, so it uses `newest`, from the node's
- * response header.
+ * Returns the event id after which a newly opened subscription starts, so that it can resume even if it is
+ * disconnected before its first event. If `cursor` is "live" (new messages only), this is based on `newest`,
+ * the node's newest event id at the time of connecting.
  */
 export function startOf(
   { retained }: Pick<StreamRequest, "retained">,

@@ -47,13 +47,14 @@ export class ReplyTopics {
   }
 
   /**
-   * Returns whether the cluster has no access control, in which case a requester could write to any topic
-   * anyway. A negative result is cached, because access control cannot be turned off again.
+   * Returns whether access control is off in the cluster. Any response topic is then safe, because the
+   * requester could publish to it directly. A result of false is cached, because access control cannot be
+   * turned off once it is on.
    */
   async #isOpen(): Promise<boolean> {
     if (this.#isClosed) return false;
-    // `GET /login` reports whether the cluster has access control. After a 404, assume that it has, because a
-    // proxy may simply be hiding that route.
+    // Ask `GET /login` whether access control is on. A 404 proves nothing, because a proxy may be blocking
+    // the route. In that case, make the safe assumption that it is on.
     const identity = await this.#send({ method: "GET", path: "login" }).catch((failure: unknown) => {
       if (hasCode(failure, "not_found", "http_404")) return {};
       throw failure;
@@ -68,7 +69,8 @@ function allows(
   topic: string,
   request: TopicMessage,
 ): boolean {
-  // Require exactly `true`, so that the promise returned by an async predicate does not count as approval.
+  // Compare the callback's result with `true`. An async callback returns a promise, which is always truthy
+  // and would otherwise allow every response topic.
   if (typeof allowed === "function") return allowed(topic, request) === true;
   return [allowed].flat().some((filter) => matches(filter, topic));
 }

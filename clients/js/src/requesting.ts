@@ -20,11 +20,15 @@ export interface RequestOptions
    */
   readonly timeoutSeconds?: number;
   /**
-   * A topic or filter whose next message is treated as the reply. Use this for devices that do not support
-   * MQTT 5 response topics.
+   * The topic or filter on which to wait for the reply. The first message there after the request counts as
+   * the reply. Use this for devices that do not support MQTT 5 response topics.
    */
   readonly reply?: string;
-  /** A JSON field that must have the same value in the reply as in the request. Requires `reply`. */
+  /**
+   * The name of a JSON field, such as a request id, that pairs a reply with its request. A message counts as
+   * the reply only if this field has the same value as in the request. Requires the `reply` option, which
+   * names the topic to listen on.
+   */
   readonly match?: string;
   /**
    * The id of an MQTT client that must be connected. If it is not, the request fails immediately with
@@ -47,8 +51,8 @@ export interface RequestSchemas<
 const { expiresSeconds: _, ...OF_MESSAGES } = MESSAGE_OPTIONS;
 
 /**
- * The expected type of each option of `Jangada.request`. Publish options such as `retain` pass this check,
- * and the node rejects those that are not valid for a request.
+ * The expected type of each option of `Jangada.request`, for validation at run time. It also lists publish
+ * options that a request cannot use, such as `retain`. Rejecting those is left to the node.
  */
 export const REQUEST_OPTIONS: OptionChecks<
   RequestOptions & RequestSchemas & Pick<CallOptions, "idempotencyKey">
@@ -69,7 +73,10 @@ export const ERROR_PROPERTY = "jangada-error";
 
 /** The reply to a request. Read its payload with `bytes()`, `text()` or `json()`. */
 export class Reply {
-  /** The topic on which the reply arrived. Set only if the request used the `reply` option. */
+  /**
+   * The topic on which the reply arrived. It is set only if the caller chose where to listen for the reply,
+   * with the request's `reply` option.
+   */
   readonly topic?: string;
   readonly contentType: string | undefined;
   readonly userProperties: readonly (readonly [name: string, value: string])[];
@@ -108,8 +115,9 @@ export class Reply {
 }
 
 /**
- * Returns whether a request may have been published despite the error. Any 5xx from a proxy counts, because
- * some proxies return 503 even when they lose a node that has already accepted the request.
+ * Returns whether a request message may have been published although the HTTP call failed. Any 5xx status
+ * from a proxy leaves that open. Even 503 does, because some proxies return it when the connection to the
+ * node breaks after the request was forwarded.
  */
 export function mayBePublished({ code, mayBeDone }: JangadaError): boolean {
   return mayBeDone || /^(no_reply|internal|http_5\d\d)$/.test(code);
@@ -126,16 +134,16 @@ export async function request(
   checkSchema(replySchema);
   if (!(Number.isFinite(timeoutSeconds) && timeoutSeconds > 0))
     throw new JangadaError("invalid_request", "timeoutSeconds is a number above 0");
-  // The request includes an idempotency key, because browsers automatically resend a POST when a reused
-  // connection breaks.
+  // `publishOne` adds an idempotency key. Without it, the message could be published twice, because browsers
+  // silently resend a POST when a keep-alive connection breaks.
   const publish = await publishOne(
     options.schema === undefined && payload === undefined ? "" : payload,
     options,
   );
   const endsAt = performance.now() + timeoutSeconds * 1_000;
   const attempt = async (node: URL): Promise<Reply> => {
-    // Give each attempt only the remaining time, so that retries cannot make a request run long after it was
-    // issued.
+    // Send the remaining time as this attempt's timeout, not the full timeout. Otherwise a retried request
+    // could be delivered after the caller's deadline.
     const leftMs = Math.max(1, Math.ceil(endsAt - performance.now()));
     const query = { ...publish.query, topic, timeout: `${leftMs}ms`, reply, match, client };
     const responseMsMax = leftMs + RESPONSE_MS_MAX;
@@ -143,8 +151,9 @@ export async function request(
       return await replyAt(node, { ...publish, path: "topic/requests", query, responseMsMax, credentials });
     } catch (failure) {
       if (!(failure instanceof JangadaError && mayBePublished(failure))) throw failure;
-      // The request may already have been published, so it is not retried. Unless the responder was at fault,
-      // switch nodes so that the client's next call avoids this one.
+      // Give up, because the request message may have been published and a retry could run it twice. Also use
+      // another node for later calls, unless the error came from the replying client, which timed out or
+      // failed.
       if (!hasCode(failure, "no_reply", "responder_failed")) nodes.leave(node);
       throw withUnknownOutcome(failure);
     }
@@ -154,8 +163,8 @@ export async function request(
     orUnsupported("requests"),
   );
   return checked(received, { schema: replySchema, signal }, "the reply").catch((failure: unknown) => {
-    // The reply failed schema validation, but the responder may have acted on the request. Mark the error's
-    // outcome as unknown (`mayBeDone`).
+    // The reply failed schema validation, but the request itself may have been carried out. Set the error's
+    // `mayBeDone` flag, so that the caller does not assume that nothing happened.
     throw failure instanceof JangadaError ? withUnknownOutcome(failure) : failure;
   });
 }

@@ -34,8 +34,8 @@ export interface RespondOptions extends Pick<LoopOptions, "signal" | "onConnecti
    */
   readonly maxOpen?: number;
   /**
-   * Called when a request is rejected, the handler throws, or a reply cannot be published. By default, the
-   * error is logged to the console.
+   * Called when an incoming request cannot be answered: its payload or response topic is invalid, the handler
+   * throws, or the reply cannot be published. By default, the error is logged to the console.
    */
   readonly onError?: (error: unknown, request: TopicMessage) => void;
 }
@@ -78,16 +78,16 @@ export function respond(
   checkSchema(options.replySchema);
   const ended = lifetime.run(undefined, () => replyToAll(requests, handler, replier, options, lifetime));
   const ready = async (): Promise<void> => {
-    // If subscribing fails, two promises reject: `ready` and the responder itself (`ended`). The caller sees
-    // the first, so suppress the unhandled rejection of the second. Later failures are not suppressed, so
-    // that they get noticed.
+    // If subscribing fails, the caller gets the error from the `ready` promise. The `ended` promise rejects
+    // with the same error, so mark it as handled. Do that only in this case, so that a later failure still
+    // surfaces as an unhandled rejection.
     const opening = Promise.resolve(requests);
     opening.catch(() => ended.catch(() => undefined));
     await opening;
   };
   const close = (): Promise<void> => requests.close().then(() => ended);
-  // Create the `ready` promise lazily in a getter. Otherwise it would cause an unhandled rejection for
-  // callers that never use it.
+  // Create the `ready` promise only when the caller reads it. It rejects if subscribing fails, which would be
+  // an unhandled rejection for a caller that never uses it.
   return Object.defineProperties(ended, { ready: { get: ready }, close: { value: close } }) as Responder;
 }
 
@@ -109,8 +109,8 @@ async function replyToAll(
   const handle = async (request: TopicMessage): Promise<void> => {
     let isChecked = false;
     try {
-      // Check the response topic first, so that the handler does not run for a request that cannot be replied
-      // to.
+      // Check that replying on the request's response topic is allowed. Do so before running the handler, so
+      // that it does no work whose result cannot be sent.
       const topic = await replier.topicOf(request);
       if (schema)
         await lifetime.run(undefined, (signal) => checked(request, { schema, signal }, "the request"));
@@ -120,8 +120,8 @@ async function replyToAll(
       await replier.send(topic, request, payload, { schema: replySchema });
     } catch (error) {
       onError(error, request);
-      // Tell the requester the real error only if its request failed schema validation. Other errors may
-      // contain details that it must not see, so it gets a generic text.
+      // If the request's payload failed schema validation, send the validation error as the reply. For any
+      // other error, send a generic text, so that internal details do not leak to the requester.
       const isCallers = !isChecked && error instanceof JangadaError && error.issues !== undefined;
       await fail(request, isCallers ? error.message : "the responder failed; its log has the cause");
     }

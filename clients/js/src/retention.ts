@@ -25,7 +25,7 @@ export interface RetentionInForce extends Wire.RetentionInForce {}
 export interface RetentionReason extends Wire.RetentionReason {}
 
 export interface RuleChangeOptions extends Cancellable {
-  /** Whether to only report what the change would do, without applying it. */
+  /** Whether to only report the effect of changing the retention rule, without changing it. */
   readonly dryRun?: boolean | undefined;
 }
 

@@ -10,8 +10,9 @@ export interface RetryPolicy {
    */
   readonly waitMs: (failure: JangadaError, attempt: number) => number | undefined;
   /**
-   * Builds the error to throw when retrying ends with an unknown outcome. `last` is the error of the final
-   * attempt, which had no effect. `earlier` is the error of an attempt that may have succeeded.
+   * Builds the error to throw when all attempts of a request have failed, but one may still have taken
+   * effect, for example because only its response was lost. `earlier` is that attempt's error, and `last` is
+   * the final attempt's.
    */
   readonly unknownOutcome?: (last: JangadaError, earlier: JangadaError) => JangadaError;
 }

@@ -38,9 +38,10 @@ export type Written<Of, Otherwise> = [Of] extends [Schema] ? InputOf<Of> : Other
 export type Read<Message, Of> = [Of] extends [Schema] ? Checked<Message, OutputOf<Of>> : Message;
 
 /**
- * A deeply read-only version of `Input`, for the return value of a callback that a schema validates. Such
- * callbacks use a `const` type parameter, so that TypeScript does not widen "on" to `string` before it sees
- * the schema. `const` also makes arrays read-only, which this type must accept.
+ * A deeply read-only version of `Input`, used as the return type of `update` callbacks.
+ *
+ * Their results are inferred as if written `as const`, so that a literal such as "on" is not widened to
+ * `string`. That also makes their arrays read-only, which plain `Input` would reject.
  */
 export type Returned<Input> = Input extends string | number | boolean | Date
   ? Input
@@ -54,8 +55,8 @@ export interface WithSchema<Of extends Schema = Schema> {
 }
 
 /**
- * Forbids the `schema` option, so that a call with a wrongly typed payload cannot match the overload without
- * a schema.
+ * Forbids the `schema` option in the method overloads that accept any payload. Without it, a call whose
+ * payload does not fit its schema would match such an overload, instead of causing a compile error.
  */
 export interface NoSchema {
   readonly schema?: undefined;
@@ -82,8 +83,8 @@ const ISSUES_NAMED_MAX = 5;
 const REPORT_PERIOD_MS = 1_000;
 
 /**
- * Throws `invalid_request` if `schema` is not a Standard Schema. Without this check, a subscription would
- * skip every message as invalid.
+ * Throws `invalid_request` if `schema` does not implement the Standard Schema interface (standardschema.dev).
+ * Such a schema would otherwise make every validation fail, and a subscription would skip all its messages.
  */
 export function checkSchema(schema: Schema | undefined): void {
   if (schema !== undefined && typeof schema?.["~standard"]?.validate !== "function")
@@ -127,7 +128,8 @@ export async function outputOf(
     throw new JangadaError("invalid_payload", oneLine(`the schema failed on ${what}: ${cause}`), { cause });
   }
   const { issues } = verdict;
-  // Standard Schema defines any falsy `issues` as success.
+  // The payload is valid. The Standard Schema specification lets a validator report success with any falsy
+  // `issues` value.
   if (!issues) return verdict.value;
   const kind = text === "" ? " is empty, and" : value === text ? " is not JSON, and" : "";
   const reasons = issues.slice(0, ISSUES_NAMED_MAX).map(wordsOf).join("; ");
@@ -152,15 +154,17 @@ export async function checked<Message extends { text(): string; id?: string; top
 interface Checking<Message> extends AnySchema, InvalidOptions, Cancellable {
   readonly signalOf?: (message: Message) => AbortSignal;
   /**
-   * Whether to throw if `signal` is aborted while a message is being validated, instead of skipping that
-   * message. Set when reading history, where a result that was cut short would look complete.
+   * Whether to throw if `signal` is aborted during a message's validation. By default, that message is
+   * skipped. Reading history sets this option, so that an aborted read cannot end normally with messages
+   * missing.
    */
   readonly throwsOnAbort?: boolean;
 }
 
 /**
- * Yields the messages that pass schema validation. For each invalid one, first awaits `setAside`, which can
- * dead-letter a job for example, and then calls `options.onInvalid`.
+ * Yields the `messages` that pass schema validation, and reports the others to `options.onInvalid`. The
+ * optional `setAside` runs first for each invalid message. `consume` uses it to move an invalid job to the
+ * dead-letter queue.
  */
 export function onlyValid<Message extends TopicMessage>(
   messages: AsyncGenerator<Message, void, void>,
@@ -175,8 +179,8 @@ export function onlyValid<Message extends TopicMessage>(
         await checked(message, { schema, signal: options.signalOf?.(message) ?? options.signal });
       } catch (error) {
         if (options.throwsOnAbort) options.signal?.throwIfAborted();
-        // Any error other than `invalid_payload` means that validation was aborted. Skip the message, and
-        // leave it to the `messages` generator to react to the abort.
+        // Any error other than `invalid_payload` means that an abort signal interrupted the validation. The
+        // message may be valid, so skip it without reporting it as invalid.
         if (!(error instanceof JangadaError && error.code === "invalid_payload")) continue;
         await setAside?.(error, message);
         onInvalid(error, message);
@@ -225,8 +229,8 @@ function wordsOf({ message, path = [] }: SchemaIssue): string {
 }
 
 /**
- * Truncates an error message, and replaces control and invalid characters with spaces. Validation errors
- * quote the payload, and they end up in logs, dead letters and user properties.
+ * Makes a validation error's text safe to put in a log or an MQTT user property. The text may quote an
+ * untrusted payload, so it is truncated, and control and invalid characters become spaces.
  */
 function oneLine(text: string): string {
   return text.slice(0, REASON_LENGTH_MAX).replace(/[\p{Cc}\p{Cs}\p{Noncharacter_Code_Point}]/gu, " ");

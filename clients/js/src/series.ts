@@ -14,9 +14,11 @@ export interface SeriesOptions extends RangeOptions, Cancellable {
    */
   readonly field?: string | undefined;
   /**
-   * What the topic's numbers represent. A `reading` is a plain measurement. A `counter` is a running total,
-   * and each result point reports its `increase`. A `state` lasts until the next value, and each point
-   * reports its `integral` over time.
+   * How to interpret the topic's numbers:
+   * - `reading`: a measurement, such as a temperature.
+   * - `counter`: a running total, such as an energy meter. Each point reports the `increase` in its interval.
+   * - `state`: a value that holds until the next message, such as on/off. Each point reports its `integral`
+   *   over time.
    */
   readonly kind?: "reading" | "counter" | "state" | undefined;
   /**
@@ -64,8 +66,8 @@ type Ask = (request: Request) => Promise<unknown>;
 const SERIES_MS_MAX = 300_000;
 
 /**
- * Picks out the time series options that older nodes silently ignore. Such a node can be recognized because
- * its response has no `kind` field.
+ * Returns the time series options that only newer nodes support. Older nodes silently ignore them, so a query
+ * that uses any must check that the response came from a newer node.
  */
 function newerOf({ kind, zone, time, where, hold, sum, expired }: SeriesListOptions): Query {
   return { kind, zone, time, where, hold, sum, expired };

@@ -1,10 +1,10 @@
 /**
- * Shares one stream among all tabs of a site, because browsers allow only six HTTP/1.1 connections per site.
+ * Lets all browser tabs of a site share one SSE connection, because browsers allow only six HTTP/1.1
+ * connections per site.
  *
- * The tab that holds a Web Lock is the leader. It reads from a node and broadcasts the items, and every tab
- * keeps the most recent ones in a buffer (`Tail`). When the leader closes, the next tab takes over. A
- * subscriber whose cursor is outside the buffer uses its own connection until it has caught up, so no message
- * is lost.
+ * The tab that holds a Web Lock opens the connection and broadcasts its events to the other tabs. When that
+ * tab closes, another takes over. Every tab buffers the most recent events. A subscriber that needs events
+ * which are not buffered opens its own connection until it has caught up.
  */
 
 import { Condition } from "./condition.js";
@@ -34,8 +34,9 @@ type TabMessage =
   | { readonly kind: "item"; readonly after: Mark; readonly item: StreamItem }
   | { readonly kind: "state"; readonly state: ConnectionState }
   /**
-   * A heartbeat from the browser tab that holds the shared connection, sent at least every 15 s. It confirms
-   * that the stream has no events between the event ids `after` and `upTo`.
+   * An SSE heartbeat, which the browser tab with the connection relays to the other tabs every 15 s while
+   * there are no events. `after` is the id of the last event. The node has checked up to the id `upTo` and
+   * found no newer one.
    */
   | { readonly kind: "idle"; readonly after: Mark; readonly upTo: Mark };
 
@@ -52,7 +53,10 @@ export type ReadFrom = (
 
 export interface TabPorts {
   readonly locks: Locks;
-  /** Joins the named channel; `receive` gets the messages of the other tabs. */
+  /**
+   * Opens the BroadcastChannel called `name`, and calls `receive` with each message that another browser tab
+   * posts to it.
+   */
   readonly channel: (name: string, receive: (message: unknown) => void) => Channel;
 }
 
@@ -71,8 +75,8 @@ const SILENCE_CHECK_MS = 5_000;
 /** One subscription in this browser tab that reads from a stream shared by all tabs. */
 interface Reader {
   /**
-   * Where this subscriber continues reading. An initial "live" (new messages only) is replaced by an event id
-   * once the subscriber receives an event or starts reading the buffer of shared events.
+   * Where this subscriber continues reading, usually the id of its last event. A subscription to new messages
+   * only starts as "live", which is replaced by an event id as soon as one is known.
    */
   cursor: Cursor;
   /**
@@ -82,14 +86,14 @@ interface Reader {
   retained: boolean;
   reads: "nothing yet" | "tail" | "node";
   /**
-   * Set when the connection shared between tabs has failed with a non-retryable error. This subscriber's
-   * iterator then throws it.
+   * The non-retryable error with which the SSE connection shared by the browser tabs has failed, if any. This
+   * subscription throws it on its next read.
    */
   refusal?: unknown;
   readonly onConnection: (state: ConnectionState) => void;
   /**
-   * Reports the event id at which a subscription to new messages actually starts. The caller can then
-   * resubscribe without loss, even if no message has arrived yet.
+   * Called with the event id after which the subscription starts, as soon as that is known. If the caller has
+   * to resubscribe before the first message arrives, it can resume from this id and miss nothing.
    */
   readonly onStart: ((place: Cursor) => void) | undefined;
 }
@@ -107,15 +111,15 @@ export class SharedStream {
   #state: ConnectionState | undefined;
   #heardAtMs = performance.now();
   /**
-   * This browser tab's request for the Web Lock that decides which tab holds the shared connection. It is
-   * `undefined` until the tab has asked for the lock.
+   * Browser tabs queue for a Web Lock, and its holder opens the SSE connection for all of them. This promise
+   * is set once this tab has joined that queue.
    */
   #turn: Promise<void> | undefined;
 
   /**
-   * Joins the stream that browser tabs share under `name`. `readFrom` opens a connection when this tab needs
-   * one. `onEnd` is called when this tab's last subscriber has left or the stream has ended, after which this
-   * object must not be used.
+   * Connects this browser tab to the other tabs that share the SSE subscription called `name`. `readFrom`
+   * opens a connection to a node. `onEnd` is called when this tab has no subscribers left or the subscription
+   * has ended. Do not use this object afterwards.
    */
   constructor(name: string, { locks, channel }: TabPorts, readFrom: ReadFrom, onEnd: () => void) {
     this.#readFrom = readFrom;
@@ -127,8 +131,9 @@ export class SharedStream {
   }
 
   /**
-   * Yields a subscription's events from `cursor` on. They come from the buffer of recent events that browser
-   * tabs share. If `cursor` is outside that buffer, a separate connection is used to catch up.
+   * Yields a subscription's events from `cursor` on. Normally they come from one SSE connection that all
+   * browser tabs share, whose recent events are buffered. If the events after `cursor` are not buffered, a
+   * temporary connection fetches them first.
    */
   async *read(
     cursor: Cursor,
@@ -161,8 +166,9 @@ export class SharedStream {
   }
 
   /**
-   * Offers this browser tab as the holder of the shared connection, then waits until its buffer of recent
-   * events has been initialized. If another tab holds the connection, stops waiting after `HELLO_MS_MAX`.
+   * Waits until this browser tab starts receiving from the SSE connection that all tabs share. First it
+   * queues for the Web Lock whose holder opens that connection. If another tab has the lock and does not
+   * respond within `HELLO_MS_MAX`, it stops waiting.
    */
   async #awaitTail(reader: Reader, signal: AbortSignal): Promise<void> {
     this.#turn ??= this.#election.take(this.#over.signal);
@@ -179,15 +185,16 @@ export class SharedStream {
   }
 
   /**
-   * Returns the index of a subscriber's next event in the buffer of recent events that tabs share. Returns
-   * `undefined` if the subscriber must first catch up over its own connection.
+   * Returns the index of `reader`'s next event in the buffer of recent events, which is filled from the
+   * connection that browser tabs share. Returns `undefined` if the buffer cannot supply that event, so that
+   * `reader` needs its own connection.
    */
   #placeOf(reader: Reader): number | undefined {
     if (this.#tail === undefined || reader.retained) return undefined;
     if (reader.cursor === "live") {
       if (!this.#tail.isPresent) return undefined;
-      // Replace "live" (new messages only) with the id of the newest buffered event. If the subscriber later
-      // falls behind, it can resume from that id without losing messages.
+      // This subscriber wants only new messages, so start it after the newest buffered event. Save that
+      // event's id, so that the subscriber can resume from it if it falls behind.
       reader.cursor = cursorAt(this.#tail.ends);
       reader.onStart?.(reader.cursor);
     }
@@ -196,8 +203,8 @@ export class SharedStream {
   }
 
   /**
-   * Yields a subscriber's events from its own connection to a node. Stops once it has caught up with the
-   * events that browser tabs share.
+   * Yields events for the subscriber `reader` over a temporary connection of its own. Stops once the
+   * subscriber has caught up and can switch to the connection that all browser tabs share.
    */
   async *#readFromNode(reader: Reader, signal: AbortSignal): AsyncGenerator<StreamItem, void, void> {
     reader.reads = "node";
@@ -216,20 +223,20 @@ export class SharedStream {
   }
 
   /**
-   * Returns whether a subscriber that has read up to event `id` can close its own connection and use the one
-   * that tabs share. It can if `id` is among the buffered shared events.
+   * Returns whether a subscriber can switch from its temporary connection to the one that browser tabs share.
+   * It can once its last event, `id`, is also in the shared connection's buffer.
    *
-   * Also returns true if this tab has not yet offered to hold the shared connection. The subscriber then
-   * connected only to fetch retained messages.
+   * It also can if this tab has not started sharing yet. In that case, the temporary connection was only for
+   * fetching retained messages.
    */
   #canJoinAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
   }
 
   /**
-   * Tries to switch a subscriber from its own connection to the one that tabs share, and returns whether it
-   * did. Called when a heartbeat confirms that the subscriber has every event up to the id `upTo`. The switch
-   * happens only if it skips no event and repeats none.
+   * Switches the subscriber `reader` from its temporary connection to the one that browser tabs share, unless
+   * that would skip or repeat an event. Returns whether it switched. Called for each heartbeat on the
+   * temporary connection, which confirms that `reader` has all events up to the id `upTo`.
    */
   #joinWhenIdle(reader: Reader, upTo: Mark): boolean {
     if (this.#turn === undefined) {
@@ -243,8 +250,9 @@ export class SharedStream {
   }
 
   /**
-   * Yields the events that browser tabs share, starting at buffer index `from`. Ends if the shared stream
-   * fails, or if the subscriber is so slow that its next event has been evicted.
+   * Yields events from the buffer of the SSE connection that browser tabs share, starting at index `from`.
+   * Ends if that connection fails permanently, or if `reader` is so slow that its next event has left the
+   * buffer.
    */
   async *#readFromTail(
     reader: Reader,
@@ -261,9 +269,9 @@ export class SharedStream {
   }
 
   /**
-   * Reads the stream from a node and broadcasts it to all browser tabs. Runs in the tab that holds the Web
-   * Lock. It resumes after the newest buffered event or, if there is no buffer yet, at the cursor of one of
-   * this tab's subscribers.
+   * Opens the SSE connection on behalf of all browser tabs, and broadcasts its events to them. Runs only in
+   * the tab that holds the Web Lock. The connection resumes after the last event that was broadcast. If this
+   * tab knows of none, it starts where one of this tab's subscribers asked to start.
    */
   async #lead(signal: AbortSignal): Promise<void> {
     for (const first of this.#readers) {
@@ -271,16 +279,18 @@ export class SharedStream {
         await this.#leadFrom(this.#tail === undefined ? first.cursor : cursorAt(this.#tail.ends), signal);
         return;
       } catch (refusal) {
-        // The shared connection failed permanently. If it never opened, the cause may be the cursor of the
-        // subscriber `first`, so fail only that one. Otherwise fail all subscribers in this tab.
+        // The connection for all browser tabs failed with a non-retryable error. If it never opened, the
+        // subscriber `first` may have supplied an invalid event id to start from. So fail only that
+        // subscriber, and try the next. Otherwise fail all subscribers in this tab.
         this.#refuse(refusal, this.#tail === undefined ? [first] : [...this.#readers]);
       }
     }
   }
 
   async #leadFrom(start: Cursor, signal: AbortSignal): Promise<void> {
-    // The id of the last event received on this connection. It is not taken from the buffer, because a frozen
-    // tab that held the connection before may wake up and broadcast stale events into it.
+    // The id of the last event received on this connection. The newest id in this tab's event buffer cannot
+    // be used instead, because other tabs broadcast into that buffer too. A tab that wakes up after being
+    // frozen may add outdated events.
     let after = markOf(start);
     const items = this.#readFrom(start, signal, (state) => this.#broadcast({ kind: "state", state }));
     for await (const item of items) {
@@ -325,9 +335,8 @@ export class SharedStream {
         this.#sendTail();
         break;
       case "content":
-        // Adopt the connection state that the other tab reports, unless this tab is fully initialized. Having
-        // a buffer is not enough: a broadcast event may have created it, and events carry no connection
-        // state.
+        // Another browser tab reports whether the shared connection is open. Use that if this tab has only
+        // just joined, or has so far received only events, which do not include the connection's state.
         if (message.state !== undefined && (this.#tail === undefined || this.#state === undefined))
           this.#show(message.state);
         if (this.#tail !== undefined) break;
@@ -349,8 +358,9 @@ export class SharedStream {
   #show(state: ConnectionState): void {
     this.#state = state;
     for (const { onConnection, reads } of this.#readers) {
-      // Report the shared connection's state to the subscribers that use it. Those that have not started
-      // reading hear only of a loss. "Open" could be premature, as they may still need their own connection.
+      // Tell the subscribers that use the tabs' shared connection that it has opened or was lost. A
+      // subscriber that is still starting is told only of a loss. It may yet need a connection of its own, so
+      // it must not be told that it is connected.
       if (reads === "tail" || (reads === "nothing yet" && state.state === "lost")) onConnection(state);
     }
   }
@@ -383,8 +393,8 @@ export class SharedStream {
 }
 
 /**
- * Returns whether a node has only just supplied the cursor's event id. Such an id may be newer than any event
- * that the browser tabs have buffered. The subscriber can still use their shared connection, by skipping
+ * Returns whether the cursor's event id was fetched from a node moments ago. Such an id may be slightly ahead
+ * of the connection that browser tabs share. The subscriber can use that connection anyway, by skipping its
  * events up to that id.
  */
 function isFresh(cursor: Cursor): boolean {

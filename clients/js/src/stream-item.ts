@@ -8,15 +8,17 @@ import type * as Wire from "./wire.js";
  */
 export interface Gap extends Wire.Gap {
   /**
-   * Whether retention has removed all of the topic's remaining messages. Set only for a subscription with
-   * `until: "end"`, because the final message that it waits for may have been among them.
+   * Whether retention has left the topic with no messages to read. It is reported only to a subscription with
+   * `until: "end"`. The final message that would end that subscription may have been removed, so it could
+   * wait forever.
    */
   readonly nothingLeft?: boolean;
 }
 
 /**
- * One event of a subscription: a message, or a notice such as a heartbeat. `id`, if present, is the event id
- * from which to resume after it. Events are plain data, so they can be posted to other browser tabs.
+ * One event of an SSE subscription: a message, or a notice such as a heartbeat. If it has an `id`, the
+ * subscription can be resumed from there. It must be plain data, because events are posted to other browser
+ * tabs.
  */
 export type StreamItem =
   /** The SSE connection has opened. It will deliver the messages that follow the event id `id`. */
@@ -29,13 +31,13 @@ export type StreamItem =
    */
   | { readonly kind: "idle"; readonly id?: undefined; readonly upTo: string }
   /**
-   * An SSE `id:` line without a message, which advances the point from which to resume. It is reported only
-   * if the request sets `tellsPlaces`, because browser tabs do not share these events.
+   * An SSE `id:` line without a message. It gives the event id from which the client can resume. This event
+   * is yielded only on request (`tellsPlaces`), and never on a connection that browser tabs share.
    */
   | { readonly kind: "place"; readonly id: string }
   /**
-   * The node is closing the connection, and expects the client to prove that it is alive by reconnecting. The
-   * reconnect logic consumes this event, so subscribers never see it.
+   * The node is closing the connection on purpose, to test whether the client is still alive. The client
+   * library answers by reconnecting, and does not pass this event to the application.
    */
   | { readonly kind: "renewal"; readonly id?: undefined }
   /**
@@ -45,15 +47,16 @@ export type StreamItem =
   | { readonly kind: "deleted" | "end"; readonly id?: undefined };
 
 /**
- * A suffix for the event id from which a subscription resumes. It tells the node that the client still needs
- * the retained messages. Those published after that id are sent only as ordinary messages, so none arrives
- * twice.
+ * Appended to the event id from which a subscription resumes, to say that the client has not received the
+ * retained messages yet. The node then sends those first. It omits any that were published after that id,
+ * because the resumed stream delivers them anyway.
  */
 export const RETAINED_PENDING = "~retained";
 
 /**
- * Returns whether this event proves that the node has finished sending a subscription's initial retained
- * messages. A heartbeat does, for example, and so does a message with an SSE id.
+ * Returns whether this event shows that all the retained messages at the start of a subscription have
+ * arrived. They are sent first and have no SSE id, so a heartbeat or a message with an id means that they are
+ * complete.
  */
 export function endsRetained({ kind, id }: StreamItem): boolean {
   if (kind === "place") return !id.includes(RETAINED_PENDING);
@@ -65,17 +68,17 @@ export function isLast({ kind }: StreamItem): boolean {
 }
 
 /**
- * Returns the numeric position in an event id, or 0 for `earliest`. Returns `NaN` if there is no position, so
- * that every comparison is false.
+ * Returns the sequence number with which an event id starts, or 0 for "earliest". For anything else, such as
+ * "live", it returns `NaN`, which is neither before nor after any id.
  */
 export function positionIn(id: string): number {
   return id === "earliest" ? 0 : Number.parseInt(id, 10);
 }
 
 /**
- * Where a subscriber starts: at the next published message (`live`), at the oldest stored message
- * (`earliest`), or after an event id. `isFresh` marks an id that a node has only just supplied, as opposed to
- * one saved earlier.
+ * Where a subscription starts: at the next published message ("live"), at the oldest stored message
+ * ("earliest"), or `after` an event id. `isFresh` means that the client library fetched that id from a node
+ * moments ago.
  */
 export type Cursor = "live" | "earliest" | { readonly after: string; readonly isFresh?: true };
 

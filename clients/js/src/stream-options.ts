@@ -1,6 +1,7 @@
 /**
- * The subscription options that replay past messages, show the client as online, or stop at a final message.
- * Also detects older nodes, which silently ignore these options.
+ * Defines the subscription options for replaying past messages (`last`, `since`), showing the client as
+ * online (`presence`) and stopping at a final message (`until`). Also checks that the node applied them,
+ * because older nodes silently ignore them.
  */
 import type { Query } from "./address.js";
 import { hasCode, JangadaError } from "./errors.js";
@@ -25,7 +26,10 @@ export interface PresenceOptions {
    * client is online. Requires write permission on the topic.
    */
   readonly presence?: string | undefined;
-  /** Data to include in the presence message, up to 1 KiB. An object is sent as JSON. */
+  /**
+   * Data for other clients to see while this client is shown as online, such as a display name. It can be up
+   * to 1 KiB. An object is sent as JSON.
+   */
   readonly info?: string | object | undefined;
   /**
    * How long the client is still shown as online on its `presence` topic after its last connection closes. It
@@ -100,9 +104,9 @@ export const NO_LONGER_KEPT =
   "retention has removed the topic's messages, and its end may have been among them; waiting for new ones";
 
 /**
- * Warns that a subscription with `until: "end"` may wait forever, because retention may have removed its
- * final message. This is the default `onGap` handler. It does not throw, because a reused topic may still
- * receive new messages.
+ * The default handler for when retention has removed unread messages. It warns if a subscription with
+ * `until: "end"` may have lost its final message, and so may never end. It does not throw, because more
+ * messages may still be published to the topic.
  */
 export function warnOfEndlessWait({ nothingLeft }: Gap): void {
   // biome-ignore lint/suspicious/noConsole: a loop without `onGap` would otherwise wait in silence.

@@ -32,8 +32,9 @@ export type Subscribed = string | readonly string[] | { readonly ticket: TicketS
 
 export interface SubscribeOptions extends StreamOptions, LoopOptions {
   /**
-   * Where to start: `earliest`, or the id of the last processed message. By default, only new messages are
-   * delivered. Do not pass the id of a message with `isRetained` set, because that message may be very old.
+   * Where the subscription starts: `earliest`, or the id of the last processed message. By default, only new
+   * messages are delivered. Do not use the id of a message with `isRetained` set. It may be very old, and
+   * everything published since then would be delivered again.
    */
   readonly from?: string;
   /**
@@ -42,9 +43,10 @@ export interface SubscribeOptions extends StreamOptions, LoopOptions {
    */
   readonly retained?: boolean;
   /**
-   * Whether a site's tabs share one connection for the same filters and presence. Defaults to `true`. History
-   * and retained messages use a separate connection, which closes a few seconds later. Ignored with a
-   * password, a ticket, `until`, or a `token` that is a function.
+   * Whether browser tabs with the same filters and `presence` options share one connection. Defaults to
+   * `true`. A tab that needs past or retained messages still opens its own connection for a few seconds.
+   *
+   * Subscriptions that use a password, a ticket, a `token` function or `until` never share a connection.
    */
   readonly isShared?: boolean;
   /** A token to use for this subscription instead of the client's credentials. */
@@ -62,8 +64,8 @@ export type PresencesOptions = Omit<
 >;
 
 /**
- * The number of consecutive connection failures after which a new ticket is requested. The node in the old
- * ticket's URL may be gone permanently, and a new ticket points to a working node.
+ * After this many connection failures in a row, a subscription requests a new signed URL (ticket). Each such
+ * URL points to one node, which may be gone for good. A new URL points to a working node.
  */
 const TICKET_FAILURES_MAX = 3;
 
@@ -83,9 +85,9 @@ export class Subscriber {
   };
 
   /**
-   * Prepares one subscription, without connecting yet. `client.hasAddresses` is false if the client was
-   * created without node URLs. A subscription with a ticket (a signed URL) then connects to the node in that
-   * URL.
+   * Prepares one subscription, without connecting yet. `client.hasAddresses` says whether the application
+   * configured any node URLs. If it did not, a subscription that uses a signed URL (ticket) connects to the
+   * node in that URL.
    */
   constructor(
     client: { readonly nodes: Nodes; readonly credentials: Credentials; readonly hasAddresses: boolean },
@@ -101,8 +103,8 @@ export class Subscriber {
       this.#nodes = hasAddresses ? nodes : new Nodes([nodes.current]);
       this.#filters = [];
       const onNode = (node: URL): void => {
-        // Connect to the node named in the newly fetched ticket. Modify the URL object instead of replacing
-        // it, because the request that is waiting for the ticket already holds that object.
+        // A new signed URL (ticket) has arrived, so connect to the node that it points to. The pending
+        // request already has a reference to the current node's `URL` object, so change that object in place.
         if (!hasAddresses) this.#nodes.current.href = node.href;
       };
       const isOutdated = (): boolean => !hasAddresses && this.#failuresInRow >= TICKET_FAILURES_MAX;
@@ -113,34 +115,36 @@ export class Subscriber {
     this.#nodes = nodes;
     this.#filters = [subscribed].flat();
     this.#credentials = token === undefined ? credentials : { token, withCredentials, fetch };
-    // Browser tabs share a connection under a Web Lock whose name identifies the user. That works only with a
-    // cookie or a fixed token. A token function may return another user's token next time, and a password
-    // must not appear in a lock name.
+    // Browser tabs may share a connection only if they have the same user. The user is therefore part of the
+    // name of the Web Lock that they share, which works for a cookie or a fixed token. A password would be
+    // exposed in that name, and a token function may switch users at any time.
     const isNamed = usesCookie(this.#credentials) || typeof this.#credentials.token === "string";
     this.#tabs = isShared && isNamed && until === undefined ? tabs : undefined;
   }
 
   async *items(): AsyncGenerator<StreamItem, void, void> {
     const { from, retained = false, last, since } = this.#options;
-    // `last` and `since` take precedence over `from: "earliest"`, but not over an event id.
+    // The options `last` and `since` ask for past messages, and override `from: "earliest"`. They are ignored
+    // if `from` is an event id, because the caller is then resuming.
     const wantsReplay = isReplay(this.#options) && (from === undefined || from === "earliest");
     const read = (cursor: Cursor, more: StreamOptions = {}) =>
       this.#read(cursor, { retained, signal: this.#signal, more }, this.#onConnection);
     if (!wantsReplay) return yield* read(cursorOf(from));
     if (this.#tabs === undefined) return yield* read("live", { last, since });
-    // A stream shared between tabs cannot take the `last` and `since` options. Open a short-lived connection
-    // to convert them to the event id at which to start.
+    // The connection that browser tabs share cannot apply one subscriber's request for past messages (`last`
+    // or `since`). So connect briefly to learn the event id at which those messages start, and subscribe from
+    // that id.
     const start = await this.#place({ retained: false, more: { last, since } });
     if (typeof start !== "object") return;
-    // A retained message may also be among the past messages being replayed. The suffix on the event id makes
-    // the node send it only once, as part of the replay.
+    // If the caller wants both retained and past messages, one message may belong to both groups. Adding
+    // `RETAINED_PENDING` to the starting event id makes the node send it only once, among the past messages.
     yield* read(retained ? { after: start.after + RETAINED_PENDING } : start);
   }
 
   presences(): AsyncGenerator<readonly Presence[], void, void> {
-    // A ticket (a signed URL) can announce its client as online on every connection, and the first connection
-    // sets the announced `info`. So send these options even on the brief first connection, which only reads
-    // who is online.
+    // The first connection only reads who is online, so it normally needs no options for showing this client
+    // as online. With a signed URL (ticket), however, any connection may show the client as online. The first
+    // one sets the `info` that others see, so it must have those options too.
     const more = this.#credentials.isTicket ? presenceFields(this.#options) : {};
     return presenceLists(
       {
@@ -154,8 +158,9 @@ export class Subscriber {
   }
 
   /**
-   * Connects briefly to learn the event id at which a subscription with the options `asked` would start. Any
-   * retained messages that it asks for are passed to `onRetained` first. Returns `undefined` if aborted.
+   * Opens a short-lived subscription with the options `asked`, and returns the event id at which it starts.
+   * If `asked.retained` is set, first passes each retained message to `onRetained`. Returns `undefined` if
+   * aborted.
    */
   async #place(
     asked: Pick<StreamRequest, "retained" | "more">,
@@ -169,7 +174,8 @@ export class Subscriber {
       signal: this.#signal,
     };
     const onLost: OnConnection = (state) => state.state === "lost" && this.#onConnection(state);
-    // Reopen the stream if it ends early, which happens when its only topic is deleted.
+    // Subscribe again if the stream ends before the node has sent its starting event id. That happens if the
+    // only subscribed topic is deleted.
     while (!this.#signal.aborted) {
       for await (const item of follow(this.#nodes, { ...request, tellsPlaces: true }, "live", onLost)) {
         if (item.kind === "open") onOpen?.();

@@ -21,13 +21,13 @@ export interface PendingSubscription<Item>
     Pick<Promise<Subscription<Item>>, "then" | "catch" | "finally"> {}
 
 export interface LoopOptions {
-  /** Ends the subscription, as `break` does. */
+  /** Aborting this signal closes the subscription. Its `for await` loop then ends without an error. */
   readonly signal?: AbortSignal;
   /** Called when the connection opens or is lost. The client reconnects automatically. */
   readonly onConnection?: (state: ConnectionState) => void;
   /**
-   * How long `await` waits for the first connection before it throws, in milliseconds. By default it keeps
-   * trying.
+   * How long awaiting the subscription may take to connect before it throws, in milliseconds. By default
+   * there is no limit.
    */
   readonly timeoutMs?: number;
 }
@@ -51,8 +51,9 @@ class Loop<Item> {
   readonly #isTooLate: boolean;
   readonly #over = new AbortController();
   /**
-   * Results that were read ahead to make the subscription's generator connect. `next()` returns these before
-   * it reads any more.
+   * Items requested from the subscription's generator before the application asked for them. The generator
+   * connects only when it is read, so awaiting the subscription has to read ahead. `next()` returns these
+   * items first.
    */
   readonly #ahead: Step<Item>[] = [];
   #items: AsyncGenerator<Item, void, void> | undefined;
@@ -74,8 +75,9 @@ class Loop<Item> {
   }
 
   /**
-   * Waits until the subscription is connected. Its generator connects only while it is being read, so this
-   * calls `next()` up to `steps` times and saves the results for the caller.
+   * Waits until the subscription is connected. The underlying async generator runs only when it is read, so
+   * this calls its `next()` up to `steps` times to make it connect. The results are queued for the
+   * application to read later.
    */
   async open(steps: number): Promise<void> {
     const { timeoutMs = Number.POSITIVE_INFINITY } = this.#options;
@@ -86,8 +88,8 @@ class Loop<Item> {
       if (timeoutMs < 2 ** 31) timer = setTimeout(() => reject(this.#giveUp()), timeoutMs);
     });
     try {
-      // If the application has already called `next()`, that call is opening the connection. Just wait for
-      // it, instead of reading ahead.
+      // The subscription connects on the first `next()` call. If the application has already made that call,
+      // just wait for the connection instead of calling `next()` again.
       if (this.#last !== undefined && !this.#isOpen) return void (await Promise.race([opened, this.#last]));
       for (let left = steps; left > 0 && !this.#isOpen; left -= 1) {
         const step = this.#step();
@@ -167,16 +169,19 @@ function asObservable<Item>(items: Subscription<Item>): object {
     feed(observer).catch((failure: unknown) => observer.error(failure));
     return { unsubscribe: () => void items.close().catch(ignore) };
   };
-  // RxJS looks for an Observable under `Symbol.observable`, or under "@@observable" if that symbol did not
-  // exist when it loaded. Define both, because a polyfill may have added the symbol since.
+  // RxJS recognizes an Observable by a method named `Symbol.observable`. If that symbol was missing when RxJS
+  // loaded, it uses "@@observable" instead, even if a polyfill adds the symbol later. So define the method
+  // under both names.
   const keys = ["@@observable", Reflect.get(Symbol, "observable") ?? []].flat();
   return Object.fromEntries(keys.map((key) => [key, () => ({ subscribe })]));
 }
 
 /**
- * Wraps the generator function `source` in a subscription that starts when first awaited or iterated.
- * Awaiting it reads up to `steps` items ahead, by which time `source` must have reported that it is
- * connected. `source` may throw only from `next()`, not when it is called.
+ * Turns the async generator function `source` into a subscription, which connects when first awaited or
+ * iterated.
+ *
+ * `steps` is how many `next()` calls the generator may need before it is connected. `source` must not throw
+ * synchronously.
  */
 export function subscription<Item>(
   source: Source<Item>,

@@ -49,8 +49,8 @@ export class TabElection {
         await this.#work(turn.signal);
         isDone = !turn.signal.aborted;
       };
-      // Ignore a rejected Web Lock request. That is expected when this tab stops waiting, and when another
-      // tab steals the lock.
+      // Wait for the Web Lock, and run `work` while holding it. Ignore a rejection, which is normal when this
+      // tab cancels its request or another tab steals the lock.
       await this.#locks.request(this.#name, how, work).catch(() => undefined);
       signal.removeEventListener("abort", end);
       turn.abort();

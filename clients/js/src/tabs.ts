@@ -1,4 +1,6 @@
-/** The streams that this page shares with the site's other tabs. */
+/**
+ * Tracks the subscriptions for which this browser tab shares an SSE connection with the site's other tabs.
+ */
 import type { Nodes } from "./nodes.js";
 import { type Channel, page } from "./page.js";
 import { type ReadFrom, SharedStream, type TabPorts } from "./shared-stream.js";
@@ -6,9 +8,9 @@ import type { StreamItem } from "./stream-item.js";
 import type { PresenceOptions } from "./stream-options.js";
 
 /**
- * Returns the name under which tabs share a stream. It includes `identity`, so that different users never
- * share one. `identity` is a token, the session cookie's user, or `null` if the cluster has no access
- * control.
+ * Returns a name for a subscription. Browser tabs that compute the same name share one SSE connection.
+ * `identity` keeps different users apart: it is a token, the logged-in user, or `null` if the cluster has no
+ * access control.
  */
 export function streamName(
   nodes: Nodes,
@@ -16,8 +18,8 @@ export function streamName(
   filters: readonly string[],
   { presence, info, grace }: PresenceOptions = {},
 ): string {
-  // Tabs may share a stream only if they also agree on the options that show the user as online, because the
-  // one shared connection does that for all of them.
+  // Include the options that show the user as online in the subscription's name. Tabs with the same name
+  // share one connection, and a connection can have only one set of these options.
   const held = (presence ?? info ?? grace) === undefined ? [] : [presence, info, grace];
   return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held]);
 }
@@ -31,8 +33,8 @@ export class Tabs {
   }
 
   /**
-   * Reads the stream called `name`, sharing one connection among its readers in all tabs. `readFrom` opens a
-   * connection when one is needed.
+   * Yields the events of the subscription called `name`. All browser tabs that use this name share one SSE
+   * connection. `readFrom` is called if this tab has to connect to a node itself.
    */
   read(
     name: string,

@@ -1,7 +1,7 @@
 /**
- * A bounded buffer of the newest events of a stream that browser tabs share. Each subscriber reads it at its
- * own pace. One whose next event has been evicted fetches it from a node, so a slow subscriber never blocks
- * the others.
+ * A bounded buffer of the newest events from an SSE connection that browser tabs share. Each subscriber reads
+ * the buffer at its own pace. Old events are evicted even if unread, so that a slow subscriber never blocks
+ * the others. That subscriber then refetches them from a node.
  */
 
 import { Condition } from "./condition.js";
@@ -15,21 +15,25 @@ const ITEMS_MAX = 1_000;
 const CHARACTERS_MAX = 1_000_000;
 
 /**
- * A position in a subscription's stream, normally an SSE event id. It is "earliest" before the first stored
- * message, and "live" for the current end if the node has not sent its id.
+ * A point in a subscription's sequence of events, normally an SSE event id. There are two special values.
+ * "earliest" is before the first stored message. "live" is after the newest message, and is used until that
+ * point's id is known.
  */
 export type Mark = string;
 
 export class Tail {
   #items: StreamItem[] = [];
-  /** The index of the oldest buffered item, counted from the first item ever appended. */
+  /**
+   * The index of the oldest event still in the buffer. Events keep their index when older ones are evicted,
+   * so this number only grows.
+   */
   #first = 0;
   #characters = 0;
   #begins: Mark;
   #ends: Mark;
   /**
-   * The buffer is known to be up to date as of this event id. Heartbeats advance it past the newest buffered
-   * event, by confirming that no others followed.
+   * The event id up to which the subscription is known to have no events newer than those in the buffer. It
+   * is the id of the newest buffered event, or a later id that the node reported in a heartbeat.
    */
   #quietUpTo: Mark;
   #isPresent: boolean;
@@ -53,14 +57,14 @@ export class Tail {
   }
 
   /**
-   * Whether this buffer is receiving messages as they are published, as opposed to still replaying older
-   * ones.
+   * Whether the connection that fills this event buffer has caught up with newly published messages. It is
+   * false while that connection may still be replaying past messages.
    */
   get isPresent(): boolean {
     return this.#isPresent;
   }
 
-  /** The index that the next appended item will get. */
+  /** The index just past the newest event in the buffer, which the next event will get. */
   get end(): number {
     return this.#first + this.#items.length;
   }
@@ -85,18 +89,18 @@ export class Tail {
   }
 
   /**
-   * Finds where to start reading for an event id (`mark`) that need not match any buffered event. Returns the
-   * index of the oldest buffered event, so the caller must skip those up to `mark`. Returns `undefined` if
-   * the buffer does not reach back to `mark`.
+   * Returns the index of the oldest buffered event, provided that the buffer reaches back to the event id
+   * `mark`. Otherwise returns `undefined`. This lets a subscriber resume from an id that no buffered event
+   * has, by reading from that index and skipping events up to `mark`.
    */
   placeBefore(mark: Mark): number | undefined {
     return isAtOrBefore(this.#begins, mark) ? this.#first : undefined;
   }
 
   /**
-   * Adds an event to the buffer, unless it is already there. `mark` is the id of the event before it in the
-   * stream. If that is not the newest buffered event, some were missed. The buffer is then emptied first,
-   * which invalidates its readers' indexes.
+   * Adds the event `item` to the buffer, unless it is already there. `mark` is the id of the preceding event,
+   * which should be the newest one in the buffer. If it is not, events were missed. The buffer is then
+   * cleared first, so that subscribers refetch those events instead of skipping them.
    */
   append(mark: Mark, item: StreamItem): void {
     if (item.id !== undefined && this.placeAfter(item.id) !== undefined) return;
@@ -110,8 +114,8 @@ export class Tail {
   }
 
   /**
-   * Records a heartbeat, which says that no event followed the event id `mark`, up to the node's newest id
-   * `upTo`. If `mark` is the newest buffered event, this proves that the buffer is up to date.
+   * Records an SSE heartbeat. `mark` is the id of the connection's last event, and the node has checked up to
+   * the id `upTo` without finding another. If the buffer also ends at `mark`, it is therefore up to date.
    */
   recordIdle(mark: Mark, upTo: Mark): void {
     if (mark !== this.#ends) return;
@@ -124,8 +128,8 @@ export class Tail {
   }
 
   /**
-   * Returns whether this buffer is known to be up to date as of the event id `mark`. For "live", returns
-   * whether it has caught up with newly published messages.
+   * Returns whether the connection that fills this event buffer has progressed at least to the event id
+   * `mark`. If `mark` is "live", returns whether it has caught up with newly published messages.
    */
   isQuietAfter(mark: Mark): boolean {
     return mark === "live" ? this.#isPresent : positionIn(mark) <= positionIn(this.#quietUpTo);
@@ -147,8 +151,8 @@ export class Tail {
   }
 
   #restart(begins: Mark): void {
-    // Events were missed, so every subscriber's index into this buffer must become invalid. Add 1, because an
-    // up-to-date subscriber is waiting for the index `end`.
+    // This buffer missed some events, so its subscribers must refetch them from a node. A subscriber does so
+    // when its next index is below `#first`. That index can be as high as `end`, hence the + 1.
     this.#first = this.end + 1;
     this.#items = [];
     this.#characters = 0;
@@ -165,9 +169,9 @@ export class Tail {
 }
 
 /**
- * Returns whether event id `one` is at or before `other`, by comparing their leading sequence numbers.
- * Returns false if the rest of the ids differs, because ids from before and after a restore from backup are
- * not comparable.
+ * Returns whether the event id `one` is at or before `other`. An id is a sequence number plus a suffix, which
+ * changes when the cluster is restored from a backup. Ids with different suffixes cannot be ordered, so the
+ * result is then false.
  */
 export function isAtOrBefore(one: Mark, other: Mark): boolean {
   const restOf = (mark: Mark): string => mark.replace(/^\d+/, "");

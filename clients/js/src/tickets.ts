@@ -73,15 +73,15 @@ export function parseTicket(ticket: Given): { readonly secret: string; readonly 
     const secret = url.searchParams.get("ticket");
     if (secret !== null) return { secret, node: new URL(".", url) };
   } catch {
-    // An invalid URL falls through to the error below.
+    // The ticket is not a valid URL. Report that with the `invalid_request` error below.
   }
   throw new JangadaError("invalid_request", "a ticket is its whole address: https://HOST/stream?ticket=...");
 }
 
 /**
- * Returns credentials that authenticate a subscription with a ticket (a signed URL) from `source`. Reconnects
- * reuse the ticket until a node rejects it or `isOutdated` returns true. `onNode` receives the node address
- * in each new ticket.
+ * Returns credentials for a subscription that uses a signed URL (ticket). `source` is the ticket, or a
+ * function that fetches one. A new ticket is fetched only if a node rejects the current one or `isOutdated`
+ * returns true. `onNode` is called with the address of the node that each ticket points to.
  */
 export function ticketCredentials(
   source: TicketSource,

@@ -13,8 +13,9 @@ const NO_LEVEL = /^$|^\$|[/+#]/;
  */
 export function topic(parts: TemplateStringsArray, ...values: readonly (string | number | bigint)[]): string {
   for (const value of values) {
-    // Accept only strings and numbers. Otherwise all users with a missing id would share "users/undefined",
-    // and a parsed query parameter could be an array.
+    // Allow only strings and numbers in a topic name. For example, an `undefined` user id would give the
+    // topic "users/undefined", which unrelated users would then share. This also rejects arrays, which query
+    // string parsers can produce.
     const isText = typeof value === "string" || typeof value === "bigint" || Number.isFinite(value);
     if (isText && !NO_LEVEL.test(String(value))) continue;
     throw new JangadaError(

@@ -26,7 +26,10 @@ export interface Retention extends Wire.Retention {}
  */
 export type RetentionChange = { readonly [Limit in keyof Retention]: number | null };
 
-/** The topic fields that older nodes omit. */
+/**
+ * The fields of a topic's description that were added in later releases. They are optional, because older
+ * nodes do not send them.
+ */
 type Later = "retentionInForce" | "rates";
 
 export interface Topic extends Omit<Wire.Topic, Later>, Partial<Pick<Wire.Topic, Later>> {}
@@ -74,8 +77,8 @@ export class Topics {
       return shaped(await this.#ask({ method: "POST", path: "topics", ...body, signal }), TOPIC);
     } catch (failure) {
       if (!mayFollowOwnAttempt(failure, "topic_exists")) throw failure;
-      // An earlier attempt whose response was lost may have created the topic. Treat that as success if the
-      // retention limits match.
+      // The topic exists, but this call may have created it, in an attempt whose response was lost. Assume
+      // so, and succeed, if the topic has the retention limits that were requested.
       const topic = await this.get(name, { signal });
       if (topic.retention.ageMs === retention.ageMs && topic.retention.bytes === retention.bytes)
         return topic;

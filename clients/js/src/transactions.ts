@@ -1,7 +1,9 @@
 /**
- * Builds and sends transactions. A publish with a precondition or a recurring schedule is also sent as one,
- * to be safe with older nodes. They would silently ignore those options in a plain publish, but they reject a
- * transaction because they lack its route.
+ * Builds and sends transactions.
+ *
+ * A single publish with a precondition or a recurring schedule is also sent as a transaction. An older node
+ * would silently ignore those options in a plain publish. It does not support transactions, so this way it
+ * returns an error instead.
  */
 import {
   DELAY_OPTIONS,
@@ -43,9 +45,10 @@ export interface Receipt extends Wire.Receipt {}
 
 export type Precondition =
   /**
-   * A condition that must hold for a transaction to commit. `{ topic, version }` requires the topic's
-   * retained message to have that version, where `null` means none and `"*"` means any. A `Receipt` requires
-   * that the worker still holds a job's lease.
+   * A condition that must hold for a transaction to commit.
+   * - `{ topic, version }`: the topic's retained message has this version. `null` requires that there is no
+   *   retained message, and `"*"` that there is one.
+   * - `{ consumer, receipt }`: the job lease with this receipt is still valid.
    */
   Wire.VersionCondition | Wire.AbsenceCondition | Receipt;
 
@@ -89,8 +92,9 @@ export interface Transaction<Schemas extends readonly unknown[] = readonly (Sche
   readonly if?: readonly Precondition[];
   readonly publish?: { readonly [Nth in keyof Schemas]: TransactionMessage<Schemas[Nth]> };
   /**
-   * The receipts of jobs to acknowledge, for jobs pulled directly over HTTP. For a job from `consume`, use
-   * `job.done` instead.
+   * The jobs that the transaction marks as done, each identified by the receipt that it was delivered with.
+   * Use this for jobs fetched directly through the HTTP API. For a job from `consume`, call `job.done`
+   * instead.
    */
   readonly done?: readonly Receipt[];
 }
@@ -118,8 +122,9 @@ export async function transactionRequest(
     );
   for (const [nth, message] of publish.entries()) {
     checkOptions<TransactionMessage & CallOptions>(`publish[${nth}]`, message, MESSAGE_FIELDS);
-    // Only a whole transaction can have an idempotency key, so reject one on a single message. Tolerate it if
-    // the transaction cannot be repeated anyway, because it has its own key or acknowledges a job.
+    // An idempotency key on one message of a transaction has no effect, so reject it rather than let the
+    // caller rely on it. Allow it if duplicates are prevented anyway: the transaction has its own key, or it
+    // acknowledges a job, which can succeed only once.
     if ((message as CallOptions).idempotencyKey && !options.idempotencyKey && done.length === 0)
       refuse(`publish[${nth}] has no option idempotencyKey: give it in the options of the transaction`);
   }
@@ -159,9 +164,9 @@ export function onlyResult({ published: [only] }: Committed): Published | Delaye
 }
 
 /**
- * Validates the version that a compare-and-swap expects, or throws `invalid_request`. `undefined` is
- * rejected: `message?.version` gives it when there is no message, and it must not make the write
- * unconditional.
+ * Validates the expected version of a compare-and-swap, or throws `invalid_request`. `undefined` is an error
+ * instead of meaning "no condition". Otherwise `ifVersion: message?.version` would write unconditionally
+ * whenever `message` is missing.
  */
 export function checkedVersion(version: unknown): string | null {
   if (version === null || (typeof version === "string" && /^[!#-~]+$/.test(version))) return version;

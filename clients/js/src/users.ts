@@ -56,8 +56,9 @@ export class Users {
       user = await this.get(name, options);
     }
     const { password, groups: given = user.groups, ...others } = settings;
-    // Keep the calling user in `@admins` even if `settings.groups` omits it. The first user joins that group
-    // automatically, so a setup script would otherwise lock itself out on its second run.
+    // Do not let administrators remove themselves from `@admins` by omitting it from `settings.groups`. A
+    // setup script need not list that group for the first user, who joins it automatically. Running that
+    // script again must not take away its admin rights.
     const keepsAdmin = name === this.#own.user && user.groups.includes(ADMINS);
     const groups = [...new Set(keepsAdmin ? [...given, ADMINS] : given)].sort();
     const changes = {
@@ -121,8 +122,8 @@ export class Users {
   }
 
   /**
-   * Looks up a user with a prefix query. One result is enough, because a name sorts before all longer names
-   * that start with it.
+   * Returns the user called `name`, or `undefined` if there is none. It fetches the first user whose name
+   * starts with `name`. The list is sorted, so an exact match always comes first.
    */
   async #find(name: string, { signal }: Cancellable): Promise<User | undefined> {
     const request = { path: PATH, query: { prefix: name, limit: 1 }, signal };

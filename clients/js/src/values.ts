@@ -157,9 +157,11 @@ export function update<Value>(
 }
 
 /**
- * Runs the read-modify-write loop until a write succeeds or the time is up. All attempts share one
- * idempotency key, so at most one takes effect. Version conditions alone would not guarantee that: a
- * create-if-absent write can be delayed in the network, and arrive when the value is absent again.
+ * Reads a topic's retained value, applies `change`, and writes the result with compare-and-swap. Repeats
+ * after a conflict, until the time is up.
+ *
+ * All attempts share one idempotency key, so at most one takes effect. Without the key, a "create if absent"
+ * attempt that was delayed in the network could still succeed later, once someone has deleted the value.
  */
 async function compareAndSwapLoop<Value>(
   {
@@ -181,8 +183,8 @@ async function compareAndSwapLoop<Value>(
     value: NonNullable<Value> | null,
     ifVersion: string | null,
   ): Promise<Write<Value>> => {
-    // Omit `expiresSeconds` when clearing the value, which publishes an empty retained message. Expiring
-    // values are used as locks, so a node treats an empty one as a lock whose payload was forgotten.
+    // Omit `expiresSeconds` when deleting the value, which is done by publishing an empty retained message.
+    // An expiry makes no sense on a deletion, so the node would reject it or warn about it.
     const { expiresSeconds: _, ...lasting } = options;
     const given = value === null ? lasting : options;
     const message = { ...payloadOf(value), ...given, topic, retain: true, ifVersion };
@@ -199,8 +201,8 @@ async function compareAndSwapLoop<Value>(
   };
   let creation: Write<Value> | undefined;
   for (let losses = 0; ; losses += 1) {
-    // Back off before this compare-and-swap attempt if the topic has had recent conflicts. Otherwise set no
-    // timer at all, because even a 0 ms timer can fire a minute late in a background tab.
+    // Wait before this compare-and-swap attempt if the topic has had recent conflicts. If the delay is 0,
+    // skip the timer, because a browser may delay any timer in a background tab by a minute.
     const waitMs = Math.min(leftMs() / 2, backoff.waitMs(topic, losses));
     if (waitMs > 0) await pause(waitMs, signal);
     const startMs = performance.now();

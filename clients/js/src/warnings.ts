@@ -13,8 +13,8 @@ const WARNINGS_MAX = 100;
 const warnings = new Set<string>();
 
 /**
- * Records a warning and returns whether it is new, so that a call in a loop logs it only once. Returns false
- * after `WARNINGS_MAX` distinct warnings.
+ * Returns true the first time that it is given a warning text, so that each warning is logged only once. To
+ * bound its memory, it always returns false once it has seen `WARNINGS_MAX` different texts.
  */
 export function isNewWarning(warning: string | null | undefined): warning is string {
   return !!warning && warnings.size < WARNINGS_MAX && warnings.size < warnings.add(warning).size;

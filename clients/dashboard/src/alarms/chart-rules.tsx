@@ -57,7 +57,8 @@ export function useThresholds(subject: ChartSpec): { readonly drawn: Threshold[]
 export function ChartFoot({ subject }: { readonly subject: ChartSpec }): VNode | null {
   const known = useContext(RulesContext);
   const { drawn, more } = useThresholds(subject);
-  // Show no footer if the rules are unavailable, or for system topics that alarm rules cannot watch.
+  // Omit the chart's footer, which lists alarm thresholds, if the alarm rules have not been loaded. Also omit
+  // it for system topics, which cannot have alarms.
   if (known === null || /^\$(?:alarms|dead|pins)\//.test(subject.topic)) return null;
   return (
     <div class="chart-foot">

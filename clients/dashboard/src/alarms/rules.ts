@@ -9,7 +9,10 @@ import type { ChartSpec } from "../pins.js";
 
 export const ALARMS_PREFIX = "$alarms/";
 
-/** For each trigger, the comparison operator that raises the alarm and the operator that clears it. */
+/**
+ * The kinds of alarm that the user can choose, each with two comparison operators. The first raises the alarm
+ * and the second clears it. A `silent` alarm detects missing messages, so it needs no operators.
+ */
 export const TRIGGERS = {
   above: [">", "<"],
   below: ["<", ">"],

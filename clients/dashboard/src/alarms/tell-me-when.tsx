@@ -77,7 +77,8 @@ interface RuleFormProps {
 }
 
 /**
- * Serializes the new rule and the rule it would replace, to detect whether either changed after the preview.
+ * Returns a string made of a new alarm rule and the existing rule that it would replace. The form compares
+ * these strings to make sure that it saves exactly the change that the user previewed.
  */
 const termsOf = ({ rule, previous }: AlarmChange): string => JSON.stringify([rule, previous]);
 

@@ -127,8 +127,8 @@ interface AlarmProps {
 }
 
 /**
- * The header banner for a failed request or a critical cluster problem. Warnings can last for days, so they
- * only add to the count on the Cluster tab.
+ * The banner in the page header that reports a failed request or a critical cluster problem. Mere warnings
+ * are not shown here, because they could keep the banner on screen for days.
  */
 function Alarm({ failure, worst }: AlarmProps): VNode {
   return (

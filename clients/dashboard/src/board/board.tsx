@@ -18,22 +18,24 @@ import { SUGGESTIONS_MAX, suggestionsOf } from "./suggestions.js";
 import { Tile } from "./tile.js";
 
 /**
- * A `history.state` value which says that the dashboard itself wrote the user's pinned charts into the URL.
- * After the user presses Back, the URL may list outdated charts. Without this value, it would be mistaken for
- * a link that someone else shared.
+ * Stored in `history.state` when the dashboard writes the user's own pinned charts into the URL. A URL that
+ * lists any other charts is normally treated as a link shared by someone else. This marker prevents that when
+ * the Back button returns to an older list of the user's own.
  */
 const OWN = "own pins";
 
 /**
- * Returns whether the user opened someone else's link: a URL that lists charts other than the user's `own`
- * pinned charts. Otherwise, writes the user's pinned charts into the URL whenever they change.
+ * Returns whether the page was opened from someone else's link, meaning that the URL lists charts other than
+ * those the user has pinned (`own`).
+ *
+ * For any other URL, this hook also keeps the URL's list of charts equal to `own`.
  */
 function useIsShared(route: Route, own: readonly string[]): boolean {
   const isSame = JSON.stringify(route.pins) === JSON.stringify(own);
   const isShared = route.pins.length > 0 && !isSame && history.state !== OWN;
   useLayoutEffect(() => {
-    // Leave the URL alone while a navigation is in progress. `location.hash` changes just before the `route`
-    // prop does, so a difference between them reveals one.
+    // Do not rewrite the URL while the user is navigating elsewhere. At that moment, `location.hash` already
+    // has the new URL while the `route` prop still has the old one, so compare the two.
     const now = routeOf(location.hash);
     if (isShared || hashOf(now.view, now) !== hashOf(route.view, route)) return;
     if (history.state !== OWN) history.replaceState(OWN, "");
@@ -43,9 +45,11 @@ function useIsShared(route: Route, own: readonly string[]): boolean {
 }
 
 interface BoardProps extends ViewProps {
-  /** The loaded rows of the topic tree, from which charts are suggested. */
+  /**
+   * The rows that the dashboard's topic tree has loaded. The home page suggests charts for topics among them.
+   */
   readonly rows: readonly TreeRow[];
-  /** The content to show when there are no charts. */
+  /** What the home page shows instead of charts when none are pinned or suggested. */
   readonly children: VNode | null;
 }
 

@@ -42,7 +42,7 @@ export function Tile(props: TileProps): VNode {
         </h3>
         <PinButton pin={pin} />
       </div>
-      {/* Partial permission is enough: the node returns only the topics that the user may read. */}
+      {/* For a topic filter, permission to read some of its topics is enough. The node omits the others. */}
       {mayReadTopic(identity, topic) ? (
         <Watched {...props} />
       ) : (
@@ -54,8 +54,8 @@ export function Tile(props: TileProps): VNode {
 }
 
 /**
- * The result of polling the topic of a chart on the home page. `key` counts the topic's deletions, so that
- * the chart is reset after each one.
+ * What a chart on the home page polls about its topic, such as the newest message. `key` is the chart's
+ * component key. It changes whenever the topic is deleted, which resets the chart.
  */
 interface TileState {
   readonly newest: Stored | undefined;

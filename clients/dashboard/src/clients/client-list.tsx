@@ -55,8 +55,8 @@ export function ClientList({ route, mayAct }: { readonly route: Route; readonly 
         ? mayDisconnect(client) && <Disconnect client={client} onDone={refresh} />
         : client.hasSession && <Forget client={client} onDone={refresh} />,
   };
-  // Add the current search to a column heading's link when it is clicked. The link contains only the sort
-  // order, so following it would otherwise clear the search.
+  // Keeps the search text when the user sorts the client list. Each column heading is a link whose URL has
+  // only the sort order, so this click handler adds the current search to that URL.
   const keepSearch = ({ target }: Event): void => {
     const link = (target as Element).closest<HTMLAnchorElement>("th a");
     if (link !== null) link.hash = hashOf("clients", { ...route, sort: routeOf(link.hash).sort });

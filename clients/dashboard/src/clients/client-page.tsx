@@ -36,9 +36,10 @@ import {
 const REFUSED_ROWS = 10;
 
 /**
- * Loads the state and recent events of the client that the URL parameter `written` names. If the cluster does
- * not know that client, also loads some clients whose connections were refused. The device may be among them,
- * under its IP address or a misspelt id.
+ * Loads the data for a client's detail page. `written` identifies the client, as written in the page's URL.
+ *
+ * If the cluster does not know the client, this also lists refused connections. The device that the user is
+ * looking for may appear there, under its IP address or a misspelt client id.
  */
 async function load(written: string): Promise<{ report: ClientReport; refused: readonly FoundClient[] }> {
   const report = await reportOn(parseClientName(written));

@@ -62,7 +62,8 @@ export function Sentence({ text }: { readonly text: string }): VNode {
 const UNBROKEN = /(?<!\S)(--[a-z-]+|(?=\S*[\p{L}\p{N}]{28})\S+)/u;
 
 /**
- * Renders text, keeping each CLI flag on one line and truncating names that would otherwise wrap in mid-word.
+ * Renders part of a cluster problem's description without awkward line breaks. A CLI flag such as `--url` is
+ * never split across lines. A name that is too long for one line is truncated.
  */
 function Words({ text }: { readonly text: string }): VNode {
   const parts = text.split(UNBROKEN).map((part, at) => {

@@ -80,8 +80,8 @@ interface RuleFormProps {
 
 function RuleForm({ rule, removes, close }: RuleFormProps): VNode {
   const runAction = useRunAction();
-  // Remember which change the user was warned about, so that the confirmation checkbox applies only to that
-  // change.
+  // `doubted` is the last retention change that the user was asked to confirm, as JSON. If the user edits the
+  // form afterwards, the new change no longer matches it and is not treated as confirmed.
   const [doubted, setDoubted] = useState<string | null>(null);
   const save = async (value: Values): Promise<void> => {
     const filter = rule?.filter ?? value("filter").trim();

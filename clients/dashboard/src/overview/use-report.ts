@@ -26,13 +26,14 @@ function reportLoader(): () => Promise<Report> {
   let last: Report | null = null;
   return async () => {
     const before = last;
-    // Clear the cached statistics now, and restore them only if the request succeeds. A failure may mean that
-    // the node restarted.
+    // Clear the cached history of statistics, so that if this request fails, the next one reloads all of it.
+    // A failure may mean that the node has restarted, which makes the cached history obsolete.
     last = null;
     const known = before?.history.points ?? [];
     const report = await read<Report>(`overview?since=${known.at(-1)?.at ?? 0}`);
     const points = [...known.filter(({ at }) => at > report.at - HISTORY_MS), ...report.history.points];
-    // Reload the whole history if a load balancer routed this request to a different node.
+    // Each node keeps its own history of statistics. If a load balancer sent this request to a different node
+    // than the last one, fetch that node's whole history instead of mixing the two.
     const isSameNode = before === null || before.nodeId === report.nodeId;
     last = isSameNode
       ? { ...report, history: { ...report.history, points } }
@@ -41,7 +42,10 @@ function reportLoader(): () => Promise<Report> {
   };
 }
 
-/** Fetches the cluster overview without history. The page header needs only the current state. */
+/**
+ * Fetches the cluster's current state for the page header. Asking for statistics since the year 9999 keeps
+ * their history out of the response.
+ */
 const readPresent = (): Promise<Report> => read(`overview?since=${Date.UTC(9_999)}`);
 
 /**

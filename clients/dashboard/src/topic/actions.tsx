@@ -25,8 +25,8 @@ interface ActionsProps {
 export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VNode {
   const runAction = useRunAction();
   const { name, messages, retention } = info;
-  // Remember which limits the user was warned about, so that the confirmation checkbox applies only to those
-  // limits.
+  // `doubted` holds the last retention limits that the user was asked to confirm, as JSON. If the user edits
+  // the form afterwards, the new limits no longer match it and are not treated as confirmed.
   const [doubted, setDoubted] = useState<string | null>(null);
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
     if (await runAction(task, done)) onDone();
@@ -37,8 +37,8 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
     const own = { ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) };
     const lost =
       value("sure") === JSON.stringify(own) ? 0 : await removedBy(name, own).catch(orAll(messages));
-    // Ask for confirmation before removing more than half of the messages. The dialog shows the thrown error
-    // next to its fields.
+    // If the new retention limits would remove more than half of the topic's messages, ask the user to
+    // confirm first. The warning is thrown as an error, because that makes the form display it and stay open.
     if (2 * lost > messages) {
       setDoubted(JSON.stringify(own));
       throw new Error(
@@ -96,8 +96,9 @@ async function removedBy(topic: string, own: Readonly<Record<string, number | nu
 }
 
 /**
- * Returns a `catch` handler for the request that asks how many messages a retention change would remove.
- * Older nodes lack that route. The handler then assumes the worst and returns `messages`, the topic's total.
+ * Returns an error handler for the request that counts how many messages a retention change would remove. If
+ * the node is too old to support that request, the handler assumes that all of the topic's `messages` would
+ * be removed.
  */
 const orAll =
   (messages: number) =>

@@ -25,8 +25,8 @@ const TIMEOUT_MS = 120_000;
  */
 const REST = { times: 10, msMax: 10_000 } as const;
 /**
- * How often a chart reloads even without new messages. The picture still changes: retention removes old
- * messages, and the line of a lasting value such as on/off grows with time.
+ * How often a chart reloads when its topic gets no new messages. The chart's data can change even then:
+ * retention removes old messages, and the line for a state such as "on" extends as time passes.
  */
 const RENEW_MS = 60_000;
 
@@ -43,8 +43,8 @@ interface ChartProps {
 
 export function Chart(props: ChartProps): VNode {
   const { subject, axis, opening } = props;
-  // Load no more than this chart's default time range (`opening`). The time axis shared by all charts applies
-  // the same limit, but learns of this chart only after its first render.
+  // Limit the time range to this chart's default (`opening`), to avoid loading too much data. `axis.range` is
+  // shared by all charts, and does not take this chart's default into account until after the first render.
   const range = shorter(axis.range, opening ?? "all");
   return (
     <Charting

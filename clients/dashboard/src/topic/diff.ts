@@ -97,8 +97,8 @@ function changedLines(before: string, after: string): Change[] {
 }
 
 /**
- * Formats a numeric change, such as "+0.3" for 21.4 to 21.7. Returns `null` unless both values are numbers
- * with an exact, non-zero difference.
+ * Formats the difference between an old and a new number, such as "+0.3" for 21.4 to 21.7. Returns `null` if
+ * the values are equal, are not plain decimal numbers, or have too many digits to subtract accurately.
  */
 export function stepOf({ before = "", after = "" }: Change): string | null {
   const old = PLAIN_DECIMAL.exec(before);

@@ -163,8 +163,8 @@ export class MessageList {
 
   async #follow(cursor: string): Promise<void> {
     const limit = this.#count(POLL_MESSAGES);
-    // Fetch the messages that follow the last one read. Skip this request while messages arrive faster than
-    // the list can read them, because the list then jumps to the newest messages anyway.
+    // Fetch the messages after the last one read. Skip this if they are arriving faster than polling can
+    // fetch them (`isFlooded`). In that case, the code below fetches only the newest messages.
     const next = this.#state.isFlooded ? null : await this.#read("messages", { after: cursor, limit });
     if (next?.next === null) {
       this.#prepend(next, next.gap && "trimmed");
@@ -175,8 +175,9 @@ export class MessageList {
     const newest = await newestPage(this.#read, this.#count(POLL_MESSAGES));
     const isNew = ({ id }: Stored): boolean => positionOf(id) > positionOf(cursor);
     const fresh = newest.messages.filter(isNew);
-    // Find the oldest unread message, to tell whether jumping to the newest page skipped any. If that page
-    // overlaps what was already read, it contains that message. Otherwise, ask the node.
+    // Only the newest messages were fetched, so some unread ones may have been skipped. To check, find the
+    // first message after `cursor`. No extra request is needed if the fetched messages reach back to
+    // `cursor`.
     const first =
       fresh.length < newest.asked
         ? fresh
@@ -196,8 +197,9 @@ export class MessageList {
 
   #prepend(page: Page, missing?: Line["missing"]): void {
     const end = page.next ?? page.position;
-    // Do not move the read cursor backwards: a load balancer may have sent this request to a node that lags
-    // behind the previous one. The exception is a page that reports removed messages (`gap`).
+    // Save the event id from which the next poll continues. Ignore an id older than the saved one, because it
+    // may come from a lagging node behind a load balancer. Always accept it if the node reports that unread
+    // messages were removed (`gap`).
     if (this.#cursor === null || positionOf(end) > positionOf(this.#cursor) || page.gap) this.#cursor = end;
     if (page.messages.length === 0) return;
     this.#measure(page.messages);
@@ -226,8 +228,8 @@ export class MessageList {
     const lines = fitting(all.toReversed(), LINES.paging).toReversed();
     const isCut = lines.length < all.length;
     if (isCut) this.#cursor = lines[0]?.message.id ?? this.#cursor;
-    // Setting `hasNewer` stops live updates. Set it also when messages arrive faster than they can be read.
-    // They would push the page just loaded out of the list before the user could read it.
+    // Pause live updates, by setting `hasNewer`, if the list had to drop its newest rows. Also pause them on
+    // a very busy topic, where new messages would quickly push out the older ones that the user just loaded.
     const hasNewer = this.#state.hasNewer || isCut || this.#state.isFlooded;
     this.#change({ lines, hasNewer, isFlooded: false });
   }

@@ -88,8 +88,9 @@ function drawnLines(
   return lines.map((line, nth) => {
     const { points } = line;
     const { time = 0, last = 0 } = points.findLast(({ count }) => count > 0) ?? points[0] ?? {};
-    // Check whether the newest message was stored before the end of the chart's last interval. Only then does
-    // the caption use its time, because a reading with its own timestamp may have been stored much later.
+    // The chart's caption shows when the latest value was measured. Use the newest message's publish time for
+    // that, unless it is later than the chart's last interval. That happens if a device timestamps its own
+    // readings and publishes them late.
     const isOfLastStep = current !== undefined && current.atMs < time + stepMs;
     const newest = isOfLastStep ? current : { text: current?.text ?? formatValue(last), atMs: time };
     const dueMs = overdueAtMs(points, isOfLastStep ? current.atMs : time + stepMs, isState);
@@ -111,8 +112,8 @@ function Drawn({
   current,
 }: FigureProps & { readonly charted: ChartData }): VNode {
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
-  // Do not recompute the lines when only the newest message (`current`) changes, because the loaded chart
-  // data may not include that message yet.
+  // `current`, the topic's newest message, is deliberately not a dependency. It can arrive before the chart's
+  // data is reloaded, and the lines would then be computed from inputs that do not match.
   const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
   const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn);
   const unit = unitOf(subject);

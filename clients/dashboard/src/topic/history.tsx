@@ -17,7 +17,10 @@ import { summariesOf } from "./summaries.js";
 type Turning = "older" | "newer" | "moreRetained";
 
 export interface Followed {
-  /** The state of the message list, or `null` until the first response arrives. */
+  /**
+   * The messages to display, and whether older or newer ones can be loaded. It is `null` until the first
+   * response arrives.
+   */
   readonly state: MessageListState | null;
   readonly failure: string | null;
   readonly turnPage: (way: Turning) => Promise<void>;
@@ -52,10 +55,7 @@ export function useMessageList({ topic, from, isPaused, newestId, messageBytes }
 interface HistoryProps {
   readonly followed: Followed;
   readonly form: PayloadForm;
-  /**
-   * The dashboard's navigation state, from which links are built. If it is given, each message row links to
-   * its topic's page.
-   */
+  /** The dashboard's current URL, parsed. Pass it to give each listed message a link to its topic's page. */
   readonly route?: Route;
 }
 
@@ -172,8 +172,8 @@ interface StartProps {
   readonly route: Route;
   readonly topic: string;
   /**
-   * Called when the form is submitted unchanged. The URL stays the same in that case, so no navigation
-   * restarts the list.
+   * Restarts the message list when the user submits the form without changing it. A changed form does not
+   * need this callback, because it navigates to a new URL, which restarts the list.
    */
   readonly onAgain: () => void;
 }

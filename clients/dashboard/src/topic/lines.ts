@@ -34,9 +34,11 @@ const usualOf = (pauses: readonly number[]): number =>
   pauses.toSorted((one, other) => one - other)[Math.floor(0.9 * pauses.length)] ?? 0;
 
 /**
- * Returns the time at which a chart flags a topic as silent if no message follows the one at `lastMs`. The
- * allowed silence depends on the intervals between `points`. A value that is published only when it changes
- * (`isState`) is allowed at least twice its longest interval so far.
+ * Returns when a chart should warn that its topic has gone silent, given that the last message came at
+ * `lastMs`. The deadline is based on the usual interval between the chart's `points`.
+ *
+ * `isState` means that the value is published only when it changes, so long pauses are normal. The warning
+ * then waits at least twice the longest pause so far.
  */
 export function overdueAtMs(points: readonly Point[], lastMs: number, isState: boolean): number {
   const own = points.filter(({ count }) => count > 0);
@@ -79,8 +81,8 @@ export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch):
 }
 
 /**
- * Returns two vertices, the left and right edge, for each bar of one series in a bar chart. This is series
- * number `nth` out of `lines`. Its bars are shifted so that those of all series stand side by side.
+ * Returns the left and right edge of each bar of one series in a bar chart. `lines` is the number of series
+ * in the chart, and `nth` is the index of this one. The bars of different series are placed side by side.
  */
 export function barLine(points: readonly Point[], { stepMs }: Stretch, nth: number, lines: number): Vertex[] {
   const widthMs = (BAR_WIDTH_RATIO * stepMs) / lines;

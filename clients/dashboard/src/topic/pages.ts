@@ -8,8 +8,8 @@ export type Stored = Envelope;
 
 export interface Page extends HistoryPage {
   /**
-   * The event id at which the node's search for this page ended. After the last page, polling for new
-   * messages continues from here.
+   * The event id up to which the node scanned its stored messages to fill this page. If this is the last
+   * page, the dashboard polls for new messages after this id.
    */
   readonly position: string;
 }
@@ -40,8 +40,9 @@ export function countWithin(bytes: number, messageBytes: number, most: number): 
 }
 
 /**
- * Fetches the newest `count` messages. If they do not fit in one response, the node leaves out the newest
- * ones, so this retries with a smaller count. `asked` is the count that was finally used.
+ * Fetches the newest `count` messages, or fewer if they do not fit in one response. The node fills a response
+ * oldest first, so a truncated one would lack the latest message. In that case, this asks again for fewer.
+ * The result's `asked` is the count in the final request.
  */
 export async function newestPage(read: ReadPage, count: number): Promise<Page & { readonly asked: number }> {
   for (let asked = count; ; ) {

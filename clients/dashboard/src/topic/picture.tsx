@@ -7,8 +7,8 @@ import { bytesOf } from "./stored.js";
 
 function base64Of(message: Stored, { base64At }: Raster): string {
   if (base64At !== null) return message.payload?.slice(base64At) ?? "";
-  // Encode the bytes here if the node sent the image as text, which it does when they happen to be valid
-  // UTF-8.
+  // The node normally sends an image payload as base64. If the image's bytes happen to be valid UTF-8, it
+  // sends plain text instead, which must be converted to base64 here.
   return (
     message.payloadBase64 ?? btoa(Array.from(bytesOf(message), (byte) => String.fromCharCode(byte)).join(""))
   );

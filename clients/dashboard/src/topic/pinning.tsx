@@ -15,7 +15,10 @@ import { serialQueue } from "./requests.js";
 export interface OwnPins {
   /** The user's pinned charts, or `null` until they have loaded. */
   readonly pins: readonly string[] | null;
-  /** Pins the given charts, and resolves with whether the change was saved. */
+  /**
+   * Adds charts to the user's home page. Each string describes one chart. Resolves with false if saving
+   * failed.
+   */
   readonly add: (...pins: readonly string[]) => Promise<boolean>;
   readonly remove: (pin: string) => Promise<boolean>;
 }
@@ -84,7 +87,8 @@ export function Pins({
     [identity.user, identity.open],
   );
   const { failure } = usePolled(look, POLL_INTERVAL_MS);
-  // Reload the pinned charts before each edit, because another browser may have changed them.
+  // Returns a task that applies `edit` to the user's list of pinned charts. The task reloads the list first,
+  // so that it does not overwrite changes that the user made in another browser.
   const change = (edit: (before: readonly string[]) => readonly string[]) => (): Promise<void> =>
     inTurn(async () => {
       const after = edit(await load(identity));

@@ -38,9 +38,9 @@ export interface PlotStyle {
 export const formatValue = (value: number): string => String(Number(value.toPrecision(12)));
 
 /**
- * Converts a chart line to uPlot's data format: an array of times, and an array for each statistic in
- * `figures`, such as the mean. Adds an empty point at each end, so that the axis spans the whole time range
- * even where data is missing.
+ * Converts the vertices of a chart line (`given`) to the arrays that uPlot draws. The first array holds the
+ * times. One more follows for each statistic named in `figures`, such as "mean". An empty point is added at
+ * each end, so that the axis covers the whole time range even where there is no data.
  */
 function tableOf(
   given: readonly Vertex[],
@@ -87,7 +87,8 @@ export function usePlotOf(
   }, [lines, look]);
   const { place, pointedAt } = usePlot(look, optionsOf, data);
   const seconds = data[0][pointedAt];
-  // Add half a millisecond to compensate for rounding errors in the conversion to and from seconds.
+  // Convert the time under the pointer from uPlot's seconds to milliseconds. Add 0.5, because a rounding
+  // error could otherwise give a time just before the data point, and select the previous point.
   return { place, pointedMs: seconds === undefined ? null : 1_000 * seconds + 0.5 };
 }
 

@@ -35,8 +35,8 @@ export function queryOf(values: Readonly<Record<string, string | number>>): stri
 const nowMsOf = ({ headers }: Response): number => Date.parse(headers.get("date") ?? "") || Date.now();
 
 /**
- * Returns a function that fetches pages of messages for a topic or filter. It uses the filter routes for a
- * single topic too, since they return an empty page if the topic does not exist.
+ * Returns a function that fetches pages of messages for a topic or topic filter. A single topic is queried as
+ * if it were a filter, so that a topic that does not exist gives an empty page instead of an error.
  */
 export function pagesOf(
   topic: string,
@@ -65,8 +65,9 @@ export interface TopicSnapshot {
 }
 
 /**
- * The topic page reloads the newest messages once in this many polls, even if the topic's statistics are
- * unchanged. A message can expire without changing those statistics.
+ * The topic page polls a topic's statistics, and normally refetches its newest messages only when the
+ * statistics change. It also refetches them once in this many polls, because a message can expire without
+ * affecting the statistics.
  */
 const POLLS_BETWEEN_READS = 10;
 
@@ -91,8 +92,8 @@ export function watcherOf(name: string): () => Promise<TopicSnapshot> {
   const known = (message?: Stored): Stored | undefined =>
     [sight.current, sight.previous, sight.retained].find((old) => old?.id === message?.id) ?? message;
   return async () => {
-    // Look the topic up by prefix. The single-topic route would log a 404 to the browser console every second
-    // while the topic does not exist.
+    // Find the topic by listing the topics that start with its name. Requesting it directly would return 404
+    // if it does not exist, and the browser would log that error on every poll.
     const query = queryOf({ prefix: name, limit: 1, consistency: "local" });
     const response = await request("GET", `topics?${query}`);
     const nowMs = nowMsOf(response);

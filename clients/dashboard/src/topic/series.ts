@@ -1,6 +1,6 @@
 /**
- * Loads the time series of a chart, using a request function that the caller supplies. The node caches the
- * aggregates of older messages, so each poll can request the whole time range.
+ * Loads the time series that a chart plots. Each refresh requests the chart's whole time range again. That is
+ * affordable because the node caches the aggregated values of older messages.
  */
 
 import { WHOLE } from "../../../../common/fields.js";
@@ -57,15 +57,16 @@ export async function loadChartData(
     const within = { since: new Date(startMs - (startMs % stepMs)).toISOString(), step: `${stepMs}ms` };
     const charted = await ask(within);
     if (kind === "state" || !hasOnlySwitches(charted)) return charted;
-    // The values turned out to be on/off, so repeat the query with `kind: "state"`. Only that kind includes
-    // the last value from before the time range. Without it, a door sensor's line would start at its first
-    // change.
+    // All values are on/off, so repeat the query with `kind: "state"`. The response then also includes the
+    // value that was in effect when the time range began. Without it, the chart would be blank until the
+    // value first changed.
     const held = await ask({ ...within, kind: "state" });
     return hasOnlySwitches(held) ? held : charted;
   }
   const startMs = range === "all" ? (firstMsOf(await ask({})) ?? nowMs) : nowMs - RANGES[range].ms;
   const [step, stepMs] = barStepFor(nowMs - startMs);
-  // Start the query one bar early, so that the first bar in the time range is complete.
+  // A query can start in the middle of a bar's time interval, which makes that bar incomplete. So start one
+  // bar early, and discard the extra bar below.
   const sinceMs = Math.max(0, startMs - stepMs);
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const bars = await ask({ since: new Date(sinceMs).toISOString(), step, zone });

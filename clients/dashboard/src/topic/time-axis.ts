@@ -8,7 +8,8 @@ import { type ChartExtent, type Range, type Span, sharedTimeAxis } from "../rang
 export interface TimeAxis extends Span {
   readonly range: Range;
   /**
-   * Registers or updates a chart's time information with the axis. A chart passes `null` when it unmounts.
+   * Tells the shared time axis which times a chart covers (`reach`), so that the axis can be recomputed. A
+   * chart passes `null` when it unmounts.
    */
   readonly note: (chart: object, reach: ChartExtent | null) => void;
 }

@@ -23,7 +23,10 @@ import { useTimeAxis } from "./time-axis.js";
 
 const FIELDS_MAX = 1_000;
 const NAME_CHARACTERS_MAX = 80;
-/** The size limits of the sample of recent messages that is read to find out which fields change. */
+/**
+ * Limits how many of a topic's recent messages the page reads in order to choose a payload field to chart. It
+ * compares those messages to find the fields whose values change.
+ */
 const SAMPLE = { bytes: 128 * 1024, messages: 100 } as const;
 
 const numbersOf = (message?: Stored): FieldsByPath => numericFieldsOf(message?.payload ?? "");
@@ -35,8 +38,8 @@ function useSample({ name, bytes, messages }: RatedTopic): readonly FieldsByPath
     const count = countWithin(SAMPLE.bytes, bytes / Math.max(1, messages), SAMPLE.messages);
     inTurn(() => newestPage(pagesOf(name), count)).then(
       (page) => setSample(page.messages.map(numbersOf).reverse()),
-      // If the recent messages cannot be loaded, continue without them. The topic page already has the two
-      // newest, which are enough to choose a field to chart.
+      // Ignore a failure to load the topic's recent messages. They only help to choose which payload field to
+      // chart, and the two messages that the page already has are enough for that.
       () => setSample([]),
     );
   }, [name]);
@@ -44,9 +47,9 @@ function useSample({ name, bytes, messages }: RatedTopic): readonly FieldsByPath
 }
 
 /**
- * Returns the numeric payload fields that the user can chart, most interesting first. Fields accumulate over
- * time, because a device may send different ones in each message. The list is no longer re-sorted once its
- * first field has been seen to change.
+ * Returns the numeric payload fields that the user can chart, with those whose values change first. Fields
+ * from earlier messages stay listed, because a device may not send every field each time. Once a changing
+ * field heads the list, the order is frozen so that it does not keep shifting.
  */
 function usePaths(
   sample: readonly FieldsByPath[] | null,

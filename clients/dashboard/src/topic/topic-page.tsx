@@ -35,7 +35,7 @@ interface Shown extends Required<TopicPageProps> {
   readonly place: MqttEndpoint | null;
   readonly form: PayloadForm;
   readonly setForm: (form: PayloadForm) => void;
-  /** A component key that changes whenever the message list must restart. */
+  /** The Preact `key` of the topic page's message list. Changing it discards the list and loads it afresh. */
   readonly start: string;
   readonly startAgain: () => void;
   /**
@@ -256,8 +256,8 @@ function SinglePage(shown: Shown): VNode {
 }
 
 /**
- * Shows the message list of a single topic. It reloads only when the id of the topic's newest message changes
- * in `info`. Pausing the topic page freezes `info`, and so pauses this list too.
+ * Shows the messages of a single topic. `info` holds the topic's statistics, which the parent page polls. The
+ * list fetches messages only when `info` shows a new one, so it pauses whenever the parent page does.
  */
 function OwnHistory({
   shown,

@@ -99,8 +99,8 @@ export function Row({
 }: RowProps): VNode {
   const { name, label, depth, topics, open, value } = row;
   const flashedAt = useRef(0);
-  // Briefly highlight this row of the topic tree when a message arrives. An expanded row ignores messages to
-  // the topics below it, because those have their own visible rows.
+  // Flash this row of the topic tree when it gets a message. A collapsed row also flashes for messages to the
+  // topics hidden under it. An expanded row flashes only for its own topic.
   if (hasChanged && (!open || row.isTopic))
     flashedAt.current = open ? (value?.timestamp ?? 0) : row.published;
   return (

@@ -71,7 +71,10 @@ export interface Tree {
   readonly failure: string | null;
 }
 
-/** Polls the rows of the topic tree that `wanted` describes. Sends no requests while `wanted` is `null`. */
+/**
+ * Polls the node for a range of rows of the dashboard's topic tree. `wanted` says which rows to fetch. Pass
+ * `null` to stop polling.
+ */
 export function useTree(wanted: TreeQuery | null): Tree {
   const [tree, setTree] = useState<Tree>({ page: null, failure: null });
   const latest = useRef(wanted);

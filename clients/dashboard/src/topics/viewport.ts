@@ -7,8 +7,9 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 export const ROW_PX = 28;
 /**
- * The maximum height of the list element. Firefox cannot render elements taller than about 17 million pixels,
- * so a longer list scrolls proportionally faster instead.
+ * The maximum height of a scrolling list's element, because Firefox cannot render more than about 17 million
+ * pixels. A list that would be taller keeps this height, and each pixel of scrolling then moves its rows by
+ * more than a pixel.
  */
 const HEIGHT_PX_MAX = 15_000_000;
 

@@ -30,7 +30,8 @@ function webhookOf(value: Values): NewWebhook {
   const to = value("to").trim();
   const headers = headersOf(value("headers"));
   const rate = value("rate").trim();
-  // Require an HTTP URL, because the same route would create a bridge for an MQTT URL.
+  // Accept only an HTTP URL as the webhook's destination. Given an MQTT URL, the server would create an MQTT
+  // bridge instead of a webhook.
   if (!/^https?:\/\//i.test(to)) throw new Error("the address must begin with http:// or https://");
   if (rate !== "" && !(Number(rate) > 0))
     throw new Error("the rate must be a number above 0, such as 10 or 0.5");

@@ -58,8 +58,8 @@ export const work = {
     return { rows: jobs, next };
   },
   /**
-   * Retries ("redrive") or discards a failed job of the consumer `name`. A dead-lettered job is addressed by
-   * the id of its dead letter (`letterId`), so that the node need not search for it.
+   * Retries ("redrive") or discards a failed job of the consumer `name`. A job in the dead-letter queue also
+   * has an id there (`letterId`). That id is preferred, because the node can look it up without searching.
    */
   steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> =>
     request("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),

@@ -79,8 +79,8 @@ export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, ever
   const next = polled.result?.next ?? null;
   const turn = (page: number): void => {
     if (page < cursors.length) setCursors(cursors.slice(0, page));
-    // Go to the next page, unless it is already loading. After a double click, `next` would still be the
-    // current cursor, and the same page would be added twice.
+    // Go to the next page by pushing its cursor onto the stack of visited pages. Skip this if that cursor is
+    // already on top, so that a double click does not push it twice.
     else if (next !== null && next !== cursor) setCursors([...cursors, next]);
   };
   return {
