@@ -98,8 +98,8 @@ async function replyTo(
   const { timeout = REPLY_SECONDS, reply, match, client, qos, "content-type": contentType = "" } = given;
   const { method, headers = {} } = await publishOne(payload, { contentType });
   const query = { topic, timeout, reply, match, client, qos };
-  const answerMsMax = timeout * 1_000 + SILENCE_MS_MAX;
-  const asked = { method, path: "topic/requests", query, headers, body: payload, responseMsMax: answerMsMax };
+  const responseMsMax = timeout * 1_000 + SILENCE_MS_MAX;
+  const asked = { method, path: "topic/requests", query, headers, body: payload, responseMsMax };
   const { head, body } = await withRetryAfter(() => open(base, asked)).catch(orUnsupported("requests"));
   return new Reply(new Uint8Array(await buffer(body)), (name) => head.headers[name]?.toString());
 }

@@ -34,9 +34,9 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
     );
   }
   const allFlags = reader.byte();
-  const lacksRoom =
+  const lacksCapacity =
     version >= format.envelopeVersionOf(ADMISSION_SINCE) && (allFlags & format.LACKS_CAPACITY) !== 0;
-  const flags = lacksRoom ? allFlags & ~format.LACKS_CAPACITY : allFlags;
+  const flags = lacksCapacity ? allFlags & ~format.LACKS_CAPACITY : allFlags;
   const hasDeadline =
     version >= format.envelopeVersionOf(DEADLINES_SINCE) &&
     (flags & ~(format.FOLLOWS | format.OUTLIVED_LEADER)) === format.HAS_DEADLINE;
@@ -54,7 +54,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const envelope: Envelope = hasDeadline
     ? { origin, incarnation, sequence, timeMs, commands, lagMs, deadline: deadlineOf(atMs, flags) }
     : { origin, incarnation, sequence, timeMs, commands };
-  return lacksRoom ? { ...envelope, lacksCapacity: lacksRoom } : envelope;
+  return lacksCapacity ? { ...envelope, lacksCapacity } : envelope;
 }
 
 function deadlineOf(atMs: number, flags: number): Deadline {

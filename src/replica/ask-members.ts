@@ -5,9 +5,9 @@ import type { CallParams } from "../../cluster/transport/transport.js";
 
 const TIMEOUT_MS = 5_000;
 
-export interface MemberResponses<Answer> {
+export interface MemberResponses<Result> {
   /** The members' responses, ordered by member id. */
-  readonly members: readonly (Answer & { readonly node: string })[];
+  readonly members: readonly (Result & { readonly node: string })[];
   /** The ids of the members that did not respond, because they are down or run an older release. */
   readonly unanswered: readonly string[];
 }
@@ -16,15 +16,15 @@ export interface MemberResponses<Answer> {
  * Registers `here` as this member's handler for the RPC named `call`. Returns a function that sends that RPC
  * to all members, including this one, and collects the responses.
  */
-export function createMemberQuery<Answer extends CallParams>(
+export function createMemberQuery<Result extends CallParams>(
   { nodeId, raft }: { readonly nodeId: string; readonly raft: Pick<RaftNode, "calls" | "peers"> },
   call: string,
-  shape: z.ZodType<Answer>,
-  here: (question: CallParams) => Promise<Answer>,
-): (question: CallParams) => Promise<MemberResponses<Answer>> {
+  shape: z.ZodType<Result>,
+  here: (question: CallParams) => Promise<Result>,
+): (question: CallParams) => Promise<MemberResponses<Result>> {
   raft.calls.handle(call, async (_from, question) => ({ params: await here(question) }));
   return async (question) => {
-    const at = (node: string): Promise<Answer | null> =>
+    const at = (node: string): Promise<Result | null> =>
       node === nodeId
         ? here(question)
         : raft.calls

@@ -11,7 +11,7 @@ import http, { type Agent, type ClientRequest, type IncomingMessage, type Reques
 export interface RoundTrip extends RequestOptions {
   /**
    * The HTTP agent that opens the TCP or TLS connection. The choice of agent decides which servers can be
-   * reached. For example, `Pool` in src/protocols/dial/ refuses forbidden IP addresses, and only Node's
+   * reached. For example, the connection pool in src/protocols/dial/ refuses forbidden IP addresses, and only Node's
    * global agents use the proxy enabled by NODE_USE_ENV_PROXY.
    */
   readonly agent: Agent;

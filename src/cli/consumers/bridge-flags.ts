@@ -17,7 +17,7 @@ import {
 } from "../../services/security/certificate-files.js";
 import { type Given, repeatable } from "../base/command.js";
 
-export function isBridgeDestination(address: string | undefined): boolean {
+export function isBridgeAddress(address: string | undefined): boolean {
   return address !== undefined && !/^\s*https?:/i.test(address);
 }
 

@@ -20,7 +20,7 @@ import { type Verb, verbCommand } from "../base/verbs.js";
 import { call, clientOf, rowsOf } from "../remote/api.js";
 import { jsonOf, open, withRetryAfter } from "../remote/http.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
-import { BRIDGE_FLAG_FIELDS, isBridgeDestination } from "./bridge-flags.js";
+import { BRIDGE_FLAG_FIELDS, isBridgeAddress } from "./bridge-flags.js";
 import { awaitLink, bridgeColumns, hasBridgeLink, noteLink, shownBridge } from "./bridge-state.js";
 import { discard, listJobs, redrive, showJob } from "./jobs.js";
 import { consumerBodyOf, settings } from "./settings.js";
@@ -127,7 +127,7 @@ export const consumer: CliCommand = verbCommand({
   help: USAGE,
   advice: ADVICE,
   check(verb, args, given) {
-    if (verb === "add" && args.length === 1 && !isBridgeDestination(given.to?.[0]))
+    if (verb === "add" && args.length === 1 && !isBridgeAddress(given.to?.[0]))
       throw new ConfigError("consumer add needs CONSUMER FILTER...");
   },
   target: selectNode,

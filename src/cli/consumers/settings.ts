@@ -5,7 +5,7 @@ import type { ConsumerSettings } from "../../../clients/js/src/consumer-types.js
 import { limits } from "../../base/limits/limits.js";
 import { count, oneOf, printable, type SettingKind, seconds, times } from "../../config/kinds.js";
 import { type Given, repeatable } from "../base/command.js";
-import { bridgeBodyOf, bridgeSettings, isBridgeDestination } from "./bridge-flags.js";
+import { bridgeBodyOf, bridgeSettings, isBridgeAddress } from "./bridge-flags.js";
 import { headerSettings, headersOf } from "./headers.js";
 
 const WAIT_SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
@@ -92,7 +92,7 @@ export async function consumerBodyOf(given: Given<typeof settings>): Promise<Con
   const [to, ...fallbacks] = given.to ?? [];
   return {
     to,
-    ...((isBridgeDestination(to) || fallbacks.length > 0) && { fallbacks }),
+    ...((isBridgeAddress(to) || fallbacks.length > 0) && { fallbacks }),
     ...(await bridgeBodyOf(given)),
     body: given.body,
     headers: await headersOf(given),

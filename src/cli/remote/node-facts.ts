@@ -40,9 +40,9 @@ export async function isOpen(base: URL): Promise<boolean> {
 /**
  * Returns the cluster status. With `local`, returns the node's own view, which is available without a leader.
  */
-export async function clusterOf(base: URL, local: boolean, answerMsMax?: number): Promise<Wire.Cluster> {
+export async function clusterOf(base: URL, local: boolean, responseMsMax?: number): Promise<Wire.Cluster> {
   const query = consistencyOf({ local });
-  const cluster = await call<Wire.Cluster>(base, "GET cluster", {}, { query, responseMsMax: answerMsMax });
+  const cluster = await call<Wire.Cluster>(base, "GET cluster", {}, { query, responseMsMax });
   if (typeof cluster.nodeId !== "string")
     throw new ClientFailure("bad_answer", `the server at ${base.origin} is not a Jangada node`);
   return { ...cluster, members: rowsIn<Wire.Member>(cluster, "members", { id: "string" }) };

@@ -43,13 +43,13 @@ export function jobsOf(
     ...shared,
     async pull(wait) {
       const query = { max: max(), wait };
-      const answerMsMax = wait * 1_000 + SILENCE_MS_MAX;
+      const responseMsMax = wait * 1_000 + SILENCE_MS_MAX;
       return requestOnce(base, {
         method: "POST",
         path: `${path}/pull`,
         query,
         signal,
-        responseMsMax: answerMsMax,
+        responseMsMax,
       });
     },
     async ack(acks, extension) {

@@ -18,7 +18,7 @@ export interface AppJangada extends Jangada {
   readonly broker: Broker | undefined;
 }
 
-type Credentials = Pick<ClientOptions, "token" | "user" | "password">;
+type PluginCredentials = Pick<ClientOptions, "token" | "user" | "password">;
 type Without<Options> = { readonly [Name in keyof Options]?: undefined };
 
 /**
@@ -27,12 +27,12 @@ type Without<Options> = { readonly [Name in keyof Options]?: undefined };
  */
 type OwnOptions = Omit<BrokerOptions, "logLevel">;
 
-export interface StartOptions extends SigningOptions, OwnOptions, Without<Credentials> {
+export interface StartOptions extends SigningOptions, OwnOptions, Without<PluginCredentials> {
   readonly logLevel?: NonNullable<BrokerOptions["logLevel"]>;
   readonly url?: undefined;
 }
 
-export interface ConnectOptions extends SigningOptions, Credentials, Without<OwnOptions> {
+export interface ConnectOptions extends SigningOptions, PluginCredentials, Without<OwnOptions> {
   /** The HTTP URL of the node to connect to, or a list of URLs of several nodes. */
   readonly url: string | URL | readonly (string | URL)[] | undefined;
 }

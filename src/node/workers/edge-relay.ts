@@ -16,7 +16,7 @@ export class EdgeRelay implements EdgeGate {
     this.#node = node;
   }
 
-  refusalOf(): null {
+  checkRequest(): null {
     return null;
   }
 

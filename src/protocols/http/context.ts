@@ -78,7 +78,7 @@ export interface EdgeGate {
    * Checks an edge node's request to connect to this cluster member. Returns `null` if it is allowed, or else
    * an error message with the reason and the fix.
    */
-  refusalOf(request: IncomingMessage): string | null;
+  checkRequest(request: IncomingMessage): string | null;
   take(request: IncomingMessage): void;
   /** Closes all accepted edge connections. */
   close(): void;

@@ -32,7 +32,7 @@ export interface ScheduleKeeperOptions {
    */
   readonly machine: () => Pick<Machine, "schedules" | "access" | "clusterVersion" | "offsetMs">;
   readonly cronTimes: Pick<CronTimes, "around">;
-  /** Returns the number of bytes left in a user's disk quota. See `DiskQuotas.roomOf`. */
+  /** Returns the number of bytes left in a user's disk quota. See `DiskQuotas.freeSpaceOf`. */
   readonly freeQuotaOf?: (user: string) => number;
 }
 

@@ -269,7 +269,7 @@ export function encodeBlock(
   return at;
 }
 
-export interface BlockHead extends Omit<BlockEntry, "offset" | "length" | "packed"> {
+export interface BlockHead extends Omit<BlockEntry, "offset" | "length" | "compressed"> {
   readonly firstOffset: number;
   readonly firstTimestampMs: number;
 }

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.js";
 import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
-import { TopicSelection } from "../../../src/protocols/http/tree/selection.js";
+import { TreeSelection } from "../../../src/protocols/http/tree/selection.js";
 import { Selections } from "../../../src/protocols/http/tree/selections.js";
 import type { ListedTopic } from "../../../src/replica/broker.js";
 import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.js";
@@ -45,7 +45,7 @@ it("gives the rows of a plain tree, from any offset and with any folding", async
       const isOpen = (name: string): boolean =>
         !closed.includes(name) && open.some((one) => `${one}/`.startsWith(`${name}/`));
       const expected = plainRows(names, "", isOpen);
-      const outline = await outlineOf(new TopicSelection(listed(names)), "", {
+      const outline = await outlineOf(new TreeSelection(listed(names)), "", {
         open,
         closed: new Set(closed),
         unfold: 0,

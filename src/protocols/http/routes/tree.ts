@@ -8,7 +8,7 @@ import { timestamp } from "../message/envelope.js";
 import type { ValuesOf } from "../request/query.js";
 import { NO_VALUE, previewSchema } from "../tree/last-values.js";
 import { flatOutlineOf, outlineOf, type Row } from "../tree/outline.js";
-import { rangeOf, type TopicSelection } from "../tree/selection.js";
+import { rangeOf, type TreeSelection } from "../tree/selection.js";
 import { keyOfPermissions } from "../tree/selections.js";
 import { countSchema, type Json, type Route, type RouteContext, route } from "./route.js";
 
@@ -93,7 +93,7 @@ const treeSchema = z
 
 async function rowJson(
   { tree }: RouteContext,
-  selection: TopicSelection,
+  selection: TreeSelection,
   row: Row,
 ): Promise<Json<typeof rowSchema>> {
   const { name, label, depth, place: index, siblings, isOpen: open, beneath } = row;

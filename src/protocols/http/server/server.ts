@@ -195,7 +195,7 @@ export class HttpServer implements ProtocolServer {
   #takeEdge(request: IncomingMessage): void {
     const context = this.#context;
     const { edgeGate } = context;
-    const refusal = edgeGate === undefined ? IS_AN_EDGE : edgeGate.refusalOf(request);
+    const refusal = edgeGate === undefined ? IS_AN_EDGE : edgeGate.checkRequest(request);
     if (this.#isStopping) refuseUpgrade(context, request, problemOf("shutting_down"));
     else if (refusal !== null) refuseUpgrade(context, request, problemOf("forbidden", refusal));
     else edgeGate?.take(request);

@@ -3,7 +3,7 @@
  * row visits only the expanded branches, not every row above it, so a later page is as cheap as the first.
  */
 import { firstIndex } from "../../../../common/search.js";
-import type { TopicSelection, TopicTreeEntry } from "./selection.js";
+import type { TopicTreeEntry, TreeSelection } from "./selection.js";
 
 export interface Row extends TopicTreeEntry {
   /**
@@ -41,7 +41,7 @@ export interface Folding {
 
 /** An expanded branch of the topic tree. */
 class Branch implements Outline {
-  readonly #selection: TopicSelection;
+  readonly #selection: TreeSelection;
   readonly #prefix: string;
   readonly #depth: number;
   readonly #children: readonly number[];
@@ -50,7 +50,7 @@ class Branch implements Outline {
   readonly rowCount: number;
 
   constructor(
-    selection: TopicSelection,
+    selection: TreeSelection,
     { prefix, depth }: BranchLocation,
     children: readonly number[],
     open: ReadonlyMap<number, Branch>,
@@ -138,7 +138,7 @@ const DISCOVERY = { topicsMin: 8, share: 0.9 } as const;
  * Returns whether a branch holds device discovery topics. Such a branch is not expanded automatically,
  * because each device has several of them and they would push the actual values off the screen.
  */
-function isDiscovery({ topics }: TopicSelection, entry: TopicTreeEntry): boolean {
+function isDiscovery({ topics }: TreeSelection, entry: TopicTreeEntry): boolean {
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
@@ -154,7 +154,7 @@ function isDiscovery({ topics }: TopicSelection, entry: TopicTreeEntry): boolean
  * expanded. `prefix` is empty or ends with a slash.
  */
 export async function outlineOf(
-  selection: TopicSelection,
+  selection: TreeSelection,
   prefix: string,
   folding: Folding,
   depth = 0,
@@ -190,10 +190,7 @@ export async function outlineOf(
  * Lays out the topics from index `start` to `end` as a flat list of rows instead of a tree. Each row is
  * labelled with the topic's full name.
  */
-export function flatOutlineOf(
-  { topics }: TopicSelection,
-  { start, end }: TopicTreeEntry["beneath"],
-): Outline {
+export function flatOutlineOf({ topics }: TreeSelection, { start, end }: TopicTreeEntry["beneath"]): Outline {
   const rowCount = end - start;
   const beneath = { start, end: start };
   return {

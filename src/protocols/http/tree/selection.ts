@@ -45,7 +45,7 @@ function throughLevel(name: string, from: number): string {
   return slash === -1 ? name : name.slice(0, slash);
 }
 
-export class TopicSelection {
+export class TreeSelection {
   readonly topics: readonly ListedTopic[];
   readonly #children = new Map<string, readonly number[]>();
   #steps: number;

@@ -7,7 +7,7 @@ import type { Permissions } from "../../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
 import type { ListedTopic, NodeBroker } from "../../../replica/broker.js";
-import { rangeOf, TopicSelection } from "./selection.js";
+import { rangeOf, TreeSelection } from "./selection.js";
 
 const CACHED_MAX = 8;
 /**
@@ -29,7 +29,7 @@ const STEPS_PER_STALE_MS = 50;
 
 interface CachedSelection {
   readonly all: readonly ListedTopic[];
-  readonly selection: TopicSelection;
+  readonly selection: TreeSelection;
   readonly madeAtMs: number;
 }
 
@@ -55,8 +55,8 @@ async function select(
   all: readonly ListedTopic[],
   permissions: Permissions,
   search: string,
-): Promise<TopicSelection> {
-  if (permissions.isAdmin && search === "") return new TopicSelection(all);
+): Promise<TreeSelection> {
+  if (permissions.isAdmin && search === "") return new TreeSelection(all);
   const matches = matcherOf(search);
   const topics: ListedTopic[] = [];
   let steps = 0;
@@ -71,7 +71,7 @@ async function select(
     }
     steps += end - start;
   }
-  return new TopicSelection(topics, steps);
+  return new TreeSelection(topics, steps);
 }
 
 export class Selections {
@@ -94,7 +94,7 @@ export class Selections {
    * search may return a cached result, which misses the topic creations and deletions of the last few
    * seconds.
    */
-  async of(permissions: Permissions, search: string, mayBeStale: boolean): Promise<TopicSelection> {
+  async of(permissions: Permissions, search: string, mayBeStale: boolean): Promise<TreeSelection> {
     const key = JSON.stringify([keyOfPermissions(permissions), search]);
     let cached = this.#cache.get(key);
     if (cached === undefined || !(mayBeStale && this.#isRecent(cached))) {

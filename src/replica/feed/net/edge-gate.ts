@@ -74,7 +74,7 @@ export class MemberEdgeGate {
    * Returns the reason for rejecting an edge's upgrade request, with the remedy, or `null` if the request may
    * be passed to `take`.
    */
-  refusalOf({ headers, socket }: IncomingMessage): string | null {
+  checkRequest({ headers, socket }: IncomingMessage): string | null {
     const { secret, isOpen, hasKey } = this.#options;
     const hasSecret = headers[SECRET_HEADER] === "yes";
     if (secret !== null)

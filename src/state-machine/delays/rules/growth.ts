@@ -79,7 +79,7 @@ export function checkDelay(state: State, command: DelayWithActor, needs: Needs):
     topic,
     autoCreate,
     messages,
-    delay: { key, bodyBytes, refusal: refusalOfTime(state, command) },
+    delay: { key, bodyBytes, refusal: checkDueTime(state, command) },
   };
   needs.writes.push(write);
   needs.causedBytes += identityLengthOf(body.identity);
@@ -103,7 +103,7 @@ export function checkDelay(state: State, command: DelayWithActor, needs: Needs):
   );
 }
 
-function refusalOfTime({ timeMs, dateMs }: State, { delayMs, atMs }: DelayCommand): Failed | null {
+function checkDueTime({ timeMs, dateMs }: State, { delayMs, atMs }: DelayCommand): Failed | null {
   const nowMs = delayMs > 0 ? timeMs : dateMs;
   // Round the delay down to whole days before comparing it with the limit. The submitting node may add some
   // milliseconds to allow for clock differences, and that must not get the longest allowed delay rejected.

@@ -33,7 +33,7 @@ export function checkCapacity(state: State, needs: Needs): Failed | null {
   let missing: Set<string> | null = null;
   for (const write of needs.writes) {
     const isMissing = topics.byName(write.topic) === undefined;
-    const ofTopic = isMissing ? refusalOfNewTopic(state, write) : null;
+    const ofTopic = isMissing ? checkTopicCreation(state, write) : null;
     const ofDelay = write.delay?.refusal ?? null;
     // Choose the error to return if both the topic and the due time are invalid. A transaction gets the
     // topic's error, and a single delayed publish gets the due time's. Do not change this: nodes that run
@@ -54,7 +54,7 @@ function named(refusal: Failed, { topic }: TopicWrite, { hasParts }: Needs): Fai
   return { ...refusal, detail: `${JSON.stringify(topic)}: ${refusal.detail ?? ERROR_CODES[refusal.code]}` };
 }
 
-function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Failed | null {
+function checkTopicCreation(state: State, { topic, autoCreate }: TopicWrite): Failed | null {
   const isPins = isPinsTopic(topic) && state.clusterVersion >= PINS_SINCE;
   if (!isPins && !isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
   if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
