@@ -181,7 +181,8 @@ const disk: Examination = async ({ dataDir, nodeId }) => {
 
 function speedOf(times: number[]): Finding {
   times.sort((one, other) => one - other);
-  const [median = 0, slowest = 0] = [times[WRITES >> 1], times.at(-1)];
+  const median = times[WRITES >> 1] ?? 0;
+  const slowest = times.at(-1) ?? 0;
   const text = `a write is on disk after ${median.toFixed(1)} ms, the slowest of ${WRITES} after ${slowest.toFixed(1)}`;
   if (median <= QUICK_MS) return good(text);
   return median <= SLOW_MS

@@ -91,7 +91,8 @@ function notesOf({ names, points, skipped, hint, warnings = [] }: Line): readonl
 }
 
 function ask(base: URL, topics: readonly string[], given: Flags): Promise<Series | SeriesList> {
-  const [[topic = "", other], [field, otherField] = []] = [topics, given.field];
+  const [topic = "", other] = topics;
+  const [field, otherField] = given.field ?? [];
   if (other !== undefined || otherField !== undefined || isWildcard(topic))
     return askList(sendTo(base), topics, given);
   return askSeries(sendTo(base), topic, { ...given, field });

@@ -61,7 +61,7 @@ export class RowPage {
     if (bytes === null || (bytes.at(-1) ?? 0) >= 0x80) return null;
     const reader = new RecordReader(bytes, 0, bytes.length);
     for (let at = 0; at < numbers.length; ) {
-      for (let [value, end] = [0, at + rows]; at < end; at += 1) {
+      for (let value = 0, end = at + rows; at < end; at += 1) {
         if (reader.at === reader.end) return null;
         const isNegative = ((bytes[reader.at] ?? 0) & 1) === 1;
         value += isNegative ? -(reader.varint() + 1) / 2 : reader.varint() / 2;

@@ -149,7 +149,8 @@ export class RecordTable {
    * sort would block the event loop for tens of milliseconds.
    */
   async #sorted(rows: Uint32Array, word: 0 | 1, highest: number, scheduler: Scheduler): Promise<Uint32Array> {
-    let [from, to]: [Uint32Array, Uint32Array] = [rows, new Uint32Array(rows.length)];
+    let from: Uint32Array = rows;
+    let to: Uint32Array = new Uint32Array(rows.length);
     for (let shift = 0; 2 ** shift <= highest; shift += DIGIT_BITS) {
       sortByDigit(this.#words.subarray(word), shift, from, to);
       [from, to] = [to, from];

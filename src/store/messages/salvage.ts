@@ -145,7 +145,8 @@ export class Salvage {
     const through = isLast ? this.#facts.lastPosition : index.groupFirst(group + 1) - 1;
     const blocks: IntactBlock[] = [];
     const missing: BlockEntry[] = [];
-    let [block, blockAt]: [IntactBlock | null, number] = [null, -1];
+    let block: IntactBlock | null = null;
+    let blockAt = -1;
     for (const entry of await this.#rowsOf(index, group, offset, end)) {
       // Read each file offset only once. Blocks that were compressed together have the same offset in the
       // index.

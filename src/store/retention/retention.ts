@@ -221,7 +221,8 @@ export class RetentionRound implements RetentionOutcome {
    */
   async #applyTopicLimits(forget: (topicId: number) => void): Promise<boolean> {
     const { table, usage } = this.#segments;
-    const [old, large]: [StoredTopicState[], StoredTopicState[]] = [[], []];
+    const old: StoredTopicState[] = [];
+    const large: StoredTopicState[] = [];
     let hasRules = false;
     let changedFrom = Number.POSITIVE_INFINITY;
     for (const state of [...table.states()]) {

@@ -164,7 +164,7 @@ export class LineReader {
    */
   async #lookBack(): Promise<void> {
     const { kind, sinceMs, holdMs, selection } = this.#plan;
-    for (let [through, count] = [this.#plan.after, 1]; through > 0; ) {
+    for (let through = this.#plan.after, count = 1; through > 0; ) {
       const after = await this.#source.startOfLast(count, through);
       const runs = await this.#cover(after, through);
       const storedMs = runs[0]?.times[0]?.[1];

@@ -147,7 +147,8 @@ function inMosquittosOrder(one: string, other: string): number {
   const upper = (byte: number): number => (byte >= 0x61 && byte <= 0x7a ? byte - 0x20 : byte);
   const at = left.findIndex((byte, place) => byte !== right[place]);
   if (at === -1) return left.length - right.length;
-  const [a = 0, b = 0] = [left[at], right[at]];
+  const a = left[at] ?? 0;
+  const b = right[at] ?? 0;
   return upper(a) - upper(b) || a - b;
 }
 
