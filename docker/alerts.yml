@@ -13,7 +13,7 @@ groups:
           or up{app="jangada"}
 
       - alert: JangadaNoLeader
-        # Where no node answers there is no such metric: that counts as none. Pods that are gone are no targets, and count for an hour.
+        # Where no node responds there is no such metric: that counts as none. Pods that are gone are no targets, and count for an hour.
         expr: >
           (
             max by (job, namespace) (jangada_raft_has_leader)
@@ -40,7 +40,7 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} does not respond"
 
       - alert: JangadaDiskLow
         expr: jangada_disk_free_bytes / jangada_disk_size_bytes < 0.2
@@ -65,7 +65,7 @@ groups:
         expr: jangada_disk_paused == 1
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} has no room for entries: it serves no clients and stores no new messages"
+          summary: "{{ $labels.instance }} has no disk space for log entries: it serves no clients and stores no new messages"
 
       - alert: JangadaFilesDamaged
         expr: jangada_damaged_files > 0
@@ -92,7 +92,7 @@ groups:
         expr: jangada_memory_full == 1
         labels: { severity: page }
         annotations:
-          summary: "the memory of {{ $labels.instance }} is full: new topics, retained messages and kept sessions are refused"
+          summary: "the memory of {{ $labels.instance }} is full: new topics, retained messages and persistent sessions are refused"
 
       - alert: JangadaMessagesLost
         expr: increase(jangada_session_messages_lost_total[10m]) > 0

@@ -29,7 +29,7 @@ metadata:
   name: jangada-edges
 spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: jangada-edges }
-  # Silent clients use no processor time, so this number must hold all your clients even while one edge is missing.
+  # Silent clients use no CPU time, so this number must hold all your clients even while one edge is missing.
   # An edge takes 20,000 (JANGADA_MAX_CONNECTIONS), so three edges are enough for 40,000.
   minReplicas: 3
   # Every edge applies every message, and further edges do not lessen that part of the load.
@@ -66,7 +66,7 @@ spec:
     metadata:
       # Not the members' label, which would put the edges behind the members' Services and into their disruption budget.
       labels: { app: jangada-edge }
-      # Once there are users, Prometheus needs a login: see docker/prometheus.yml.
+      # Once there are users, Prometheus needs credentials: see docker/prometheus.yml.
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080" }
     spec:
       # The pause of preStop, and up to 10 s in which an edge stops.

@@ -2,7 +2,7 @@
 #
 #     kubectl create secret generic jangada-cluster --from-literal=secret=$(openssl rand -hex 32)
 #
-# Clients in the cluster find MQTT at jangada:1883 and HTTP at jangada:8080. kubernetes-tls.yaml turns TLS and logins on.
+# Clients in the cluster find MQTT at jangada:1883 and HTTP at jangada:8080. kubernetes-tls.yaml turns TLS and authentication on.
 apiVersion: v1
 kind: Service
 metadata:
@@ -57,7 +57,7 @@ spec:
   template:
     metadata:
       labels: { app: jangada }
-      # Once there are users, Prometheus needs a login: see docker/prometheus.yml.
+      # Once there are users, Prometheus needs credentials: see docker/prometheus.yml.
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080" }
     spec:
       # A node hands over and stops within 10 s.

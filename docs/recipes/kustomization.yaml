@@ -1,4 +1,4 @@
-# The cluster with TLS and logins: kubectl apply -k docs/recipes
+# The cluster with TLS and authentication: kubectl apply -k docs/recipes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [kubernetes.yaml]

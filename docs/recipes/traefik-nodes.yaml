@@ -19,7 +19,7 @@ http:
     # A request goes to another node where the first one took no connection. One that was sent may have been taken, and is not sent again.
     another:
       retry: { attempts: 3 }
-    # An EventSource gives up for good on any status but 200, and comes back after an answer that just ends. Traefik always answers: so with 200.
+    # An EventSource gives up for good on any status but 200, and comes back after a response that just ends. Traefik always responds, so it must use 200.
     later:
       chain: { middlewares: [event-stream, ok] }
     ok:

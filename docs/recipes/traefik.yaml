@@ -13,7 +13,7 @@ entryPoints:
     # For the world: `:1883`.
     address: 127.0.0.1:1886
 
-# Answers in place of nodes that are gone.
+# Responds in place of nodes that are gone.
 ping:
   manualRouting: true
 
