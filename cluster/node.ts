@@ -577,9 +577,9 @@ interface Ticked {
 }
 
 /**
- * Starts the timer that drives Raft ticks and periodic maintenance. The timer slows down while this node is
- * the leader and the only member, because it then needs no heartbeats or elections. The caller must wake the
- * timer when the membership changes.
+ * Starts the timer that drives Raft ticks and periodic maintenance. Unless disk space is low, the timer slows
+ * down while this node is the leader and the only member, because it then needs no heartbeats or elections.
+ * The caller must wake the timer when the membership changes.
  */
 function startTicks({ ticker, limits, space }: RaftNodeOptions, member: Ticked): IdleAwareTimer {
   let runs = 0;

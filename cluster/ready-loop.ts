@@ -373,8 +373,8 @@ export class ReadyLoop {
    * Sends a leader's appends and heartbeats before its own disk write, so that followers write in parallel.
    * Returns, in order, the messages that must wait for that write.
    *
-   * All messages must wait if the term or vote has changed. So must a message that announces the commit of an
-   * entry that is not on this node's disk yet.
+   * All messages must wait if the term or vote has changed, or if a membership change has just been
+   * committed. So must a message that announces the commit of an entry that is not on this node's disk yet.
    */
   #sendEarly(ready: CoreReady): readonly PeerMessage[] {
     const { send, log } = this.#options;

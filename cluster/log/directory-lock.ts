@@ -234,7 +234,7 @@ class SocketAddresses {
 /**
  * The result of asking another process, over its Unix socket, whether it has locked the data directory:
  * - "dead": nobody is listening on the socket.
- * - "held": the process has the lock, or has priority for it.
+ * - "held": the process has the lock, or has priority for it. A timeout or unexpected error also counts.
  * - "left": the process closed the connection without a definite answer.
  */
 type ProbeResult = "dead" | "held" | "left";

@@ -209,8 +209,9 @@ function readMarker(body: Buffer, at: number): Decoded<SnapshotMeta> | null {
 }
 
 /**
- * Returns whether the entry headers are valid and, with the entries' data and the padding, fill `body`
- * exactly.
+ * Validates the Raft log entries in `body`, the body of one record in a log file. Returns whether there are
+ * `count` valid entry headers at the byte offset `heads`, and whether the entries' data after those headers,
+ * plus alignment padding, ends exactly at the end of `body`.
  */
 function entriesFit(body: Buffer, heads: number, count: number): boolean {
   let end = heads + count * ENTRY_BYTES;

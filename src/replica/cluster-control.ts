@@ -48,8 +48,9 @@ export interface ClusterControl {
    */
   readBarrier(): Promise<void>;
   /**
-   * Returns the cluster status as the leader sees it. With `local`, returns this node's view without waiting;
-   * it includes match indexes only if this node is the leader.
+   * Returns the cluster status once this node has caught up with the leader, with each member's replication
+   * progress as the leader reports it. With `local`, returns this node's view without waiting; it includes
+   * match indexes only if this node is the leader.
    */
   status(local: boolean): Promise<NodeStatus>;
   /**

@@ -41,9 +41,12 @@ export class EventIds {
   }
 
   /**
-   * Converts a client's event id to a stream position. Throws `invalid_cursor` if the id is malformed, comes
-   * from another cluster or lies beyond `head`, the newest position. The id of a message that was lost in a
-   * restore gives the last position that was restored.
+   * Converts an event id, by which clients identify a message, to that message's position in the broker's
+   * message stream. `head` is the position of the newest message. Throws `invalid_cursor` if the id is
+   * malformed, comes from another cluster or refers to a position that has not been reached yet.
+   *
+   * If the cluster was restored from a backup that is older than the message, returns the last position in
+   * that backup instead.
    */
   parse(eventId: string, head: number): number {
     const [, digits = "", group = "", tag = ""] = PATTERN.exec(eventId) ?? [];

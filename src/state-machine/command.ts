@@ -86,10 +86,10 @@ export interface Envelope {
    */
   readonly timeMs: number;
   /**
-   * How far the cluster's replicated clock may be behind real time. After an outage, that clock moves forward
-   * only by the downtime that a majority of the nodes' wall clocks confirm. If the outage may have lasted 60
-   * s but only 50 s are confirmed, the lag is 10 s (see commands/log-clock.ts). The field is present only
-   * together with `deadline`.
+   * How far the timestamp `timeMs` may have fallen behind real time during cluster outages. After an outage,
+   * the leader advances its timestamps only by the downtime that a majority of the voters' wall clocks
+   * confirm. If an outage may have lasted 60 seconds but only 50 are confirmed, the lag is 10 seconds (see
+   * commands/log-clock.ts). This field is present only if the `deadline` field is.
    */
   readonly lagMs?: number;
   /** The deadline after which the commands are rejected. Added in cluster version 7. */

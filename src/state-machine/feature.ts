@@ -90,8 +90,9 @@ export interface CommandRules<Kind> {
    */
   readonly outlivesStall?: (command: Kind) => boolean;
   /**
-   * Returns a copy of the command with `changed` applied to each delayed publish in it, so that the node can
-   * correct their due times. Only commands that are or contain delayed publishes define it.
+   * Returns `command` with each delayed publish in it replaced by the result of calling `changed` on that
+   * publish. The node uses this to adjust due times, so that no message is published early. This function is
+   * defined only for kinds of command that are or can contain a delayed publish.
    */
   readonly withDelays?: (command: Kind, changed: (delay: DelayCommand) => DelayCommand) => Kind;
   /**

@@ -20,8 +20,9 @@ export interface TopicDirectory {
 }
 
 /**
- * The maximum number of topic names examined to resolve a filter set, which takes about a millisecond. Beyond
- * that, the store is scanned with a predicate.
+ * The maximum number of topic names to examine when listing the topics that match one wildcard filter. Topics
+ * already found for the query's other filters count against it. If more names would be needed, the message
+ * store is given a function that tests each topic, instead of a list of topics.
  */
 const LOOKS_MAX = 4_096;
 

@@ -11,6 +11,7 @@ const MIB = 1024 * 1024;
 /**
  * Garbage collection may be forced once the process is within this many bytes of its memory limit. The margin
  * covers memory-mapped files, which are not measured, and whatever is allocated before the next measurement.
+ * It is capped at the fraction `MARGIN_RATIO_MAX` of the limit.
  */
 const MARGIN_BYTES = 72 * MIB;
 const MARGIN_RATIO_MAX = 0.3;

@@ -122,8 +122,9 @@ function decoderOf(encoding: Encoding): (chunk?: Uint8Array) => Uint8Array {
 }
 
 /**
- * Returns whether the input is text with CR line endings. If it has an LF or binary data, a CR may be part of
- * a payload instead.
+ * Returns whether `head`, the first bytes of the input, looks like text whose lines end in a carriage return
+ * (CR) alone. Returns false if `head` contains a line feed or any other control byte below 0x20 except a tab,
+ * because a CR may then be part of a message's payload.
  */
 function hasCrLines(head: Uint8Array): boolean {
   return head.includes(CR) && head.every((byte) => byte >= SPACE || byte === CR || byte === TAB);

@@ -32,8 +32,9 @@ const KINDS = [
 ] as const;
 
 /**
- * Returns a sentence that names what uses the most memory and how to free it. With `holdings`, it also names
- * the user with the highest usage. That requires a scan of all users, and must not be shown to other users.
+ * Returns a sentence that names what uses the most memory and how to free it. If that is a kind of stored
+ * data and `holdings` is given, the sentence also names the user who has the most of that kind. Finding the
+ * user requires a scan of all users, and the name must not be shown to other users.
  */
 export function memoryAdvice(
   parts: MemoryParts,

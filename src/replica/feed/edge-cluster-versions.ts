@@ -58,7 +58,8 @@ export class EdgeClusterVersions {
     const responses = [this.#own(), ...ofPeers];
     const known = new Map(responses.flatMap(({ behaviours }) => behaviours));
     const names = new Set([...known.keys(), ...nodesUp().map(({ node }) => node)]);
-    // Skip workers, because they always run the same release as their node.
+    // Check the versions of edge servers only. `isEdge` also matches a node's worker processes, but those
+    // refuse to start unless they run the same release as their parent node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
     const lacking = edges.filter((name) => (known.get(name) ?? 0) < clusterVersion).sort();
     // While a member restarts, its peers may declare its edge servers down, so an outdated one could be

@@ -34,12 +34,13 @@ export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
 export type PushOutcome =
   | { readonly kind: "done" }
   /**
-   * The endpoint did not accept this message. "refused" means that any message might have failed: the
-   * connection closed, or the response suggests a proxy error or a wrong secret. "failed" covers all other
-   * cases.
+   * The webhook endpoint did not accept the message. "refused" means that the cause is probably unrelated to
+   * this message: the connection was dropped, or the HTTP status suggests a proxy error or wrong credentials.
+   * "failed" means that the message itself may be the cause.
    *
-   * "failed" always uses up one of the message's delivery attempts if the consumer has custom retry settings.
-   * In the other cases, the state machine decides whether it does.
+   * Each message has a limited number of delivery attempts. "failed" always uses one up if the consumer has
+   * custom retry settings. Otherwise, and for "refused", the state machine decides whether the attempt
+   * counts. Before cluster version 7, "failed" always counts, and "refused" is treated as "down".
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }

@@ -93,9 +93,10 @@ export class UserAccount {
    */
   elsewhere = NONE;
   /**
-   * Whether this user's connection and subscription counts are reported to the node's other processes. It
-   * becomes true once the user has a limit on either. A later login without limits does not reset it, because
-   * the user's other login tokens may still have limits to enforce.
+   * Whether this process reports the user's numbers of connections and subscriptions to the node's other
+   * processes, so that they can enforce the user's limits together. The flag is set once either number has a
+   * limit. It is never cleared, because limits can come from login tokens, and a token without limits does
+   * not lift those of the user's other tokens.
    */
   isCountShared = false;
   readonly #usage: UsageTracker;

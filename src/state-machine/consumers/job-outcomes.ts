@@ -182,8 +182,9 @@ function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: n
 }
 
 /**
- * Retries one failed job to test whether the consumer's push endpoint has recovered. This runs only if no
- * push has succeeded since the test was scheduled, so it also marks the endpoint as down.
+ * Tests whether a consumer's failing endpoint has recovered, by queuing one failed message for another
+ * delivery. Also marks the endpoint as down, because a successful delivery since the failures began would
+ * have cancelled this test.
  */
 function probe(consumer: ConsumerState, nowMs: number): void {
   const { table } = consumer;

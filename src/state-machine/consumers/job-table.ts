@@ -180,7 +180,10 @@ export class JobTable {
     this.touch(job);
   }
 
-  /** Inserts a job without marking it as changed. Jobs must be inserted in order of their numbers. */
+  /**
+   * Inserts a job (a message that the consumer has to process) into this table, without marking the job as
+   * needing to be saved to disk. Jobs must be inserted in ascending order of `job.number`.
+   */
   load(job: JobState): void {
     this.#jobs.set(job.number, job);
     this.#count(job, 1);

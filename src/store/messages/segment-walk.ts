@@ -1,6 +1,7 @@
 /**
- * Verifies and indexes the groups of a segment: for the writer after each write, and for recovery when an
- * index is missing.
+ * Verifies and indexes the contents of a segment, which is one file of the message store. A segment consists
+ * of groups, each of which holds the messages of a range of consecutive positions (see block.ts). New groups
+ * are indexed as they are written. Existing files are scanned to detect damage or to rebuild their index.
  */
 import { type DiskFile, readFully } from "../../../common/disk.js";
 import {

@@ -203,8 +203,9 @@ export class SegmentUsage {
   }
 
   /**
-   * Invalidates the cached disk usage of all segments from the stream position `firstPosition` on. Call it
-   * when topics with messages there start to count against a different disk limit.
+   * Discards the cached disk usage of the segments (message files) that cover the stream position
+   * `firstPosition` or later ones. Usage is totalled per retention rule. So when a topic's rule or its
+   * protection from early removal changes, call this with the position of the topic's oldest message.
    */
   outdateFrom(firstPosition: number): void {
     for (const segment of this.#catalog.between(firstPosition - 1, Number.POSITIVE_INFINITY))

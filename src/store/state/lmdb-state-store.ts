@@ -514,8 +514,9 @@ class StateBatch {
   }
 
   /**
-   * Writes the changes and the new digest. Must be called within `transactionSync` or `batch`. The promise of
-   * a `batch` covers the individual writes, so they are not awaited.
+   * Writes these changes to the LMDB database, together with the updated checksum of all its entries. Call
+   * this inside LMDB's `transactionSync` or `batch`. The individual writes are not awaited, because the
+   * promise that `batch` returns resolves only when all of them are done.
    */
   writeTo(environment: Writable): void {
     for (const [key, stored] of this.#changes) {

@@ -36,7 +36,10 @@ export interface Line {
 }
 
 export interface MessageListState {
-  /** The entries of the message list, newest first. */
+  /**
+   * The messages that the dashboard lists for a topic or filter, one per row, newest first. Messages that
+   * were loaded as retained messages come last, in the order in which the node returned them.
+   */
   readonly lines: readonly Line[];
   /** The number of new messages received through live updates. */
   readonly received: number;

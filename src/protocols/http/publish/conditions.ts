@@ -79,8 +79,9 @@ export function conditionalWrite(
  * message that is written conditionally. An empty payload deletes the retained message, so no lock would be
  * held.
  *
- * Throws `invalid_request` if the write requires that no retained message exists. With other conditions it
- * only warns, because the JavaScript client's `update` clears a value that way.
+ * Throws `invalid_request` if the write requires that no retained message exists. Other conditions on the
+ * topic cause only a warning, because the deletion may be intended. Earlier versions of the JavaScript
+ * client's `update` sent the expiry even when they cleared a value.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {

@@ -86,8 +86,9 @@ function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders
 type Admit = <Result>(authorize: (identity: Identity) => Result) => Promise<Result>;
 
 /**
- * Returns the part of the stream's filters that the client may read. Throws an authorization error if the
- * client may not read them, or may not write the presence topic.
+ * Authorizes a request for an event stream, and returns its topic filters, restricted to the topics that the
+ * client may read. Throws if a filter covers no such topic. Also throws if the client asks to announce its
+ * online status on a topic (`presence`) to which it may not publish.
  */
 function permitted({ gate }: HttpContext, identity: Identity, { filters, presence }: StreamPlan): FilterSet {
   const readable = readableFilters(gate, identity, filters);

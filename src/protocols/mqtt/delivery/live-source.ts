@@ -55,8 +55,9 @@ export class LiveSource implements SubscriberSink {
   #filters = NO_FILTERS;
   #running: Subscription | null = null;
   /**
-   * The stream position at which reading messages for this client stopped, for example because its topic was
-   * deleted. Reading restarts from there.
+   * The position in the broker's message stream from which delivery to this client resumes while no
+   * subscription is running. For example, deleting a subscribed topic stops delivery until the node has
+   * resubscribed the client.
    */
   #stoppedAt = 0;
   /**

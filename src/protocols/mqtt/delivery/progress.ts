@@ -35,7 +35,10 @@ export interface OrderedSource {
    * the SUBSCRIBE. For ordinary subscriptions, it is Infinity.
    */
   readonly end: number;
-  /** The position up to which earlier connections may have sent messages. */
+  /**
+   * The highest position in the broker's message stream that may have been sent to this client before it
+   * reconnected. Messages up to that position may therefore be retransmissions.
+   */
   readonly resendsThrough: number;
   /**
    * QoS 0 messages up to this stream position are skipped, because they were published before the client

@@ -195,9 +195,11 @@ export class SharedSource {
   }
 
   /**
-   * Tries to send the next message of the shared subscription `share`, and returns whether it did. Only
-   * messages assigned up to the stream position `asOfMax` are sent. Retransmissions of messages known to be
-   * in flight are exempt from that limit.
+   * Tries to send the next message that the shared subscription `share` has assigned to this client. Returns
+   * whether the message left the queue, because it was either sent or skipped.
+   *
+   * A message must wait if it was assigned when the broker's message stream had already grown beyond the
+   * position `asOfMax`. That does not apply to the retransmission of a message that is known to be in flight.
    */
   #offerNext(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;

@@ -66,7 +66,10 @@ interface Refused {
  * most lost time that it makes up for.
  */
 const BURST_MS = 10;
-/** The interval within which dropped and rejected messages are combined into a single status report. */
+/**
+ * How long a bridge waits before it reports a dropped or rejected message in its status. If more follow in
+ * that time, only the latest report is made.
+ */
 const NOTE_MS = 1_000;
 
 /**
