@@ -172,7 +172,7 @@ export class BufferBudget {
 
   /**
    * Returns the order in which to close connections when buffer memory runs out: stalled connections first,
-   * then those of the user that buffers the most, then those that started buffering last.
+   * then those whose user buffers the most on older connections, then those that started buffering last.
    *
    * Closing the newest first lets older transfers finish, because a client that reconnects cannot displace
    * them.

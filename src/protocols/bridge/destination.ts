@@ -54,8 +54,8 @@ const LATER_SETTINGS_SINCE = 7;
 
 /**
  * How many topic filters a bridge remembers after they are removed from its settings, in order to unsubscribe
- * from them on the remote broker. It repeats that on every reconnect, so the list is kept short by dropping
- * the oldest.
+ * from them on the remote broker. The bridge unsubscribes again whenever it resumes its MQTT session, so the
+ * list is kept short by dropping the oldest.
  */
 const FORMER_MAX = 128;
 

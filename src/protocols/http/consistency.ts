@@ -2,8 +2,8 @@
  * Makes HTTP reads linearizable. Before serving a read of the management API, a node waits until it has
  * caught up with the leader, unless the request has `?consistency=local`.
  *
- * Event streams and message history do not wait. Instead, a response header names the newest message that the
- * node has applied.
+ * Event streams and message history normally do not wait. Instead, the `Jangada-Position` header tells the
+ * client how current the response is.
  */
 
 import * as z from "zod";
@@ -11,7 +11,8 @@ import { JangadaError } from "../../base/errors.js";
 import type { HttpContext } from "./context.js";
 
 /**
- * The name of the response header that carries the event id of the newest message that this node has applied.
+ * The name of the response header that carries an event id from which the client can continue reading. It
+ * usually identifies the newest message that this node has applied.
  */
 export const POSITION_HEADER = "Jangada-Position";
 

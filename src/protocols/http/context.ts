@@ -143,8 +143,8 @@ export interface NodeServices {
   /** Returns how many bytes of the heap are still available. See `spareHeapBytesOf`. */
   readonly spareHeapBytes?: () => number;
   /**
-   * Validates a webhook or bridge URL. Rejects with `invalid_request` if it is malformed or its address is
-   * forbidden. A host name that does not currently resolve is accepted.
+   * Checks the host of a well-formed webhook or bridge URL. Rejects with `invalid_request` if all of the
+   * host's addresses are forbidden. A host name that does not currently resolve is accepted.
    */
   readonly checkDestination: (url: string, field: string) => Promise<void>;
 

@@ -148,7 +148,7 @@ export function withLimits(
 
 /**
  * Returns the change that applies the given settings to a token issuer, or no change if they are already
- * stored. Secret keys, which an export omits, keep their stored values.
+ * stored. An export omits secret keys, so the stored keys are kept if `keys` is given exactly as exported.
  */
 export function issuerChanges(
   rules: AccessRules,

@@ -25,7 +25,10 @@ export interface Question {
    */
   readonly topic: string;
   readonly clientId: string;
-  /** Additional groups to assume for the user, as if a token had listed them. */
+  /**
+   * Additional groups to assume for the user, as if a token had listed them. They apply only to a named user
+   * who has no password.
+   */
   readonly groups: readonly string[];
 }
 

@@ -178,8 +178,9 @@ function defaultsOf(destination: string): Pick<ConsumerSettings, "order" | "maxO
 }
 
 /**
- * Returns a consumer's settings after a PUT, in which omitted fields get their defaults. Only the secrets and
- * a bridge's client id are carried over from `before`.
+ * Returns a consumer's settings after a PUT, in which omitted fields get their defaults. A webhook's signing
+ * secret and a bridge's client id are carried over from `before`. Other secrets are kept only if the request
+ * sends them back masked as `***`.
  */
 export function replaceConsumerSettings(
   name: string,

@@ -1,7 +1,7 @@
 /**
  * Keeps reads of stored messages from slowing down publishers and subscribers. While the publish rate is
- * high, history and time series requests queue up and read one page at a time. That limits how much of each
- * event loop turn they take.
+ * high, history and time series requests queue up and read one page at a time, or several on an edge node.
+ * That limits how much of each event loop turn they take.
  */
 import type { ServerResponse } from "node:http";
 import { invalid } from "../../../base/errors.js";

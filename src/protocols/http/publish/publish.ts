@@ -275,8 +275,8 @@ export class PublishRoute {
 
   /**
    * Tries to publish immediately, for a request whose whole body has already arrived. Returns false, without
-   * publishing or responding, if the request is invalid or must wait, for example for authentication or a
-   * rate limit.
+   * publishing or responding, if the URL or headers are invalid, the body is too large, or the request must
+   * wait, for example for authentication or a rate limit.
    */
   take(response: WholeResponse, body: Buffer): boolean {
     const request = response.req;

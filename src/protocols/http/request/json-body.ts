@@ -13,7 +13,7 @@ import { upToFirstFault } from "./first-fault.js";
  */
 const DEPTH_MAX = 32;
 /**
- * The maximum number of fields in one JSON object. Valid objects have fewer than twenty, and parsing an
+ * The maximum number of fields in one JSON object. Valid objects have at most a few dozen, and parsing an
  * object with a million takes seconds.
  */
 const FIELDS_MAX = 1_000;

@@ -47,8 +47,8 @@ interface HistoryPage {
   readonly linkTo: (next: string) => string;
   /**
    * Tells the client that messages between these two event ids are missing, because retention deleted them or
-   * a restore from backup lost them. It is `null` if none are missing. Event streams report missing messages
-   * with the same fields.
+   * a restore from backup lost them. It is `null` if none are missing, or if the request has no `?after=`.
+   * Event streams report missing messages with the same fields.
    */
   readonly gap: { readonly after: string; readonly resumedAt: string } | null;
 }

@@ -118,8 +118,9 @@ export interface Operation {
   readonly summary: string;
   readonly requires: Requirement;
   /**
-   * Whether an edge node handles this route itself, using its copy of the replicated state. Otherwise it
-   * forwards the requests to a Raft cluster member.
+   * Whether edge nodes and worker processes handle this route themselves, using their copy of the replicated
+   * state. Otherwise they forward the requests to a Raft cluster member, except that an edge node always
+   * serves the routes that describe it, such as `/metrics`.
    */
   readonly isServedByEdges?: boolean;
   readonly params?: ParameterSchemas;

@@ -50,8 +50,7 @@ async function assertTopicsExist(context: HttpContext, filters: FilterSet): Prom
 
 /**
  * Throws `not_ready` if this node cannot read messages for an event stream. It does not throw merely because
- * there is no leader. An error would turn that temporary outage into a permanent one, since a browser's
- * `EventSource` never reconnects after an error response.
+ * there is no leader, since the stream can stay open through that temporary outage.
  */
 function assertReadable({ broker }: HttpContext): void {
   const readiness = broker.readiness();

@@ -1,10 +1,10 @@
 /**
  * Forwards management requests from an edge node, which serves clients but stores no Raft log, to a cluster
- * member.
+ * member. Each connection carries one request.
  *
- * The edge node checks the request and attaches the client's identity. The member authorizes that identity
- * with its own access rules, handles the request and writes the audit log. Each connection is authenticated
- * with the cluster secret, and carries one request.
+ * The edge node checks the request and attaches the client's identity, which the member trusts only if the
+ * edge node has proved that it knows the cluster secret. The member authorizes the request with its own
+ * access rules, handles it and writes the audit log.
  */
 import { once } from "node:events";
 import {

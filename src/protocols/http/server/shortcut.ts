@@ -219,8 +219,8 @@ type Send = (socket: Socket, head: string, body: string, isLast: boolean) => voi
 class ShortResponse implements WholeResponse {
   readonly req: RequestHead;
   /**
-   * Always false, even if the client has disconnected. The publish handler skips `end` for a destroyed
-   * response, and the socket would then stay in the set of connections that await a response forever.
+   * Always false, even if the client has disconnected. If it were true, the publish handler would skip `end`,
+   * and the socket would stay forever in the set of connections that await a response.
    */
   readonly destroyed = false;
   readonly #send: Send;
