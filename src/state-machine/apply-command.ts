@@ -22,8 +22,8 @@ export function applyCommand(
   const refusal =
     command.actor === undefined ? null : reauthorizeActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
-  // A publish skips the check of retention byte limits below, because its `apply` function makes the same
-  // check. The check is there so that it also covers other commands that call that function to publish.
+  // A publish skips the check of retention byte limits below. Its `apply` function makes that check itself,
+  // so that other commands that publish through the same function are covered too.
   if (command.kind === "publish") return PUBLISH_RULES.apply(state, command, effects, envelope);
   const needs = state.retention.mayRefuse ? needsOf(state, command) : null;
   return (

@@ -1,7 +1,7 @@
 /**
- * A binary heap of deadlines, for sessions and retained messages. A stale entry stays until it reaches the
- * top or most entries are stale. Equal deadlines are ordered by item number, so the order is the same on
- * every node.
+ * A binary heap of deadlines, such as those of sessions, retained messages and delayed publishes. A stale
+ * entry stays until it reaches the top or most entries are stale. Equal deadlines are ordered by item number,
+ * so the order is the same on every node.
  */
 
 import { Heap } from "./heap.js";

@@ -160,8 +160,8 @@ export type Effect =
    */
   | { readonly kind: "topic-ended"; readonly topic: TopicRef }
   /**
-   * Tells the node that an MQTT client is connected to (`owner`) to close that connection. `epoch` says which
-   * of the session's successive connections is meant.
+   * Tells the process `owner` to close an MQTT client's connection. `epoch` says which of the session's
+   * successive connections is meant.
    */
   | {
       readonly kind: "session-displaced";

@@ -39,9 +39,10 @@ export function leaveCluster(state: State): void {
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // Mark the clients that presence topics list as online as disconnected. Their connections are identified by
-  // node id and restart count, which a node of the new cluster may happen to share, so they could stay online
-  // forever. From cluster version 7, the new cluster does this itself at startup (`applyGenesis`).
+  // Unregister all client connections from their presence topics. A connection is identified by its node's id
+  // and restart count, which a node of the new cluster may happen to share, so the client could otherwise
+  // stay online forever. From cluster version 7, the new cluster does this itself at startup
+  // (`applyGenesis`).
   if (state.clusterVersion < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;

@@ -150,7 +150,7 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
     return { changed: pair !== before.pair || ca !== before.ca, failures };
   };
   // Run only one check at a time, so that a hanging file system cannot exhaust the thread pool that writes
-  // the log.
+  // the Raft log.
   let looking: Promise<Reloaded> | null = null;
   const lookOnce = (): Promise<Reloaded> => {
     looking ??= look().finally(() => {

@@ -21,8 +21,8 @@ export function alarmTopicOf(rule: string, topic: string): string {
 }
 
 /**
- * Converts a field's text to a JSON value: `null` if it is empty, a number if JSON can represent it exactly,
- * and otherwise a string.
+ * Converts a field's text to a JSON value: `null` if it is empty, a number if it is a plain decimal with at
+ * most 15 digits before the point, and otherwise a string.
  */
 export function jsonValueOf(value: string): number | string | null {
   return value === "" ? null : /^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?$/.test(value) ? Number(value) : value;

@@ -15,8 +15,8 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
  */
 const LATE_MS = 1_000;
 /**
- * How long alarms are postponed after an outage, so that devices can reconnect. A device detects a dead node
- * after 1.5 keep-alive periods, commonly 90 seconds, and then backs off for up to two minutes.
+ * The longest time for which one outage postpones alarms, so that devices can reconnect. A device detects a
+ * dead node after 1.5 keep-alive periods, commonly 90 seconds, and then backs off for up to two minutes.
  */
 export const GRACE_MS = 300_000;
 /**

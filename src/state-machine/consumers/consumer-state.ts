@@ -4,9 +4,10 @@
  * published message becomes a job immediately. Otherwise the leader reads the backlog from its store and adds
  * the jobs with a command.
  *
- * Only jobs that can run count towards the limit on reading ahead. A failed job is set aside until its retry
- * is due. When one topic's job queue is full, the consumer stops reading that topic and records the position
- * in a placeholder job, called a bookmark. The leader resumes from there when the queue is nearly empty.
+ * From cluster version 7, only jobs that can run count towards the limit on reading ahead. A failed job is
+ * set aside until its retry is due. When one topic's job queue is full, the consumer stops reading that topic
+ * and records the position in a placeholder job, called a bookmark. The leader resumes from there when the
+ * queue is nearly empty.
  */
 import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
 import type { AccessRules } from "../../base/access/rules.js";

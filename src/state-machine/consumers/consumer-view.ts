@@ -44,7 +44,8 @@ export interface ConsumerJob extends JobSource {
   readonly reason: string;
   /**
    * When the job's lease or retry delay ends, on the cluster's replicated clock. For a job that waits for a
-   * failing endpoint to recover (state "held"), it is when that wait began. Otherwise it is 0.
+   * failing endpoint to recover (state "held"), it is when that wait began. It is 0 in other states, and
+   * while the job is being pushed, because such a lease has no timeout.
    */
   readonly dueMs: number;
   /**

@@ -92,8 +92,8 @@ export class Consumers {
   }
 
   /**
-   * Returns the earliest time at which a job lease or retry delay of any consumer may end, on the cluster's
-   * replicated clock. Returns 0 if there is none.
+   * Returns the earliest time at which a timer of any consumer may be due, on the cluster's replicated clock,
+   * or 0 if there is none. The timers are for leases, retry delays and tests of a failing endpoint.
    */
   nextDueMs(): number {
     return this.#due.nextMs();

@@ -1,7 +1,8 @@
 /**
  * Handles the acknowledgements, failures and timeouts of a consumer's jobs.
  *
- * When pushing a job to an endpoint fails, either the message or the endpoint is at fault:
+ * When a push is acknowledged as "failed" (since cluster version 7), either the message or the endpoint is at
+ * fault:
  *
  * - If the endpoint has accepted another job since this job last failed, the message is at fault. The failure
  *   uses up one of the job's attempts.
@@ -139,9 +140,9 @@ function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
 }
 
 /**
- * Handles a job that its worker did not acknowledge in time. The job may have crashed the worker, so any
- * retry delivers it alone. If it was delivered in a batch, another job may be at fault, so it is retried even
- * if it has no attempts left.
+ * Handles a job that its worker did not acknowledge in time. From cluster version 7, the job is retried
+ * alone, because it may have crashed the worker. A job from a batch gets that retry even if it has no
+ * attempts left, because another job may be at fault.
  */
 function endLease(consumer: ConsumerState, job: JobState, nowMs: number): void {
   noteFailure(consumer, job, EXPIRED, nowMs);

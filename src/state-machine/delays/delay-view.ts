@@ -16,7 +16,7 @@ export interface DelayedView {
   readonly number: number;
   /**
    * When the delayed message is next due to be published, on the cluster's replicated clock. It is 0 once the
-   * message has been published, replaced or cancelled.
+   * delayed publish is no longer pending.
    */
   readonly dueMs: number;
   readonly topic: string;

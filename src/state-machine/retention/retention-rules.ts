@@ -23,7 +23,7 @@ interface Entry {
   readonly rule: RetentionRule;
   /**
    * The estimated bytes on disk of the topics under this retention rule. `addedBytes` is a running total of
-   * the bytes published to them.
+   * the bytes published to them. Both are tracked only while the rule is set to reject publishes when full.
    */
   usedBytes: number;
   addedBytes: number;

@@ -183,8 +183,9 @@ export interface SessionProgress extends OfSession {
    */
   readonly sentThrough: number;
   /**
-   * The stream positions of the QoS 2 messages for which the client has sent PUBREC, in any order. Only
-   * PUBREL is resent for them. Positions that the cumulative acknowledgement `through` covers are left out.
+   * The stream positions of the QoS 2 messages for which the client has sent PUBREC, in the order of the
+   * PUBRECs. Only PUBREL is resent for them. Positions that the cumulative acknowledgement `through` covers
+   * are left out.
    */
   readonly received: readonly number[];
   /**
@@ -256,8 +257,8 @@ export interface NodeUpCommand {
 }
 
 /**
- * Declares a node dead after a long silence, and treats its connections as lost. The node counts as up again
- * once it submits another command.
+ * Declares a node dead after a long silence, and treats its connections as lost. A Raft member counts as up
+ * again once it submits another command. An edge node must register again.
  */
 export interface NodeDownCommand {
   readonly kind: "node-down";

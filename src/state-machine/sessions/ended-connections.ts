@@ -85,9 +85,9 @@ export class EndedConnections {
   }
 
   /**
-   * Decides whether to accept a publish that reached the Raft log after its connection was closed. If so, it
-   * returns that connection. It returns `undefined` if the connection is no longer remembered, or if its will
-   * was already published to `topic`, because the will must come last.
+   * Returns the closed connection from which a late publish came, if that publish may still be applied.
+   * Returns `undefined` if the connection is no longer remembered, or if its will was already published to
+   * `topic`, because the will must come last.
    */
   latePublisher(session: number, epoch: number, topic: string): Connection | undefined {
     const ended = this.#byKey.get(keyOf(session, epoch));

@@ -95,8 +95,8 @@ export class SessionState implements Session {
   }
 
   /**
-   * A snapshot of the session's shared subscription memberships. It includes those that the session has
-   * unsubscribed from but still has unacknowledged messages of.
+   * A snapshot of the session's shared subscription memberships. After an unsubscribe, a membership stays in
+   * the list until its messages are acknowledged.
    */
   get memberships(): readonly HoldingMembership[] {
     if (this.#memberships instanceof Set) this.#memberships = [...this.#memberships];

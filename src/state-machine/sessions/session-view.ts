@@ -90,7 +90,10 @@ export interface SharedMembership {
 export interface Session {
   readonly number: number;
   readonly clientId: string;
-  /** The client's identity on its most recent connection. Only the same user can resume the session. */
+  /**
+   * The client's identity on its most recent connection. If it names a user, only that user can resume the
+   * session.
+   */
   readonly identity: Identity;
   /** A counter that increases with each connection to the session. */
   readonly epoch: number;

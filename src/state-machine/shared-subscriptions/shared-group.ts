@@ -20,7 +20,7 @@ import {
 
 /**
  * The number of unacknowledged messages that a shared subscription may have even when the global limit
- * `heldMax` is reached, so that other subscriptions cannot starve it.
+ * `heldMax` is reached, so that other subscriptions cannot starve it. It applies from cluster version 7.
  */
 const HELD_ALWAYS = 16;
 
@@ -64,7 +64,7 @@ export interface SharedTally {
   ended: number;
   /**
    * The number of messages that shared subscriptions dropped, instead of queuing them, when no subscriber was
-   * available. That happens if the message has QoS 0, or if all subscribers do.
+   * available. That happens if the message has QoS 0, or if every subscriber subscribed with QoS 0.
    */
   unheard: number;
 }

@@ -141,7 +141,8 @@ export class SharedGroups {
 
   /**
    * Call this before a session unsubscribes from a shared subscription. If the session is the last
-   * subscriber, it is handed the queued messages now, because the queue is discarded once it has left.
+   * subscriber, it is handed as many queued messages as it may hold, because the queue is discarded once it
+   * has left.
    */
   beforeLeave(
     session: SessionState,
@@ -371,8 +372,8 @@ export class SharedGroups {
 
   /**
    * Drops queued messages until all shared subscriptions together are below their limit. The users with the
-   * most queued messages lose messages first, until they all have the same number. Within one user, the
-   * longest queues are cut first. The result does not depend on iteration order.
+   * most queued messages are cut down to a common level, and users below that level lose nothing. Within one
+   * user, the longest queues are cut first. The result does not depend on iteration order.
    */
   #shedLargest(): void {
     const users = new Map<string, { size: number; readonly groups: SharedGroup[] }>();

@@ -148,8 +148,8 @@ export class SharedRing {
    */
   #acknowledging = 0;
   /**
-   * The shared subscription's subscribers that have reached their limit on unacknowledged messages. They can
-   * still receive QoS 0 messages, to which that limit does not apply (MQTT 5.0, 4.9).
+   * The shared subscription's subscribers that have reached their own limit on unacknowledged messages
+   * (`window`). They can still receive QoS 0 messages, to which that limit does not apply (MQTT 5.0, 4.9).
    */
   readonly #busy: SharedMember[] = [];
 

@@ -1,6 +1,6 @@
 /**
- * Defines the commands that affect the whole cluster. They set the suffix of event ids, advance or correct
- * the replicated clock, and raise the cluster version.
+ * Defines the commands that affect the whole cluster. They set the suffix of event ids, advance the
+ * replicated clock, record wall-clock corrections and missed downtime, and raise the cluster version.
  */
 
 /**

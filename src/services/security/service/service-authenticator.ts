@@ -34,7 +34,7 @@ export class ServiceAuthenticator {
     this.#broker = broker;
     this.#log = new RateLimitedLog(logger, clock);
     // Record in the replicated state that a login service is in use, without waiting for the first login.
-    // Until that is recorded, nodes that have no login service configured require no authentication.
+    // Until then, access control may still be off on the nodes that have no login service configured.
     this.#stopTrying = clock.every(RETRY_MS, () => void this.announce());
   }
 

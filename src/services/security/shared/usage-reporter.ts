@@ -24,7 +24,8 @@ interface Claim {
   readonly decide: (elsewhere: Counts) => void;
   /**
    * Whether this is the second check of a request for new connections or subscriptions. A request that
-   * exceeds the user's limit is checked once more after a short delay.
+   * exceeds the user's limit is checked again after a short delay if the user has connections on other
+   * processes.
    */
   readonly isRepeated: boolean;
 }

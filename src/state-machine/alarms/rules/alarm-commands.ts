@@ -21,8 +21,8 @@ import { ALARM_LIMITS } from "../commands.js";
 import { isSameSettings, problemOfAlarm } from "../criteria.js";
 
 /**
- * The maximum number of alarm messages published per log entry, which bounds how long the entry blocks the
- * event loop. The rest wait for the next entry.
+ * The number of alarm messages per log entry after which the remaining alarms wait for the next entry. It
+ * bounds how long an entry blocks the event loop.
  */
 const SENT_PER_ENVELOPE_MAX = 256;
 const ENCODER = new TextEncoder();

@@ -29,8 +29,8 @@ export const BURY_GROWTH: GrowthRules<BuryCommand> = {
     const topic = consumers.byNumber(consumer)?.deadTopic;
     if (topic === undefined || letter === null) return;
     const messages = [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 } as const];
-    // Add only the write and its memory to `needs`, and do not ask for a place under the node's limit on
-    // topics. The dead-letter topic must be created even if that limit is reached.
+    // Add only the write and its memory to `needs`, so that the node's `--max-topics` limit does not block
+    // the creation of the dead-letter topic.
     needs.writes.push({ topic, autoCreate: false, messages, isBrokerInitiated: true });
     if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
   },

@@ -179,8 +179,8 @@ export function publishWaiting(
 }
 
 /**
- * Drops the pending delayed messages of removed users. They would otherwise be published with the permissions
- * of a new user with the same name.
+ * Drops the pending delayed messages that removed users submitted after a password login. Those messages
+ * would otherwise be published with the permissions of a new user with the same name.
  */
 export function dropDelaysOf({ delays }: State, users: ReadonlySet<string>): void {
   if (users.size === 0) return;

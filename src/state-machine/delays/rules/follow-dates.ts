@@ -8,14 +8,16 @@ import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";
 
 /**
- * If the wall clock is set back by at least this much, each schedule's next run is computed afresh from the
- * corrected time. After a smaller correction, the next run keeps its planned wall-clock time.
+ * If the wall clock is set back by at least this much, a schedule that follows the wall clock has its next
+ * run computed afresh from the corrected time. After a smaller correction, the next run keeps its planned
+ * wall-clock time.
  */
 const RETIMED_FROM_MS = 60_000;
 /**
- * Schedules such as "every 10 s" normally ignore wall-clock corrections, but follow a forward correction of
- * up to this size. The cluster's clock loses a few milliseconds in each election, and such small corrections
- * restore them. Ignoring those would make the schedules drift later with every election.
+ * Schedules such as "every 10 s" normally ignore wall-clock corrections, but from cluster version 9 they
+ * follow a forward correction of up to this size. The cluster's clock loses a few milliseconds in each
+ * election, and such small corrections restore them. Ignoring those would make the schedules drift later with
+ * every election.
  */
 const CATCH_UP_MS_MAX = 1_000;
 

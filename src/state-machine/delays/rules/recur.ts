@@ -30,9 +30,9 @@ export function clusterVersionOfRecur({ delaysThroughMs }: RecurCommand): number
 }
 
 /**
- * Publishes the messages of the repeating schedules that are due. After an outage, each schedule runs once,
- * in the order of their most recent missed runs. If one schedule opens a valve and another closes it, the
- * valve thus ends up as it would have without the outage.
+ * Publishes the messages of the repeating schedules that are due. After an outage, each schedule runs once.
+ * From cluster version 8, they run in the order of their most recent missed runs. If one schedule opens a
+ * valve and another closes it, the valve thus ends up as it would have without the outage.
  */
 export function applyRecur(state: State, command: RecurCommand, effects: EffectList): CommandResult {
   if (state.clusterVersion < clusterVersionOfRecur(command)) return UPGRADE_PENDING;

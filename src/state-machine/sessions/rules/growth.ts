@@ -28,8 +28,8 @@ export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = { disk: () => "ta
 
 /**
  * Adds to `needs` the memory, disk space and quota that an MQTT CONNECT requires. The will message's topic is
- * left out of `needs.writes`, because it is not created yet. A client may thus connect even when the node is
- * at its topic limit.
+ * left out of `needs.writes`, because it is not created yet. It is therefore checked only against the user's
+ * quota of topics, not against the node's topic limit.
  */
 function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): void {
   const { clientId, will, identity } = command;

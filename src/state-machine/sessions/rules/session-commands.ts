@@ -117,8 +117,9 @@ export function applyOpen(
  *
  * - The CONNECT's arrival time, minus how far its node's clock may be ahead, plus a tolerance. After a leader
  *   change the clock may be ahead by any amount, so this time is not used.
- * - `seenMs`, the timestamp of the last log entry that the node had applied. No tolerance is added: if the
- *   cluster's clock stood still during an outage, a slightly later timestamp may be much later in real time.
+ * - `seenMs`, the timestamp of the last log entry that the node had applied, or the arrival time if that is
+ *   earlier. From cluster version 8, no tolerance is added: if the cluster's clock stood still during an
+ *   outage, a slightly later timestamp may be much later in real time.
  */
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
@@ -144,10 +145,10 @@ function isOfAnother(known: SessionState, identity: Identity): boolean {
 }
 
 /**
- * Returns whether a connecting client may replace `known`, another user's session with the same client id. It
- * may if that user is blocked or removed, or if the client id equals the connecting client's own user name.
- * Otherwise any user could lock a device out forever, by leaving a persistent session under the device's
- * client id.
+ * Returns whether a connecting client may replace `known`, another user's session with the same client id.
+ * From cluster version 6, it may if that user is blocked or removed, or if the client id equals the
+ * connecting client's own user name. Without this rule, any user could lock a device out forever, by leaving
+ * a persistent session under the device's client id.
  */
 function mayEvict(state: State, known: SessionState, identity: Identity): boolean {
   if (state.clusterVersion < REVOCATIONS_SINCE) return false;
@@ -160,9 +161,9 @@ function mayTake(state: State, known: SessionState, identity: Identity, cleanSta
   // Anyone may take over an anonymous client's session. Otherwise an anonymous client could lock a real
   // device out by connecting first with the device's client id.
   if (known.identity.by !== "open" || known.subscriptions.length === 0) return true;
-  // The session was created before access control was turned on, so it belongs to no user. Let only a client
-  // with permission to read its subscriptions resume it, so that its undelivered messages are not lost to a
-  // client that may not read them.
+  // The session was created before access control was turned on, so it belongs to no user. Its undelivered
+  // messages should not be lost to a client that may not read them. To resume it, a user must be allowed to
+  // read at least part of one subscription, and an anonymous client all of the subscriptions.
   const permissions = state.access.permissionsOf(identity, known.clientId);
   if (identity.user === "") return known.subscriptions.every(({ filter }) => permissions.mayRead(filter));
   return cleanStart || known.subscriptions.some(({ filter }) => permissions.within(filter)?.length !== 0);

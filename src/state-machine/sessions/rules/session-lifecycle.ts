@@ -70,10 +70,7 @@ export function replaceConnection(state: State, session: SessionState, effects: 
   if (session.will?.delaySeconds === 0) publishWill(state, session, effects);
 }
 
-/**
- * Tells the node that the session's client is connected to that it must close the connection. Does nothing if
- * the client is offline.
- */
+/** Tells the session's node to close the client's connection. Does nothing if the client is offline. */
 export function displace(
   state: State,
   session: SessionState,
@@ -166,7 +163,8 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
 }
 
 /**
- * Returns whether a will message must be queued instead of published now. It must in three cases:
+ * Returns whether a will message must be queued instead of published now. From cluster version 8, it must in
+ * three cases:
  *
  * - The disks are full.
  * - This log entry has already published its maximum bytes of wills. One entry, such as a node's restart, can
