@@ -33,7 +33,7 @@ export interface ProtocolServer {
   start(): Promise<string>;
   /** Accepts no new connections; running requests continue. */
   stopAccepting(): void;
-  /** Closes every connection gracefully according to its protocol, and then closes the listener. */
+  /** Stops accepting connections, and then closes the open ones gracefully according to their protocol. */
   stop(): Promise<void>;
   readonly clientCount: number;
   clients(): readonly ConnectedClient[];

@@ -70,7 +70,8 @@ export function timeMsOf(since: ReplayWindow["since"], nowMs: number): number {
  * Resolves with the stream position just before the first one. Only messages up to the position `through`
  * count. The search stops once `response.destroyed` shows that the client is gone.
  *
- * `filters` must match only topics that the client may read, or it would get fewer than `last` messages.
+ * `filters` must match only topics that the client may read. Otherwise unreadable messages would count
+ * towards `last`.
  */
 export function findReplayStart(
   { broker }: { readonly broker: NodeBroker },

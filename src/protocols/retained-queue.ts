@@ -1,7 +1,7 @@
 /**
- * Queues the retained messages to send to a client, after a SUBSCRIBE (MQTT-3.3.1-6) or at the start of an
- * SSE stream. It stores only topic names, and looks each message up just before sending it. A slow client
- * therefore holds no payloads, and never receives a deleted message.
+ * Queues the retained messages to send at the start of an HTTP event stream. It stores only topic names, and
+ * looks each message up just before sending it. A slow client therefore holds no payloads, and never receives
+ * a deleted message.
  */
 
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
@@ -59,8 +59,8 @@ export class RetainedQueue {
     if (release === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
     this.#waiting.push({ topics, asOf, head: this.#broker.head, release });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
-    // Too many retained messages are queued, so drop duplicate topics. This bounds the queue of a client that
-    // keeps subscribing without reading.
+    // If too many retained messages are queued, drop duplicate topics. This bounds the queue if `add` is
+    // called repeatedly.
     if (total > limits.retainedMessagesMax) this.#merge(asOf);
   }
 

@@ -14,8 +14,8 @@ const PIECE_BYTES = {
   /** The default write size, which fits a whole batch of small messages. */
   usual: 512 * KIB,
   /**
-   * The maximum size of one write to a TLS socket. It is small because a TLS socket holds on to as much
-   * memory as its largest write needed.
+   * The size of the pieces in which a buffer larger than `usual` is written to a TLS socket. It is small
+   * because a TLS socket holds on to as much memory as its largest write needed.
    */
   encrypted: 64 * KIB,
   /**
@@ -25,8 +25,8 @@ const PIECE_BYTES = {
   tight: 16 * KIB,
 } as const;
 /**
- * A write up to this size to an idle socket is not counted towards the node's limit on buffer memory. Most
- * messages thus avoid the cost of that accounting.
+ * A write up to this size to an idle socket is not counted towards the node's limit on buffer memory, unless
+ * it is a view of a large buffer. Most messages thus avoid the cost of that accounting.
  */
 const UNCOUNTED_BYTES_MAX = 4 * KIB;
 /** The estimated heap overhead of one pending write. */

@@ -116,10 +116,11 @@ export type StateQueries = Queries & { readonly clusterVersion: number };
 
 export interface NodeBroker {
   /**
-   * Submits a command. `done` is called exactly once: when this node has applied the command, or immediately
-   * with a `failed` result if it was not accepted (for example `overloaded`, `disk_full`, `memory_full`,
-   * `not_ready` or `shutting_down`). The callbacks of one log entry run synchronously in a row, so a server
-   * that sends many acknowledgements should buffer them until the next tick.
+   * Submits a command. `done` is called exactly once, normally when this node has applied the command. It
+   * gets a `failed` result if the command times out, or immediately if the command is not accepted (for
+   * example `overloaded`, `disk_full`, `memory_full`, `not_ready` or `shutting_down`). The callbacks of one
+   * log entry run synchronously in a row, so a server that sends many acknowledgements should buffer them
+   * until the next tick.
    *
    * For a publish or a management command, pass the identity whose permission the server checked in this turn
    * of the event loop. The command fails if that permission is revoked before it is applied.
@@ -132,8 +133,8 @@ export interface NodeBroker {
    */
   readonly saturated: boolean;
   /**
-   * Returns whether most of the uncommitted commands come from a single user other than `user`. If so, do not
-   * pause `user` until the queue drains. The other user could keep it full indefinitely, for example over
+   * Returns whether most of the uncommitted commands come from a single user other than `user`. If so, exempt
+   * `user` from backpressure, because the other user could keep the queue full indefinitely, for example over
    * HTTP.
    */
   isFloodedByOther?(user: string): boolean;

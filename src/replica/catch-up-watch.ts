@@ -11,8 +11,8 @@ import { approximateBytes } from "../config/units.js";
 
 const ASK_MS = 500;
 /**
- * Once a node has been up to date for this long, it asks the leader whether it has fallen behind only at this
- * interval.
+ * A node polls the leader to learn whether it has fallen behind. Once the node has been up to date for this
+ * long, polling slows down to this same interval.
  */
 const IDLE_POLL_MS = 5_000;
 /**
@@ -58,8 +58,8 @@ export class CatchUpWatch {
   }
 
   /**
-   * Goes back to asking the leader frequently how far behind this node is. Call this when it may have fallen
-   * behind.
+   * Goes back to asking the leader frequently how far behind this node is. Call it when this node may have
+   * fallen behind.
    */
   wake(): void {
     this.#upToDateResponses = 0;

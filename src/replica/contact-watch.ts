@@ -79,7 +79,8 @@ export class ContactWatch {
 
   /**
    * When the last successful ReadIndex check began, on the cluster's replicated clock, or 0 before the first.
-   * This node has applied everything committed before then.
+   * This node has applied everything committed before then. If the cluster has no other member, it is the
+   * current time.
    */
   get currentAtMs(): number {
     return this.#options.isAlone() ? this.#options.logMs() : this.#currentAtMs;

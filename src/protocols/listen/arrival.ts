@@ -151,8 +151,8 @@ export class Arrival implements HandshakeListener {
   /**
    * Returns whether to stop reading from a new connection that is waiting to be served.
    *
-   * Reading serves to notice a client that gives up and reconnects. Its abandoned CONNECT must be dropped, or
-   * it would disconnect the new connection and trigger its will message.
+   * The socket is read in order to notice a client that gives up and reconnects. The abandoned CONNECT must
+   * be dropped, or it would displace the client's new connection and trigger the will message.
    *
    * Reading stops after too many bytes, or after a packet such as PUBLISH, which must be processed even if
    * the client has left.

@@ -278,8 +278,8 @@ const WAIT_MS_MAX = 100;
 const BUSY_POLL_MS = 1;
 
 /**
- * Postpones serving new connections during a burst, until all of them have been accepted. They are then
- * served in batches, which can share Raft commits.
+ * Postpones serving new connections while more keep arriving, for up to `WAIT_MS_MAX` at a time. They are
+ * then served in batches, which can share Raft commits.
  *
  * Node accepts only one connection per event loop turn. Serving clients meanwhile would lengthen each turn,
  * and slow down accepting until the operating system's accept queue overflows. Clients would then be reset,

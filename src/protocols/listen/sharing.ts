@@ -1,6 +1,7 @@
 /**
- * Defines how a node shares its ports with worker processes. The main process listens, and hands each
- * connection to a worker before reading from it.
+ * Defines how a node shares its ports with worker processes. The main process listens, and normally hands
+ * each connection to a worker before reading from it. A worker can also borrow a listening socket and accept
+ * connections itself.
  */
 import type { Server, Socket } from "node:net";
 

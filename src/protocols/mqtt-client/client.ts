@@ -16,7 +16,10 @@ writeToStream.cacheNumbers = false;
 export interface ClientListener {
   /** Called for each received PUBLISH. The listener must acknowledge it with `MqttClient.acknowledge`. */
   publish(publish: Publish): void;
-  /** Called for received packets other than PUBLISH. The first packet is always CONNACK. */
+  /**
+   * Called for received packets other than PUBLISH and PUBREL. `MqttClient` responds to PUBREL itself. The
+   * first packet is always CONNACK.
+   */
   packet(packet: Packet): void;
   /**
    * Called once when the connection closes, after all other calls. `error` is `null` if there was no error.
@@ -37,7 +40,7 @@ export class MqttClient {
   readonly #version: { readonly protocolVersion: 4 | 5 };
   readonly #framer: Framer;
   readonly #parser: Parser;
-  /** The packets queued in the current event loop turn, which are sent in a single write. */
+  /** The queued packets. A microtask sends them in a single write. */
   #pending: Buffer[] = [];
   #written: (() => void)[] = [];
   #lastId = 0;

@@ -458,8 +458,8 @@ export class Client
 }
 
 /**
- * The clients connected to this node, indexed by client id and by session. Each has at most one connection
- * (MQTT-3.1.4-3).
+ * The clients connected to this process's MQTT server, indexed by client id and by session. Each has at most
+ * one connection (MQTT-3.1.4-3).
  */
 export class ClientRegistry {
   readonly #byId = new Map<string, Client>();

@@ -42,7 +42,7 @@ export interface MqttServerOptions extends TransportOptions {
   readonly payloadBytesMax: number;
   /** The maximum number of connected clients. Some additional sockets may be waiting for their CONNECT. */
   readonly connectionsMax: number;
-  /** Whether publishing or subscribing to a missing topic creates it. */
+  /** Whether publishing to a missing topic creates it. */
   readonly autoCreate: boolean;
   /** The limit on open sockets, which all protocol servers share. */
   readonly sockets: SocketBudget;

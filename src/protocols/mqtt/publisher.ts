@@ -1,7 +1,7 @@
 /**
  * Turns a client's PUBLISH and PUBREL packets into commands for `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and
- * 3.6). An acknowledgement is written only after the commit. A rejected message does not close the connection
- * (MQTT 5.0, 4.13.2), unless the client has to resend it.
+ * 3.6). An accepted message is acknowledged only after the commit. A rejected message closes the connection
+ * (MQTT 5.0, 4.13.2) only if the client has to resend it, or if it exceeds the rate limit at QoS 0.
  */
 
 import { ERROR_CODES } from "../../base/errors.js";
@@ -346,6 +346,7 @@ export class MqttPublisher {
 
   /**
    * Pauses reading while too many commands are waiting for commit, on this connection or on the whole node.
+   * The node's total is ignored if another user has caused most of it.
    */
   #applyBackpressure(): void {
     const { connection, context } = this.#client;

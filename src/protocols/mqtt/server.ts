@@ -191,7 +191,7 @@ export class MqttServer implements ProtocolServer, SessionListener {
     return client !== undefined;
   }
 
-  /** Disconnects all clients, and refers them to another node. */
+  /** Disconnects all clients. MQTT 5 clients are referred to another node, if a suitable one is known. */
   sendAway(reason: string): void {
     for (const connection of [...this.#connections]) connection.refuse("not_ready", reason);
   }

@@ -295,8 +295,8 @@ function subscriptionErrorAt(result: CommandResult, index: number): ErrorCode | 
 }
 
 /**
- * Counts and logs a rejected subscription, and returns its SUBACK reason code. `filter` is the filter as the
- * client sent it, or "" if it is invalid.
+ * Counts and logs a rejected subscription, and returns its SUBACK reason code. `filter` is the topic filter
+ * to log, or "" if it is invalid.
  */
 function refused(
   client: SubscribingClient,

@@ -251,9 +251,9 @@ interface Removal {
 }
 
 /**
- * Handles an UNSUBSCRIBE. Filters are compared as exact strings (MQTT-3.10.4-1). UNSUBACK is always sent
- * (MQTT-3.10.4-5), in MQTT 5.0 with one code per filter (MQTT-3.11.3-2). Throws `PacketRefused` if
- * `decodeUnsubscribe` rejects the packet.
+ * Handles an UNSUBSCRIBE. Filters are compared as exact strings (MQTT-3.10.4-1). UNSUBACK is sent even if no
+ * subscription matched (MQTT-3.10.4-5), in MQTT 5.0 with one code per filter (MQTT-3.11.3-2). Throws
+ * `PacketRefused` if `decodeUnsubscribe` rejects the packet.
  */
 export function handleUnsubscribe(
   client: SubscribingClient,

@@ -1,7 +1,7 @@
 /**
  * Tracks the resources reserved by this process's commands in flight. The replicated state does not include
- * them yet, so every admission check adds them to the current usage. Otherwise a single burst could exceed
- * any limit.
+ * them yet, so the admission checks for memory, disk space and user quotas add them to the current usage.
+ * Otherwise a single burst could far exceed those limits.
  */
 import { Holdings } from "../../state-machine/holdings.js";
 import type { Demand, ResourcePool } from "../../state-machine/needs.js";

@@ -113,9 +113,9 @@ export class MemoryWatch {
   }
 
   /**
-   * Returns an error text if this node lacks the memory for another SSE stream or subscription of `user`, and
-   * otherwise `null`. `filters` is the number of topic filters that the user has just added, which its
-   * measured usage does not include yet.
+   * Returns an error text if this node lacks the memory for another MQTT connection, event stream or
+   * subscription of `user`, and otherwise `null`. `filters` is the number of topic filters that the user has
+   * just added, which its measured usage does not include yet.
    */
   lackFor(user: string, filters = 0): string | null {
     if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;

@@ -35,9 +35,9 @@ export const THRESHOLDS = {
      */
     quotaBurstRatio: 0.08,
     /**
-     * A command that needs more memory than this is accepted only if that much is really free. One huge
-     * SUBSCRIBE could otherwise exhaust the heap. Smaller commands are accepted as long as memory is not
-     * full.
+     * A command that needs more memory than this is accepted only if every member's usage would then stay
+     * within `allowances.session`. One huge SUBSCRIBE could otherwise exhaust the heap. Smaller commands skip
+     * this check.
      */
     largeCommandBytes: 4 * MIB,
     /**
@@ -101,8 +101,8 @@ export const THRESHOLDS = {
      */
     restartPeriodMsMax: 60_000,
     /**
-     * How many users with `disk_full` errors the node remembers by name. If there are more, it acts as if
-     * every user's writes were being rejected.
+     * How many users with `disk_full` errors the node remembers by name. If there are more, it holds off "no
+     * messages on this topic" alarms for every user's topics.
      */
     usersMax: 1_000,
     /**

@@ -57,9 +57,9 @@ export class EdgeList {
   }
 
   /**
-   * Returns whether the edge server `name` was recently connected to any Raft member. It uses cached
-   * responses from the other members, and refreshes them in the background. Nothing is polled unless this is
-   * called.
+   * Returns whether the edge server `name` was recently connected to any Raft member. The result is always
+   * true while this node is starting. It uses cached responses from the other members, and refreshes them in
+   * the background. Nothing is polled unless this is called.
    */
   isVouchedFor(name: string): boolean {
     const { feeds, peers, clock, beatMs } = this.#options;

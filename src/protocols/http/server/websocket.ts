@@ -1,6 +1,6 @@
 /**
  * Performs the WebSocket handshake (RFC 6455, 4.2), and passes the resulting stream to the MQTT server. Any
- * path is accepted besides `/mqtt`, because clients and proxies use different ones. `Origin` is checked as
+ * path is accepted, not only `/mqtt`, because clients and proxies use different ones. `Origin` is checked as
  * for a write request, because browsers send no CORS preflight for WebSockets.
  */
 import { IncomingMessage } from "node:http";
@@ -156,7 +156,7 @@ export class WebSockets {
     else refuseUpgrade(this.#context, request, problem);
   }
 
-  /** Ends every connection that is still open. */
+  /** Stops sending pings, and starts the closing handshake of every open WebSocket. */
   close(): void {
     this.#cancelPings();
     for (const webSocket of this.#server.clients) webSocket.close(CloseCode.GoingAway);

@@ -1,7 +1,7 @@
 /**
- * Builds the bytes of a message batch, and frames them as one HTTP/1.1 chunk (RFC 9112, 7.1) that all event
- * streams share. HTTP/1.0 has no chunked encoding, so its clients get a view of the same buffer without the
- * framing.
+ * Builds the bytes of a message batch, and frames them as one HTTP/1.1 chunk (RFC 9112, 7.1) that many event
+ * streams can share. HTTP/1.0 and HTTP/2 have no chunked encoding, so their clients get a view of the same
+ * buffer without the framing.
  */
 
 const INITIAL_BYTES = 64 * 1024;

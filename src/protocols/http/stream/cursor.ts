@@ -29,7 +29,8 @@ export function withEndToCome(id: string): string {
 
 /**
  * Appends `~end` to an SSE event id, meaning that the client's `?until=end` stream has delivered its final
- * message. The server can thus tell that on a reconnect, even if the message or its topic has been deleted.
+ * message. On a reconnect, the server thus knows that the stream is complete, even if the message or its
+ * topic has been deleted.
  */
 export function withEndReached(id: string): string {
   return `${id}~end`;

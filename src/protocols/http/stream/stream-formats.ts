@@ -53,8 +53,8 @@ function positionEvent(id: string): string {
 }
 
 /**
- * Returns whether a request comes from a standard `EventSource`. Unlike other SSE clients, that one is sure
- * not to mistake the server's named control events for messages.
+ * Returns whether a request comes from a standard `EventSource`. Unlike other SSE clients, an `EventSource`
+ * is sure not to mistake the server's named control events for messages.
  *
  * It accepts only `text/event-stream`, and sends `no-cache` in both `Cache-Control` and `Pragma` (WHATWG
  * HTML, 9.2.2; Fetch, 4.6). These headers are more reliable than `User-Agent`, because proxies must forward
@@ -161,8 +161,8 @@ function writeLines(writer: BatchBuffer, text: Uint8Array): void {
  * A payload that is not UTF-8 is sent in base64. Its event is named `binary` instead of `name`, so that the
  * client knows to decode it.
  *
- * SSE cannot carry a carriage return, so the client receives every line break as LF. Only the JSON format
- * preserves it.
+ * SSE cannot carry a carriage return, so the client receives every line break as LF. Clients that need the
+ * exact text must use the JSON format.
  */
 export function writePayload(
   writer: BatchBuffer,
@@ -215,8 +215,8 @@ export interface StreamEnd {
 export interface EncodedBatch extends SharedBytes {
   readonly messages: number;
   /**
-   * When the first of this batch's messages expires, which makes the encoded bytes out of date. It is
-   * `undefined` if none of them expires.
+   * The earliest time at which one of this batch's messages expires, which makes the encoded bytes out of
+   * date. It is `undefined` if none of them expires.
    */
   readonly staleAtMs: number | undefined;
   /**
@@ -244,7 +244,8 @@ export interface StreamFormat {
    */
   readonly renewal: string;
   /**
-   * Returns the text that sets the client's last event id, so that it resumes after `id` when it reconnects.
+   * Returns the text that sets an SSE client's last event id, so that the client resumes after `id` when it
+   * reconnects. For NDJSON, the text is empty.
    */
   place(id: string): string;
   /**

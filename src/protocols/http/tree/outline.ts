@@ -142,9 +142,9 @@ function isDiscovery({ topics }: TreeSelection, entry: TopicTreeEntry): boolean 
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
-  // A branch normally counts as device discovery data only if 90% of its topics look like it. Waive that
-  // under `homeassistant/`. It is the standard discovery prefix, but some devices also publish their states
-  // there, which lowers the percentage.
+  // A branch normally counts as device discovery data only if 90% of its topics match `DISCOVERY_TOPIC`.
+  // Waive that rule under `homeassistant/`, the standard discovery prefix, because some devices also publish
+  // their states there, which lowers the percentage.
   const isUsualPrefix = `${entry.name}/`.startsWith("homeassistant/");
   return length >= DISCOVERY.topicsMin && (isUsualPrefix || length >= DISCOVERY.share * sizeOf(entry));
 }

@@ -77,8 +77,9 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
    */
   #awaitedCursor: number | null = null;
   /**
-   * Whether shared-subscription messages are held back while the client's other messages are being loaded. It
-   * is the turn of those others, so the client's capacity for in-flight messages is kept free for them.
+   * Whether shared-subscription messages are held back while the client's non-shared messages are being
+   * loaded. The non-shared messages are next in turn, so the client's capacity for in-flight messages is kept
+   * free for them.
    */
   #awaitsLive = false;
 
@@ -195,7 +196,7 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
 
   /**
    * Reloads the session's subscriptions from the replicated state, and sends the messages that are now due.
-   * Call this after its SUBSCRIBE or UNSUBSCRIBE was committed.
+   * Call this after the client's SUBSCRIBE or UNSUBSCRIBE was committed.
    */
   subscriptionsChanged(): void {
     const session = currentSession(this.#options);
@@ -300,9 +301,10 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Lets a reconnected session send messages in any order, once its retransmissions are finished. Until then,
-   * a fixed order lets any node recompute the packet identifiers. Afterwards, the cluster stores the
-   * identifiers instead. The order stays fixed if the cluster version is too old for that.
+   * Lifts the fixed order between a persistent session's ordinary, retained and shared-subscription messages,
+   * once its retransmissions are finished. Until then, that order lets any node recompute the packet
+   * identifiers. Afterwards, the cluster stores the identifiers that cannot be recomputed. The order stays
+   * fixed if the cluster version is too old for that.
    */
   #relaxOrder(): void {
     if (!this.#keepsOrder) return;
@@ -316,8 +318,8 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
       this.#retained?.isResuming === true ||
       (!exchanges.hasInflightTable && this.#shared?.isResuming === true);
     if (!exchanges.isResuming) exchanges.startInflightTable();
-    // Messages may now be sent in any order. Retry the retained and shared-subscription messages that were
-    // held back behind older ones.
+    // If the fixed order was just lifted, retry the retained and shared-subscription messages that were held
+    // back behind older ones.
     if (!this.#keepsOrder && (this.#retained ?? this.#shared) !== null) this.#pumpSoon();
   }
 

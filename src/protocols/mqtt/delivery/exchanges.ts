@@ -179,8 +179,9 @@ export class Exchanges {
 
   /**
    * Records that the QoS 1 or 2 message at `position` will not be sent, for example because it expired. A
-   * later message may reuse its packet identifier, so later packets wait until the skip is committed.
-   * Otherwise, after a reconnect, another node could send both messages with the same identifier.
+   * later message may reuse its packet identifier, so a persistent session's later packets wait until the
+   * skip is committed. Otherwise, after a reconnect, another node could send both messages with the same
+   * identifier.
    *
    * Set `mayBeHeld` if an earlier connection may have sent the message at QoS 2. PUBREL is then sent, so that
    * the client frees the identifier.

@@ -66,8 +66,9 @@ export class LiveSource implements SubscriberSink {
    */
   #isEnded = false;
   /**
-   * The stream position of the message that could not be sent to the client yet, or 0 if none is waiting.
-   * `#awaitsWindow` is true if it waits because the client has too many unacknowledged messages.
+   * The stream position of the message that could not be sent to the client yet. It is 0 if none is waiting,
+   * and 1 if a full output buffer stopped delivery before the next message was known. `#awaitsWindow` is true
+   * if the message waits because the client has too many unacknowledged messages.
    */
   #blockedAt = 0;
   #awaitsWindow = false;
@@ -78,8 +79,8 @@ export class LiveSource implements SubscriberSink {
   #isResumed = false;
   /**
    * The highest stream position up to which messages were deliberately not sent to this client, for example
-   * after UNSUBSCRIBE. Other nodes learn of this only when the client's position is committed that far. Until
-   * then, they would send those messages if it reconnected.
+   * after UNSUBSCRIBE. Other nodes learn of the skip only when the client's position is committed that far.
+   * Until then, they would send those messages if the client reconnected.
    */
   #skippedThrough = 0;
   /**

@@ -53,7 +53,7 @@ type Connection = { readonly number: number; readonly epoch: number };
 /**
  * While one old message stays unacknowledged, the cluster must list every later message that the client
  * acknowledges. When that list exceeds this fraction of `limits.unsettledMax`, the cluster lists the
- * unacknowledged messages instead.
+ * unacknowledged messages instead, if the cluster version supports that.
  */
 const DONE_ABOVE_RATIO = 1 / 16;
 

@@ -18,7 +18,7 @@ export interface EncodedPublishes {
    * `ends[i - 1]`.
    */
   readonly ends: readonly number[];
-  /** The number of packets in the batch. `packetBytesMax` is the size of the largest. */
+  /** The number of packets in the batch. None is larger than `packetBytesMax`. */
   readonly packets: number;
   readonly packetBytesMax: number;
   /**

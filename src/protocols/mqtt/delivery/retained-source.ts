@@ -58,8 +58,8 @@ interface Pass {
 }
 
 /**
- * How many retained messages may be sent to a client in a row before yielding to other work. It equals the
- * limit on in-flight messages, so a client can get that many at once even on a busy node.
+ * How many retained messages may be sent to a client in a row before checking whether to yield to other work.
+ * It equals the limit on in-flight messages, so a client can get that many at once even on a busy node.
  */
 const STEPS_MIN = limits.inflightMax;
 

@@ -91,9 +91,9 @@ export class SharedSource {
   }
 
   /**
-   * Updates the client's shared subscriptions after SUBSCRIBE or UNSUBSCRIBE. If the client left one, its
-   * unsent QoS 0 messages are dropped. Its other unsent messages are handed back to the cluster for another
-   * subscriber.
+   * Updates the client's shared subscriptions after SUBSCRIBE or UNSUBSCRIBE. If the client left one, that
+   * subscription's unsent QoS 0 messages are dropped. From cluster version 6 on, its other unsent messages
+   * are handed back to the cluster for another subscriber.
    */
   changed(session: Session): void {
     const { reporter } = this.#sender.exchanges;
@@ -225,8 +225,9 @@ export class SharedSource {
    * Decides when a shared-subscription message may be sent:
    *
    * - "later": not yet, because it was assigned after the stream position `asOfMax`.
-   * - "noncanonical": once its packet identifier is committed, so that any node would retransmit it with the
-   *   same one. This matters at QoS 2, where the client detects duplicates by identifier.
+   * - "noncanonical": in a persistent session, only once its packet identifier is committed, so that any node
+   *   would retransmit it with the same one. This matters at QoS 2, where the client detects duplicates by
+   *   identifier.
    * - "canonical": at once.
    */
   #orderOf({ asOf, qos }: SharedItem, asOfMax: number): DeliveryOffer["order"] {
@@ -236,9 +237,10 @@ export class SharedSource {
   }
 
   /**
-   * Called when the client has left a shared subscription. Asks the cluster to reassign its unsent messages
-   * to other subscribers. Messages that remain assigned to this client are still sent, such as those that an
-   * earlier connection may have begun to deliver (MQTT-3.10.4-3).
+   * Called when the client has left a shared subscription. From cluster version 6 on, asks the cluster to
+   * reassign the unsent QoS 1 and 2 messages to other subscribers. Messages that remain assigned to this
+   * client are still sent, such as those that an earlier connection may have begun to deliver
+   * (MQTT-3.10.4-3).
    */
   #leave(share: SharedSubscriptionState): void {
     this.#keep(

@@ -51,9 +51,10 @@ export class StreamWindow {
   }
 
   /**
-   * Returns the raised limit on the socket's buffered bytes, after the buffer drained quickly. Without TLS,
-   * that proves a fast client, so the limit goes to its maximum. With TLS, even a tiny write is buffered
-   * briefly, so it proves little. The limit then rises only to twice the amount that drained.
+   * Returns the raised limit on the socket's buffered bytes, after the buffer drained quickly. Without TLS, a
+   * quick drain proves a fast client, so the limit goes to its maximum. With TLS, even a tiny write is
+   * buffered briefly, so a quick drain proves little. The limit then rises only to twice the amount that
+   * drained.
    */
   #grown(): number {
     const proved = this.#isEncrypted

@@ -18,7 +18,7 @@ import {
 import { byteAt, LEVEL_3_1_1, type ProtocolLevel, qosBits, uint16At } from "./protocol.js";
 import { type MqttRefusalCode, PacketRefused } from "./refusal.js";
 
-/** The reason why the message in a valid packet is rejected. The connection stays open. */
+/** The reason why the message in a valid packet is rejected. The connection normally stays open. */
 export interface MessageFault {
   readonly code: MqttRefusalCode;
   /** The explanation for the log and for the Reason String sent to the client. */
