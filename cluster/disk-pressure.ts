@@ -109,7 +109,7 @@ export interface DiskPressureOptions {
   readonly isReceiving: () => boolean;
   /** Resolves once this member has applied every entry committed before the call. See `Reads.barrier`. */
   readonly barrier: () => Promise<void>;
-  /** Takes a snapshot now, and compacts the log up to the snapshot's index. */
+  /** Requests a new snapshot even if the state has not changed, followed by log compaction. */
   readonly refreshSnapshot: () => void;
 }
 
@@ -196,8 +196,9 @@ export class DiskPressure {
   }
 
   /**
-   * Whether this member has fallen behind because its disk was full. This becomes true when a log entry does
-   * not fit. It stays true until space is available and the member has caught up with the leader.
+   * Whether this member has fallen behind because its disk was full. This becomes true when there is no room
+   * to append entries, apply them or download a snapshot. It stays true until the member accepts appends
+   * again and has caught up with the leader.
    */
   get isPaused(): boolean {
     return this.#isPaused;
@@ -222,7 +223,8 @@ export class DiskPressure {
 
   /**
    * Whether this member has stopped applying committed entries because its disk is nearly full. It resumes
-   * once it has freed space, either by deleting old messages or by replacing its data with a peer's snapshot.
+   * once space has been freed or it has installed a peer's snapshot. It also resumes if it becomes the
+   * leader, or if full disks leave too few voters with free space for a majority.
    */
   get holdsEntries(): boolean {
     return this.#holdsEntries;
@@ -259,7 +261,8 @@ export class DiskPressure {
 
   /**
    * Returns whether the leader should keep the log entries that a lagging `member` needs, instead of
-   * compacting them. It should, with two exceptions for a member whose disk is full:
+   * compacting them. It should, with two exceptions for a member that is dropping appends for lack of disk
+   * space:
    * - The member has asked for a snapshot, so it no longer needs the entries.
    * - The leader is running out of disk space too.
    */
@@ -314,10 +317,11 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether an outgoing Raft message may be sent. A member whose disk is full suppresses two kinds,
-   * unless the cluster needs it for a quorum:
+   * Returns whether an outgoing Raft message may be sent. A member that is dropping appends for lack of disk
+   * space suppresses two kinds, unless the cluster needs it for a quorum:
    * - Pre-votes, so that it cannot become leader.
    * - Most heartbeat responses, because each makes the leader resend entries that this member cannot store.
+   *   These are not suppressed while the member is asking for a snapshot.
    */
   maySend({ kind }: PeerMessage): boolean {
     if (!this.#dropsAppends || !this.#isDispensable) return true;
@@ -330,8 +334,8 @@ export class DiskPressure {
    * Checking when entries are appended is not enough, because applying one can write far more than its own
    * size.
    *
-   * The leader never stops, and no member stops if the voters with free space are not a majority. They must
-   * go on, because a later entry may be the delete command that frees the disks.
+   * The leader never stops, and no member stops if full disks leave too few voters with free space for a
+   * majority. Applying must go on then, because a later entry may be the delete command that frees the disks.
    */
   stepEnded(): void {
     const { space, core } = this.#options;
@@ -374,7 +378,8 @@ export class DiskPressure {
 
   /**
    * Reserves disk space for a batch of log entries of total size `bytes`. Returns false if that would leave
-   * less free space than the threshold `floor`.
+   * less free space than the threshold `floor`. At the lowest threshold, "last", a batch of up to
+   * `SMALL_BYTES` is always accepted.
    *
    * The batch follows the log index `after` and ends at `index`. It replaces any existing entries beyond
    * `after`, so their reservations are released.

@@ -280,7 +280,7 @@ class Contender {
 
   /**
    * Tries to lock the data directory, and returns whether it succeeded. It fails if another process holds the
-   * lock. If two processes try at once, the one whose socket name sorts first wins.
+   * lock. If two processes find each other still trying, the one whose socket name sorts first wins.
    */
   async tryAcquire(): Promise<boolean> {
     const { directory } = this.#addresses;

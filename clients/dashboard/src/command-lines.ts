@@ -13,8 +13,8 @@ export interface CommandLine {
 
 /**
  * Where MQTT clients can connect to the node, as reported by `GET /node`. If the node has a TLS port
- * (`mqttsPort`), its plain port (`mqttPort`) accepts only local connections. The advertised address
- * (`mqttAdvertise`) then requires TLS.
+ * (`mqttsPort`), the advertised address (`mqttAdvertise`) requires TLS, and by default the plain port
+ * (`mqttPort`) accepts only local connections.
  */
 export type MqttEndpoint = Pick<Node, "mqttPort" | "mqttsPort" | "mqttAdvertise">;
 

@@ -90,7 +90,10 @@ export class Grants {
   }
 }
 
-/** Connection, subscription and rate limits, enforced per user on each node. 0 means unlimited. */
+/**
+ * Connection, subscription and rate limits, enforced per user on each node. 0 means that the limit is not
+ * set. A user's own limit takes precedence over those of the user's groups.
+ */
 export interface UserLimits extends Wire.UserLimits {}
 
 export interface ListedLimits extends Wire.ListedLimits {}
@@ -105,7 +108,10 @@ export class Limits {
     this.#send = send;
   }
 
-  /** Replaces the limits of a user, or of each member of a `@group`. Omitted limits do not apply. */
+  /**
+   * Replaces the limits of a user, or those that a `@group` sets for each of its members. Omitted limits are
+   * removed.
+   */
   async set(to: string, limits: Optional<UserLimits>, options: Cancellable = {}): Promise<ListedLimits> {
     const signal = signalOf("limits.set", options);
     const given = Object.entries(limits).filter(([, limit]) => limit !== undefined);

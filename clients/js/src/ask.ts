@@ -57,7 +57,8 @@ export function withFailover<Result>(
   };
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
     // Decide whether to obey the Retry-After header. It normally concerns only the node that sent it, so obey
-    // it only once all nodes have been tried. Always obey it if the user has exceeded a rate limit or quota.
+    // it only after each full round of the nodes. Always obey it if the user has exceeded a rate limit or
+    // quota.
     const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
     const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
     const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);

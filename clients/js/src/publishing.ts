@@ -83,9 +83,9 @@ export const MESSAGE_OPTIONS: OptionChecks<MessageOptions & AnySchema> = {
 
 export interface CallOptions {
   /**
-   * A key that prevents duplicates: a second call with the same key publishes nothing. The client's automatic
-   * retries are safe without it, because each call gets a random key by default. Set it if your own code may
-   * repeat the call.
+   * A key that prevents duplicates: for up to a day, a second call with the same key publishes nothing. The
+   * client's automatic retries are safe without it, because each call gets a random key by default. Set it if
+   * your own code may repeat the call.
    */
   readonly idempotencyKey?: string;
   /** Aborts the call; the message may be published anyway. */

@@ -11,7 +11,8 @@ import { shaped } from "./shape.js";
 export interface ReplyTopicOptions {
   /**
    * Further topics on which a requester may ask for its reply, as topic filters or a predicate. Topics under
-   * `$reply/` and `_response/` are always allowed.
+   * `$reply/` and `_response/` are always allowed. If this option is omitted and the cluster has no access
+   * control, every topic is allowed.
    */
   readonly replyTopics?: string | readonly string[] | ((topic: string, request: TopicMessage) => boolean);
 }

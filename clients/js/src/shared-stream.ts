@@ -1,6 +1,6 @@
 /**
- * Lets all browser tabs of a site share one SSE connection, because browsers allow only six HTTP/1.1
- * connections per site.
+ * Lets browser tabs with the same subscription share one SSE connection, because browsers allow only six
+ * HTTP/1.1 connections per server.
  *
  * The tab that holds a Web Lock opens the connection and broadcasts its events to the other tabs. When that
  * tab closes, another takes over. Every tab buffers the most recent events. A subscriber that needs events

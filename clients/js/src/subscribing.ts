@@ -64,8 +64,9 @@ export type PresencesOptions = Omit<
 >;
 
 /**
- * After this many connection failures in a row, a subscription requests a new signed URL (ticket). Each such
- * URL points to one node, which may be gone for good. A new URL points to a working node.
+ * After this many connection failures in a row, a subscription requests a new signed URL (ticket), unless the
+ * client was given node URLs of its own. Each ticket points to one node, which may be gone for good. A new
+ * ticket can point to a working node.
  */
 const TICKET_FAILURES_MAX = 3;
 

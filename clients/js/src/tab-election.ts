@@ -22,7 +22,10 @@ export class TabElection {
     this.#work = work;
   }
 
-  /** Whether this browser tab holds the Web Lock, which makes it the elected leader of the site's tabs. */
+  /**
+   * Whether this browser tab holds the Web Lock, which makes it the leader of the tabs that compete for that
+   * lock.
+   */
   get isLeader(): boolean {
     return this.#isLeader;
   }

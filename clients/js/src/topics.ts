@@ -93,7 +93,10 @@ export class Topics {
     return shaped(await this.#ask({ method: "PATCH", path: topicPath(name), ...body, signal }), TOPIC);
   }
 
-  /** Deletes a topic with its messages, and ends subscriptions to it. Throws `topic_not_found`. */
+  /**
+   * Deletes a topic with its messages, and ends the SSE subscriptions that read only this topic. Throws
+   * `topic_not_found`.
+   */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("topics.delete", options, "removes");
     await awaitRemoval(this.#ask({ method: "DELETE", path: topicPath(name), signal }), "topic_not_found");

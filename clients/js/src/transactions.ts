@@ -2,8 +2,7 @@
  * Builds and sends transactions.
  *
  * A single publish with a precondition or a recurring schedule is also sent as a transaction. An older node
- * would silently ignore those options in a plain publish. It does not support transactions, so this way it
- * returns an error instead.
+ * would silently ignore those options in a plain publish, but it rejects a transaction with an error.
  */
 import {
   DELAY_OPTIONS,

@@ -58,7 +58,7 @@ export function ChartFoot({ subject }: { readonly subject: ChartSpec }): VNode |
   const known = useContext(RulesContext);
   const { drawn, more } = useThresholds(subject);
   // Omit the chart's footer, which lists alarm thresholds, if the alarm rules have not been loaded. Also omit
-  // it for system topics, which cannot have alarms.
+  // it for topics under `$alarms/`, `$dead/` and `$pins/`, which alarm rules cannot watch.
   if (known === null || /^\$(?:alarms|dead|pins)\//.test(subject.topic)) return null;
   return (
     <div class="chart-foot">

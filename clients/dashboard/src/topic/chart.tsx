@@ -43,8 +43,9 @@ interface ChartProps {
 
 export function Chart(props: ChartProps): VNode {
   const { subject, axis, opening } = props;
-  // Limit the time range to this chart's default (`opening`), to avoid loading too much data. `axis.range` is
-  // shared by all charts, and does not take this chart's default into account until after the first render.
+  // Unless the user has selected a time range, limit it to this chart's default (`opening`), to avoid loading
+  // too much data. `axis.range` is shared by all charts, and does not take this chart's default into account
+  // until after the first render.
   const range = shorter(axis.range, opening ?? "all");
   return (
     <Charting

@@ -2,8 +2,9 @@
 import { ANALYSED_CHARACTERS_MAX, flattenJsonFields } from "../../../../common/fields.js";
 
 /**
- * Limits the work of comparing two payloads line by line. If the number of old lines times the number of new
- * lines exceeds this, the whole differing region is shown as replaced.
+ * Limits the work of comparing two payloads line by line. It applies to the region from the first difference
+ * to the last. If that region's old line count times its new line count exceeds this, the whole region is
+ * shown as replaced.
  */
 const CELLS_MAX = 250_000;
 const PLAIN_DECIMAL = /^-?\d+(?:\.(\d+))?$/;

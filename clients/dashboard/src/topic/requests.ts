@@ -1,6 +1,6 @@
 /**
- * The HTTP requests of the topic page. They run one at a time, so that a browser tab uses only one
- * connection, and only briefly.
+ * The HTTP requests for a topic's statistics and messages. Callers run them one at a time through `inTurn`,
+ * so that they use only one of the browser's connections, and only briefly.
  */
 import { JangadaError } from "@jangada/client";
 import { type RatedTopic, request } from "../api.js";

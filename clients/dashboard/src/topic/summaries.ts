@@ -23,8 +23,8 @@ function fieldsIn(message: Stored): FieldsByPath {
 }
 
 /**
- * Returns a one-line summary for each message whose JSON payload has several fields. All summaries for a
- * topic list the fields in the same order.
+ * Returns a one-line summary for each message whose payload is a small JSON object with several fields. All
+ * summaries for a topic list the fields in the same order.
  */
 export function summariesOf(messages: readonly Stored[]): ReadonlyMap<Stored, string> {
   const byTopic = new Map<string, Stored[]>(messages.map(({ topic }) => [topic, []]));

@@ -42,8 +42,8 @@ export function unfolded({ open, closed }: Folding, branch: string): Folding {
 }
 
 /**
- * Returns the topic tree's state after the user collapses `branch`. The branch is added to `closed`, but also
- * stays in `open`. An entry in `open` expands all of its ancestors too, so removing it could collapse them.
+ * Returns the topic tree's state after the user collapses `branch`. The branch is added to `closed`, but is
+ * not removed from `open`. An entry in `open` also expands the branch's ancestors, which must stay expanded.
  */
 export function folded({ open, closed }: Folding, branch: string): Folding {
   return { open, closed: withLatest(closed, branch) };
