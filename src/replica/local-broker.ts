@@ -175,11 +175,11 @@ export class LocalBroker implements NodeBroker {
   }
 
   /**
-   * Sets a delayed message's due time so that it is never published early.
+   * Sets a delayed message's due time so that it is not published early.
    *
    * This node's copy of the cluster's clock may be one commit behind, and counting from it would then shorten
-   * the delay. So the delay starts at the wall-clock time if that is later. One extra millisecond covers the
-   * rounding of both clocks.
+   * the delay. So the start of the delay is moved forward to the wall-clock time, by at most
+   * `DELAY_CORRECTION_MS_MAX`. One extra millisecond covers the rounding of both clocks.
    */
   #notEarly(command: DelayCommand): DelayCommand {
     if (command.delayMs === 0) return command;

@@ -99,7 +99,7 @@ const MARK_KEY = "mark";
 const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 /**
  * The bytes added to each log entry's size when estimating how much work a restart needs to replay the log.
- * They stand for the fixed overhead of an entry, which takes as long as this many bytes of small messages.
+ * An entry has a fixed overhead, which costs as much time as replaying this many bytes of small messages.
  */
 const ENTRY_BYTES = 256;
 const SLICES_TO_DOUBLE = 32;

@@ -27,8 +27,8 @@ const LOG_DIR = join(GROUP_DIR, NAMES.log);
 const STATE_DIR = join(GROUP_DIR, "state");
 const STATE_DATA = join(STATE_DIR, "data.mdb");
 /**
- * The files that are always copied instead of linked, because startup accesses them without the copy-on-write
- * `disk` wrapper.
+ * The files that are copied at once instead of linked, because startup accesses them without the
+ * copy-on-write `disk` wrapper, or because a running node overwrites them in place.
  */
 const COPIED: readonly string[] = [
   NAMES.identity,

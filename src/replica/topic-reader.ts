@@ -34,8 +34,8 @@ export interface NodeStatistics {
   /** The number of sessions whose clients are not connected. */
   readonly sessionsOffline: number;
   /**
-   * The number of subscriptions in replicated sessions. `shares` counts the shared subscriptions, one per
-   * share name and filter.
+   * The number of subscriptions in replicated sessions. `sharedSubscriptions` counts the shared ones, once
+   * per share name and filter.
    */
   readonly subscriptions: number;
   readonly sharedSubscriptions: number;

@@ -35,7 +35,7 @@ export interface Hold {
   /**
    * The result of the first attempt to show the client as present on its topic. It is an error code, such as
    * `memory_full`, if the cluster rejected that. It is `null` on success, or if the cluster has no leader or
-   * is slow. Failed attempts are retried until `release` is called.
+   * is slow. Failed attempts are retried until `release` is called or the client loses its permission.
    */
   readonly refusal: Promise<ErrorCode | null>;
   /** Stops counting this connection as present on its topic. Safe to call more than once. */

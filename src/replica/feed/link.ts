@@ -96,8 +96,8 @@ const OTHER_END = "at the other end";
 
 export class Link {
   /**
-   * Extends this connection's heartbeat timeout by this many intervals. It is raised while an edge server
-   * loads a snapshot, during which it sends no heartbeats.
+   * Extends this connection's heartbeat timeout by this many intervals. The member raises it when sending a
+   * snapshot, because an edge server sends no heartbeats while loading one.
    */
   excusedBeats = 0;
   readonly #options: LinkOptions;

@@ -43,11 +43,11 @@ export interface Hello {
   /** The highest cluster version that the edge's build supports. */
   readonly behaviour: number;
   /**
-   * The random id of the cluster whose state the edge server holds, or "" if it has none yet. The id also
-   * changes when the cluster is restored from a copy.
+   * The random id of the cluster whose state the edge server holds, or "" if it has none yet. The id changes
+   * when the cluster is restored from a copy.
    *
-   * `index` and `term` are those of its last applied log entry, or 0 without state. `term` is also 0 right
-   * after loading a snapshot.
+   * `index` and `term` are those of the edge server's last applied log entry, or 0 without state. `term` is
+   * also 0 right after loading a snapshot.
    */
   readonly streamTag: string;
   readonly index: number;
@@ -61,8 +61,8 @@ export interface Hello {
 }
 
 /**
- * The reasons for rejecting an edge server's connection that a retry cannot fix: one side's release is too
- * old, or their Raft logs have diverged.
+ * The reasons for rejecting an edge server's connection that last until an operator acts: one side's release
+ * is too old, or the edge's state does not come from this member's Raft log.
  */
 type LastingRefusal = "edge_too_old" | "member_too_old" | "history_differs";
 export type FeedRefusalCode = "member_unfit" | LastingRefusal;

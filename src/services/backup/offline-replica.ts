@@ -58,8 +58,8 @@ export async function withReplica<Result>(
 }
 
 /**
- * Detaches the replica's state from its old cluster, so that a new cluster can be started from it. It then
- * applies one empty log entry with the Raft term `term`, and saves the state to disk.
+ * Detaches the replica's state from its old cluster, so that a new cluster can be started from that state.
+ * Then applies one empty log entry with the Raft term `term`, and saves the state to disk.
  */
 export async function beginNewCluster(replica: Replica, term: number): Promise<void> {
   replica.machine.leaveCluster();

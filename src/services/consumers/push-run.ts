@@ -86,7 +86,7 @@ export class PushRun {
    */
   readonly #bounced = new Set<number>();
   /**
-   * If the last request to the endpoint failed, the job number of the message that it carried. Otherwise 0.
+   * The job number of the message in the last request, if that request's verdict was "failed". Otherwise 0.
    */
   #lastFailed = 0;
   #downSinceMs = 0;

@@ -14,7 +14,7 @@ import { type Combine, combined, type Numbers, type ProcessStats, WorkerTally } 
 const OF_MEMBERS = /^jangada_(?:log_append|snapshots|raft_|session_messages_lost|consumer|bridge_)/;
 /**
  * Matches the counters in which every process counts the same events, so they must not be summed across
- * workers. All other counters and all histograms are summed.
+ * workers. The other counters and histograms that a worker exports are summed.
  */
 const COUNTED_ALIKE =
   /^jangada_(?:wills|shared_messages_dropped|delayed_messages_due|wall_clock_jumps)_total/;

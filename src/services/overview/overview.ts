@@ -151,8 +151,8 @@ export class Overview {
   }
 
   /**
-   * Builds this process's contribution to GET /overview. In the result, the current rates (`now`) and
-   * `clientCount` include the node's worker processes. All other fields describe this process alone.
+   * Builds this process's contribution to GET /overview. The current rates (`now`) and the connections in
+   * `clientCount` include the node's worker processes. Everything else describes this process alone.
    */
   async nodeReport(): Promise<NodeReport> {
     const { clients, meters, ownProblems } = this.#sources;

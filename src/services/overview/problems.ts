@@ -27,8 +27,8 @@ const HIGH = 0.8;
  */
 const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
 /**
- * The thresholds for reporting a subscriber as slow. Its lag must be at least `messages`, and at least the
- * number of messages that it receives in `seconds`.
+ * The thresholds for reporting a subscriber as slow. Its lag must be at least `messages`. A client's lag must
+ * also reach the number of messages that it receives in `seconds`, or grow faster than it receives them.
  */
 export const SLOW = { messages: 1_000, seconds: 2 };
 export const HOUR_MS = 3_600_000;

@@ -41,9 +41,9 @@ const figures = z.object({ counters: numbers, gauges: numbers });
  */
 const TIMEOUT_MS = 1_000;
 /**
- * For how many vanished worker processes the counters are kept separately, before being merged into one
- * total. A worker that was only frozen may come back and report its counters again. They must then replace
- * its old ones, or they would be counted twice.
+ * The maximum number of vanished worker processes whose counters are kept separately, before being merged
+ * into one total. A worker that was only frozen may come back and report again. Its new counters must then
+ * replace its old ones, or they would be counted twice.
  */
 const ABSENT_MAX = 16;
 

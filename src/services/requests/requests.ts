@@ -197,8 +197,8 @@ export class Requests {
 
   /**
    * Fails a request that got no reply in time. It first waits until the request message has also expired on
-   * the cluster's replicated clock, because the error `no_reply` guarantees that it will not be delivered
-   * later.
+   * the cluster's replicated clock, because the error `no_reply` guarantees that the request will not be
+   * delivered later.
    */
   #timeOut(waiting: Waiting): void {
     const leftMs = waiting.expiresAtMs - this.#broker.nowMs();

@@ -107,11 +107,12 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
   }
 
   /**
-   * Returns the message in `batch` that replies to a request, if there is one. A reply is recognized by its
-   * Correlation Data or by the payload field `fieldName`.
+   * Returns the message in `batch` that replies to a request, if there is one. A reply must have the
+   * request's Correlation Data or none. If the request names a payload field (`fieldName`), that field's
+   * value must match too.
    *
-   * A message with neither counts only if it was published before the request expired. A later one may be a
-   * routine status message from a device that never received the request.
+   * A message identified by neither counts only if it was published before the request expired. A later one
+   * may be a routine status message from a device that never received the request.
    */
   find(
     batch: DeliveryBatch,

@@ -202,7 +202,7 @@ export class ReplicaMaintenance {
   /**
    * Returns whether to write a checkpoint now: when the node is idle or low on disk space, or when a
    * threshold in `checkpointAt` is reached. Waiting is safe, because the Raft log already makes all data
-   * durable. A checkpoint only speeds up a restart.
+   * durable. A checkpoint only speeds up a restart and lets the log be compacted.
    */
   #isCheckpointDue(): boolean {
     const { replica, clock, checkpointAt, isTight } = this.#options;

@@ -36,9 +36,9 @@ export function ruleRows(views: readonly RuleView[]): RuleRow[] {
 }
 
 /**
- * Returns a warning for each retention rule whose messages have reached its size limit or are approaching it.
- * Rules without a size limit are skipped. Their messages count against the node-wide `--retention-bytes`,
- * which is reported elsewhere.
+ * Returns warnings for up to `RULES_NAMED_MAX` retention rules that have reached their size limit or are
+ * approaching it, worst first. Rules without a size limit are skipped. Their messages count against the
+ * node-wide `--retention-bytes`, which is reported elsewhere.
  */
 export function ruleProblems(
   views: readonly RuleView[],

@@ -14,9 +14,9 @@ import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js"
  */
 const FORECAST_FROM = 0.5;
 /**
- * The fraction of its size limit at which a retention rule without an age limit is reported as filling up.
- * Messages under such a rule never age out, so steady growth is expected and an earlier warning would not be
- * useful.
+ * The fraction of a retention rule's size limit that must be in use before the rule is reported as filling
+ * up, if it has no age limit or limits the message count (`last`). An earlier forecast, which compares the
+ * rule's growth with its age limit, would not be useful for such a rule.
  */
 const NEARLY_FULL = 0.8;
 /**
@@ -57,8 +57,8 @@ export interface Matched {
    */
   exposed: number;
   /**
-   * The number of topics that no retention rule covers after the change, so that the node's default retention
-   * applies.
+   * The number of topics that have neither a retention rule nor an age limit of their own after the change,
+   * so that the node's default retention applies.
    */
   unruled: number;
 }

@@ -74,8 +74,8 @@ export interface RuleKeeperOptions {
 type RuleOf = (topic: Topic) => RetentionRule | undefined;
 
 /**
- * After retention has run, or been simulated in a dry run, the node waits this many times as long as it took
- * before repeating it. Each run may scan very many topics and sessions.
+ * After running retention or measuring the rules' disk usage, the node waits about this many times as long as
+ * that work took before repeating it. Each run may scan very many topics and sessions.
  */
 export const REST_FACTOR = 10;
 /**
@@ -103,8 +103,8 @@ export class RuleKeeper implements RetentionControl {
   /** The retention rules as they were when last fully enforced. They are kept to detect a change. */
   #applied: RuleSet | null = null;
   /**
-   * How many bytes had been published under each retention rule (`BudgetUse.addedBytes`) when its disk usage
-   * was last measured, keyed by the rule's filter.
+   * For each retention rule that rejects publishes when full, how many bytes had been published under it
+   * (`BudgetUse.addedBytes`) when its disk usage was last measured. The key is the rule's filter.
    */
   #measuredAt: ReadonlyMap<string, number> = new Map();
   /**
@@ -123,9 +123,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Whether retention should run soon. It should after a retention rule has changed. It also should when a
-   * rule's estimated disk usage has reached its size limit, so that publishes are rejected. The run measures
-   * the real usage, which may be lower.
+   * Whether retention should run soon. It should after a retention rule has changed. On the leader, it also
+   * should when a rule rejects publishes because its estimated disk usage has reached its size limit. The run
+   * measures the real usage, which may be lower.
    */
   get wantsRound(): boolean {
     const { retention } = this.#options.machine();
@@ -350,8 +350,9 @@ export class RuleKeeper implements RetentionControl {
    * Counts the topics affected by setting or removing the retention rule for `filter`. `before` and `after`
    * return a topic's rule before and after the change.
    *
-   * `topicIds` lists those topics, so that a preview can examine only them. It is `undefined` if they compete
-   * with other topics for space under a size limit, since the change may then affect those too.
+   * `topicIds` lists those topics, so that a preview can examine only them. It is `undefined` if there are
+   * too many (`PARTIAL_RATIO_MAX`), or if they compete for space under a size limit with other topics, which
+   * the change may then affect too.
    */
   async #matched(
     filter: string,
@@ -430,9 +431,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * On the leader, tells the state machine how much disk space the messages under each retention rule use.
-   * Unchanged values are omitted, so an idle cluster writes nothing. If the command is lost, the next run of
-   * retention repeats it.
+   * On the leader, tells the state machine the disk usage of each retention rule that rejects publishes when
+   * full. Unchanged values are omitted, so an idle cluster writes nothing. If the command is lost, the next
+   * run of retention repeats it.
    */
   #reportBudgetUsage(before: readonly BudgetUse[]): void {
     const { isLeader, submit } = this.#options;

@@ -126,7 +126,7 @@ function createGracePeriod({
         ? clock.nowMs()
         : Math.max(replica.machine.timeMs, contact.currentAtMs),
     storedBytes: () => store.bytes(),
-    // Stop postponing the removal of old messages when the disk is nearly so full that publishes would be
+    // Stop postponing the removal of old messages shortly before a full disk would cause publishes to be
     // rejected.
     needsFreeSpace: () => space.bytesAbove("resume") < 0,
     clock,

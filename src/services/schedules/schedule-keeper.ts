@@ -159,7 +159,7 @@ export class ScheduleKeeper {
     const { schedules } = machine();
     const nowMs = clock.nowMs();
     // Publishing pauses for `RETRY_MS` after a failed command. If the pause seems to end later than that, the
-    // clock has moved backwards, so ignore it.
+    // clock has moved backwards, so end the pause now.
     if (nowMs < this.#pausedUntilMs && this.#pausedUntilMs <= nowMs + RETRY_MS) return;
     this.#pausedUntilMs = 0;
     const isBehind = (): boolean => isLate(schedules.nextDueMs() || nowMs, nowMs);

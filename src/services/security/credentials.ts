@@ -47,10 +47,10 @@ export interface Authenticator {
   /** Whether an external login service checks the credentials that the cluster does not manage itself. */
   readonly hasService?: boolean;
   /**
-   * Verifies credentials and returns the client's identity, synchronously unless a slow hash or a key fetch
-   * is needed. The client's `address` is used to rate limit failed attempts. Throws or rejects with a
-   * `JangadaError`: `login_failed`, or `rate_limited`, `overloaded` or `not_ready` if a later attempt may
-   * succeed.
+   * Verifies credentials and returns the client's identity, synchronously unless it must wait for a password
+   * check, a key fetch or the login service. The client's `address` is used to rate limit failed attempts.
+   * Throws or rejects with a `JangadaError`: `login_failed`, or `rate_limited`, `overloaded` or `not_ready`
+   * if a later attempt may succeed.
    */
   verify(credentials: Credentials, address: string): Identity | Promise<Identity>;
   /** Hashes a user-chosen password for storage. */

@@ -83,8 +83,8 @@ class Bridge implements Running {
    */
   #rateEstimate = { rate: 0, untilMs: 0 };
   /**
-   * Whether the bridge has subscribed at the remote broker before, with its current client id. It is used to
-   * detect that the broker has lost the bridge's session.
+   * Whether the bridge has subscribed at the remote broker since its connection settings last changed. This
+   * is used to detect that the broker has lost the bridge's session.
    */
   #hadSession = false;
   /**

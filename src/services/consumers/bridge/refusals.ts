@@ -31,8 +31,8 @@ interface Refusal {
 }
 
 /**
- * For this long after the remote broker has accepted a message, it is assumed to be healthy. A rejection
- * during that time is blamed on the rejected message instead of on an outage.
+ * For this long after the remote broker has accepted a message, the broker is assumed to be healthy. If it
+ * again rejects an earlier message during that time, that message is blamed instead of an outage.
  */
 const PROOF_MS = 60_000;
 /**

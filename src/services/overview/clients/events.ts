@@ -102,8 +102,8 @@ class HistoryCache {
   }
 
   /**
-   * Frees memory by dropping clients' event histories. It drops the oldest histories from the client hosts
-   * that use the most memory, so that a connection storm from one address evicts only its own entries.
+   * Frees memory by dropping clients' event histories. It drops the oldest histories of the groups (`source`)
+   * that use the most memory, so that a connection storm from one address evicts its own entries first.
    */
   #evict(): void {
     const newerBytes = new Map<string, number>();

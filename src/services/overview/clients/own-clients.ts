@@ -192,8 +192,8 @@ export class OwnClients {
   }
 
   /**
-   * Builds the row for a client that is not connected to this process. Returns `null` if the client has since
-   * connected to another node or worker.
+   * Builds the row for a client that is not connected to this process. Returns `null` if the client is
+   * connected to another node or worker, unless this process has rejected its id since that connection began.
    */
   #absentRow({ id, edge, named, events }: ClientHistory): NodeRow | null {
     const { meters, nodeId, sessionOf, dateOf } = this.#sources;
