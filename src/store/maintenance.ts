@@ -29,8 +29,8 @@ export type MaintenanceTask<Kind extends MaintenanceTaskKind> = Parameters<(type
 export type MaintenanceResult<Kind extends MaintenanceTaskKind> = Awaited<ReturnType<(typeof TASKS)[Kind]>>;
 
 /**
- * Runs a maintenance task and returns its result. If `pace` is given, the task awaits it between steps, and
- * aborts if it rejects.
+ * Runs a maintenance task and returns its result. The task awaits the optional callback `pace` between steps,
+ * and aborts if that callback rejects.
  */
 export type MaintenanceRunner = <Kind extends MaintenanceTaskKind>(
   kind: Kind,

@@ -361,7 +361,8 @@ export interface MessageStore {
    * replayed from the Raft log. `resolve` looks up a topic by id, and returns `undefined` for a deleted
    * topic, whose messages are skipped.
    *
-   * Throws `FatalError` `store_corrupt` if data before that point is missing or damaged.
+   * Throws `FatalError` `store_corrupt` if it finds data before that point missing or damaged, unless
+   * `tolerateDamage` was called and the damage can be left for repair.
    */
   open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void>;
 

@@ -90,8 +90,8 @@ const SEGMENT_BYTES_MAX = 2 ** 31;
 const GROUPS_IN_CACHE = 4;
 
 /**
- * Indexing, verification and decompression move to a worker thread only for at least this many bytes. Smaller
- * tasks take no longer than starting the thread.
+ * Indexing, decompression and verifying a snapshot's files move to a worker thread only for at least this
+ * many bytes. Smaller tasks take no longer than starting the thread.
  */
 const THREAD_TASK_BYTES_MIN = 1024 * 1024;
 

@@ -80,8 +80,8 @@ export class SubscriberCatchUp implements PageSource {
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
-      // While clients are publishing, pause three times as long as each delivery to lagging subscribers took.
-      // Those deliveries then use at most a quarter of the time.
+      // While clients are publishing, pause three times as long as each delivery to lagging subscribers took,
+      // up to `flushDelayMsMax`. Below that cap, those deliveries use at most a quarter of the time.
       restFactor: 3,
       turn: () => {
         if (this.#isQueued) return;

@@ -42,7 +42,8 @@ export interface Match {
   /**
    * The delivery options for sending a separate PUBLISH for each of a client's overlapping subscriptions
    * (MQTT-3.3.4-5). Set only if at least two matching subscriptions have a Subscription Identifier, whether
-   * equal or not. Each of those gets its own PUBLISH, and the subscriptions without an identifier share one.
+   * equal or not. Each of those gets its own PUBLISH, unless there are more than `limits.copiesMax`. The
+   * subscriptions without an identifier share one PUBLISH.
    */
   readonly copies?: readonly Match[];
 }
@@ -84,7 +85,10 @@ export class FilterSet {
   readonly key: string;
   /** The only topic this set can match, or `null` when it has several filters, none, or a wildcard. */
   readonly exactTopic: string | null;
-  /** The delivery options of every filter if all have the same options, and otherwise `null`. */
+  /**
+   * The delivery options for every matching message, if the set has one filter, or several with equal options
+   * and no Subscription Identifier. Otherwise `null`.
+   */
   readonly #uniform: Match | null;
   readonly #isUniformlyNoLocal: boolean;
   /**
@@ -171,7 +175,8 @@ export class FilterSet {
 
   /**
    * Returns the delivery options for a message whose topic is already known to match a filter, or `null` if
-   * No Local excludes it. Unlike `matchFor`, it skips the matching when all filters have the same options.
+   * No Local excludes it. Unlike `matchFor`, it skips the matching when the options cannot depend on the
+   * topic.
    */
   knownMatchOf(topic: string, publisher: number): Match | null {
     if (this.#uniform === null) return this.matchFor(topic, publisher);

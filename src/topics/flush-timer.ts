@@ -15,8 +15,9 @@ export interface FlushTimerOptions {
   readonly clock: Clock;
   readonly delayMsMax: number;
   /**
-   * How long to pause after each run of the delivery callback `turn`, as a multiple of the time that it took.
-   * With 7, delivery uses at most an eighth of the time.
+   * How long to pause after each run of the delivery callback `turn` while clients are publishing, as a
+   * multiple of the time that the run took. The pause is capped at `delayMsMax`. Below that cap, a factor of
+   * 7 limits delivery to an eighth of the time.
    */
   readonly restFactor: number;
   readonly turn: () => void;

@@ -347,8 +347,8 @@ export class Flusher {
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
-      // While clients are publishing, pause seven times as long as each delivery took. Delivery then uses at
-      // most an eighth of the time.
+      // While clients are publishing, pause seven times as long as each delivery took, up to
+      // `flushDelayMsMax`. Below that cap, these deliveries use at most an eighth of the time.
       restFactor: 7,
       // Remove duplicate queues. A queue that is listed twice would deliver its next batch right after the
       // previous one, and leave no CPU time for publishers.

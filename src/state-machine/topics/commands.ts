@@ -87,9 +87,10 @@ export interface DeleteTopicCommand {
   /**
    * The name of the topic to delete. Dead letters that were made from its messages are erased too.
    *
-   * Dead letters can outlive their topic, because an empty topic is removed automatically. They are therefore
-   * erased even if the topic does not exist, although the command then reports a failure. A name that ends in
-   * `ANY_SUFFIX` erases the dead letters of all removed topics with that prefix.
+   * Dead letters can outlive their topic, because an empty topic is removed automatically. Since cluster
+   * version 9, they are therefore erased even if the topic does not exist, although the command then reports
+   * a failure. A name that ends in `ANY_SUFFIX` erases the dead letters of all removed topics with that
+   * prefix.
    */
   readonly topic: string;
 }

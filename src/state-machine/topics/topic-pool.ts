@@ -16,7 +16,7 @@ import {
 export type TopicPool = "topics" | "systemTopics";
 
 /**
- * Returns whether a topic counts towards the maximum number of ordinary topics or of system topics.
+ * Returns the limit that a topic counts against: the one on ordinary topics or the one on system topics.
  *
  * Returns `null` for alarm and dead-letter topics, because creating those must never fail. They still cannot
  * grow without bound: alarm rules reserve memory for their topics, and dead-letter topics belong to

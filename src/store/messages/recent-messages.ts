@@ -138,8 +138,9 @@ export class RecentMessages {
   }
 
   /**
-   * Frees memory when the node is idle. If no message has arrived since the previous call, evicts all but the
-   * newest few. Messages above the position `through` are kept, because they are not on disk yet.
+   * Frees memory when the node is idle. If no message has arrived since the previous call, evicts the oldest
+   * messages until at most `IDLE_BYTES_MAX` remain. Messages above the position `through` are kept, because
+   * they are not on disk yet.
    */
   sweep(through: number): void {
     if (this.#sweptAt === this.#last) {

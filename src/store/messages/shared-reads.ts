@@ -45,8 +45,7 @@ export class SharedReads {
   read(offset: number, length: number): Promise<Buffer> {
     return new Promise((take, fail) => {
       this.#waiting.push({ offset, length, take, fail });
-      // Start the read in a microtask, so that other requests made in this turn of the event loop can be
-      // merged with it.
+      // Start the read in a microtask, so that other requests made before then can be merged with it.
       if (this.#underWay < READS_AT_ONCE) void Promise.resolve().then(() => this.#go());
     });
   }

@@ -75,9 +75,9 @@ export class SuspectSegments {
   /**
    * Returns the result of `read`, or `null` if it fails because of a damaged segment that will be repaired.
    *
-   * With `number`, this method reports that segment for repair. Without it, the error must have been reported
-   * already, as `SegmentCatalog.use` does for the errors that it throws. Inside a callback of `use` that has
-   * not happened yet, so pass `number` there.
+   * If `number` is given, this method reports that segment for repair. Otherwise the error must have been
+   * reported already. `SegmentCatalog.use` reports an error only after its callback has thrown, so pass
+   * `number` when calling from inside that callback.
    */
   unlessDamaged<T>(read: Promise<T>, number?: number): Promise<T | null> {
     return read.catch((error: unknown) => {

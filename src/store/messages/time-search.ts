@@ -73,9 +73,9 @@ export async function positionBefore(
 }
 
 /**
- * Returns the position and timestamp of a segment's first message, without verifying a checksum. Throws
- * `store_corrupt` if the position lies outside the segment. Such a value could keep the caller's binary
- * search from narrowing, so that it would never end.
+ * Returns the position and timestamp at which a segment's first block starts, without verifying a checksum.
+ * Throws `store_corrupt` if the position lies outside the segment. Such a value could keep the caller's
+ * binary search from narrowing, so that it would never end.
  */
 async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType<typeof startOf> {
   const start = await startOf(handle, 0);

@@ -22,7 +22,8 @@ export interface StoredTopicState extends TopicQos {
   firstPosition: number;
   /**
    * The timestamp that retention compares with the topic's age limit to see whether anything can be removed.
-   * Messages are normally removed in whole blocks, so it is the newest timestamp in the topic's oldest block.
+   * Messages are normally removed in whole blocks, so it may be as late as the newest timestamp in the
+   * topic's oldest block.
    */
   firstTimestampMs: number;
   /** The position of the topic's newest message, even if it is trimmed, or 0 if it never had one. */
@@ -120,8 +121,8 @@ export class TopicTable {
 
   /**
    * Returns, for saving to disk, the position up to which offline sessions have lost messages of each topic.
-   * A topic is listed only if retention has removed more than that, all of it QoS 0 messages that they would
-   * not receive. Without this list, such removals would be reported as losses after a restart.
+   * A topic is listed only if retention has also removed QoS 0 messages above that position. Offline sessions
+   * would not receive those, but without this list their removal would be reported as a loss after a restart.
    *
    * `moved` has the removals that are about to happen, by topic id. `onlyQos0` has the topics in which those
    * removals cost sessions only QoS 0 messages.

@@ -50,9 +50,9 @@ export interface CompressionSizes {
 
 export const COMPRESSION_SIZES: CompressionSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
 /**
- * Messages are collected, sorted by topic, and then compressed in chunks. These two constants decide when
- * enough have been collected. They must fill `GROUP_RATIO_MIN` of the maximum size `groupBytesMax`, and an
- * average chunk must contain at most `TOPICS_PER_PIECE` topics.
+ * Messages are collected, sorted by topic, and then compressed in chunks. Collecting stops before the maximum
+ * size `groupBytesMax` once the messages fill `GROUP_RATIO_MIN` of it, and an average chunk would contain at
+ * most `TOPICS_PER_PIECE` topics.
  */
 const GROUP_RATIO_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;

@@ -123,7 +123,7 @@ export class RetentionRound implements RetentionOutcome {
   /**
    * Takes the messages that sessions and consumers still need out of the removals that `propose` has planned.
    * `holdAbove` returns the position above which a topic's messages are needed. If keeping them all would
-   * take more disk space than `heldBytesMax`, some are removed anyway.
+   * take more disk space than `heldBytesMax` plus the unused part of `bytesMax`, some are removed anyway.
    */
   async spare(holdAbove: HoldAbove): Promise<void> {
     const { catalog, usage } = this.#segments;
@@ -214,8 +214,8 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Plans to remove the messages that exceed each topic's own limits on age, bytes and message count. A block
-   * of messages is removed only if all of it is beyond a limit.
+   * Plans to remove the messages that exceed each topic's own limits on age, bytes and message count. Some
+   * may remain, because a block of messages is normally removed only as a whole (see `TrimPlan.advance`).
    *
    * Calls `forget` for each deleted topic. Returns whether any topic is covered by a retention rule.
    */
@@ -265,7 +265,8 @@ export class RetentionRound implements RetentionOutcome {
 
   /**
    * Plans to evict messages wherever the topics under one retention rule together exceed that rule's disk
-   * limit. Topics that also have retention settings of their own lose messages last.
+   * limit, unless the rule rejects publishes instead. Topics that also have retention settings of their own
+   * lose messages last.
    */
   async #applyBudgets(): Promise<void> {
     const used = bytesByAccount((await this.plan.usages()).values());

@@ -3,22 +3,23 @@ import type { SealedSegment } from "../messages/segment-catalog.js";
 import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 
 /**
- * A segment is compacted once removed messages make up this fraction of it: a half normally, and an eighth
- * when disk space is short. Compaction copies the rest of the segment, so it writes at most one byte, or
- * seven, for each byte that it frees.
+ * A segment is compacted once removed messages make up this fraction of it: a half normally, and an eighth if
+ * disk space is short or the messages belong to deleted topics. Compaction copies the rest of the segment, so
+ * it writes at most one byte, or seven, for each byte that it frees.
  */
 const DEAD_RATIO = 1 / 2;
 const DEAD_RATIO_PRESSED = 1 / 8;
 /**
- * Adjacent segments are merged only if the older part is at most this many times as large as the newer part.
- * Over repeated merges, each byte is therefore copied a logarithmic number of times.
+ * Adjacent segments are merged only if the older part has to be rewritten anyway, or is at most this many
+ * times as large as the newer part. Over repeated merges, each byte is therefore copied a logarithmic number
+ * of times.
  */
 const MERGE_RATIO = 2;
 /** The maximum number of segments merged into one file, which bounds how much one rewrite reads. */
 const RUN_SEGMENTS_MAX = 32;
 /**
- * Limits on the blocks and decompressed bytes of one merge. They bound its memory and time, because a small
- * compressed segment can contain a lot of data.
+ * Limits on the blocks and decompressed bytes that are merged into one compressed segment. They bound the
+ * merge's memory and time, because a small compressed segment can contain a lot of data.
  */
 const RUN_BLOCKS_MAX = 450_000;
 const RUN_DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;

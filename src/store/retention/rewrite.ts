@@ -89,8 +89,8 @@ export class RewriteRound implements RewriteOutcome {
   freedBytes = 0;
   writtenBytes = 0;
   /**
-   * Whether this compaction run left work for the next one. That happens if a snapshot was using the files, a
-   * file was damaged, or the run reached its limit on work.
+   * Whether this compaction run left work for the next one, for example because a snapshot was using the
+   * files, a file was damaged, or the run reached its limit on work.
    */
   isUnfinished = false;
   readonly #parts: RewriteParts;
@@ -314,9 +314,9 @@ export class RewriteRound implements RewriteOutcome {
    * The state machine is checkpointed first, because the copy omits the messages of deleted topics. A restart
    * from an older checkpoint would bring such a topic back without its messages.
    *
-   * `floors` has the topics' last removed positions from when copying began. If one has changed, the copy is
-   * discarded. Retention and the copy may then have dropped the same messages, and both would subtract them
-   * from the topic's count.
+   * For each topic whose QoS 0 messages the copy drops, `floors` has the last position that retention had
+   * removed when copying began. If one has changed, the copy is discarded. Retention and the copy may have
+   * dropped the same messages, and both would subtract them from the topic's count.
    */
   #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;

@@ -17,7 +17,10 @@ export const DEFAULT_STEPS_MAX = 500;
 
 const HOUR_MS = 3_600_000;
 const WEEK_MS = 7 * DAY_MS;
-/** The Monday before the Unix epoch, which was a Thursday. Weekly steps are aligned to it. */
+/**
+ * The last Monday before the Unix epoch. If a time series has a time zone, its weekly steps are aligned to
+ * this day. Otherwise they are aligned to the epoch, which was a Thursday.
+ */
 const MONDAY_MS = -3 * DAY_MS;
 
 /**

@@ -33,8 +33,8 @@ const BAD_RETENTION: CommandResult = Object.freeze({
 });
 
 /**
- * Returns whether a command may create a topic with this name. Before cluster version 6, every name that
- * starts with `$` is rejected.
+ * Returns whether a client may create a topic with this name. The only valid names that start with `$` are
+ * the state topics of bridges, and only since cluster version 6.
  */
 export function isValidName(state: State, name: string): boolean {
   return isTopicName(name) && (state.clusterVersion >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);

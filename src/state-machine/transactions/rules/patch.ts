@@ -10,8 +10,9 @@ import { JsonFault, mergePatch, type Patch, readPatch } from "../merge-patch.js"
 import { retainedOf } from "./conditions.js";
 
 /**
- * The limit on the bytes of retained messages that patches may copy per log entry. A ten-byte patch can copy
- * a megabyte, so an entry's size bounds neither its processing time nor its memory use.
+ * The limit on the bytes of retained messages that patches may copy per log entry. Since cluster version 8,
+ * several users together may copy up to twice as much. A ten-byte patch can copy a megabyte, so an entry's
+ * size bounds neither its processing time nor its memory use.
  */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
 /**
@@ -47,8 +48,8 @@ function takeCopy({ clusterVersion }: State, effects: EffectList, user: string, 
 }
 
 /**
- * Returns the topic's retained message with a merge patch applied, or an error. The result inherits the old
- * expiry, because patching an expiring lock would otherwise make it permanent.
+ * Returns the topic's retained message with a merge patch applied, or an error. Unless the write sets its own
+ * expiry, the result keeps the old one, because patching an expiring lock would otherwise make it permanent.
  */
 export function patchRetainedMessage(
   state: State,
