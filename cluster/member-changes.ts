@@ -133,8 +133,8 @@ export class MemberChanges {
   }
 
   /**
-   * Transfers leadership to `to`, or to the most up-to-date voter if `to` is "". Returns the new leader's id.
-   * Rejects with `transfer_failed` or `member_unknown`.
+   * Transfers leadership to `to`, or to the most up-to-date reachable voter if `to` is "". Returns the new
+   * leader's id. Rejects with `transfer_failed`, `member_unknown` or `no_leader`.
    *
    * A transfer can fail while the target node is starting or lagging, because that node must first apply the
    * latest membership change. Pass `waits` to retry in that case.

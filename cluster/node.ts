@@ -317,7 +317,10 @@ export class RaftNode {
     return this.#options.transport.peers();
   }
 
-  /** Returns the leader's report on each member's replication progress. Rejects with `no_leader`. */
+  /**
+   * Returns the leader's report on each member's replication progress. Rejects with `no_leader` or
+   * `call_timeout`.
+   */
   matches(): Promise<ReadonlyMap<NodeId, MemberReport>> {
     return this.#reports.ask();
   }

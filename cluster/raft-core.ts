@@ -300,7 +300,8 @@ export class RaftCore {
 
   /**
    * Proposes a membership change, and returns the index of its entry. Returns `null` if this node is not the
-   * leader or another change is in progress.
+   * leader, another change is in progress, or the Raft engine rejects the entry, as it does during a
+   * leadership transfer.
    */
   proposeChange(change: MembershipChange): LogIndex | null {
     return this.#input((engine) => {

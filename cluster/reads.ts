@@ -66,8 +66,9 @@ export class Reads {
   }
 
   /**
-   * Resolves once this node has applied every entry that was committed before the call. Rejects with
-   * `no_leader` on timeout, which is five seconds or five election timeouts, whichever is longer.
+   * Resolves once this node has applied every entry that was committed before the call. It gets the leader's
+   * commit index, and then waits until that index is applied. Rejects with `no_leader` if either step times
+   * out. Each step may take five seconds or five election timeouts, whichever is longer.
    */
   async barrier(): Promise<void> {
     const index = await new Promise<LogIndex>((resolve, reject) => {

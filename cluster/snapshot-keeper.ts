@@ -250,7 +250,8 @@ export class SnapshotKeeper {
    * is so in two cases:
    *
    * - The log is too large for the remaining disk space.
-   * - A member has asked for a snapshot. Raft sends one only if the entries that the member needs are gone.
+   * - The snapshot was requested through `refresh`, for example for a lagging member. Raft sends a snapshot
+   *   only if the entries that the member needs are gone.
    */
   get isUrgent(): boolean {
     const { log } = this.#options;

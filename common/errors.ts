@@ -41,9 +41,9 @@ export function unlessDamaged<T>(read: Promise<T>): Promise<T | null> {
 }
 
 /**
- * The advice that ends every error message about damaged data. Only a single node may be restored from a
- * backup. A restored cluster member would forget Raft votes and log entries that it has acknowledged, and on
- * which its peers rely.
+ * The standard advice at the end of error messages about damaged data. A backup may be restored only to a
+ * standalone node. A restored cluster member would forget Raft votes and log entries that it has
+ * acknowledged, and on which its peers rely.
  */
 export const DAMAGE_REMEDY =
   "in a cluster, remove the member and join again with a new --node-id and an empty --data-dir; for a single node, restore a backup";

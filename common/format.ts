@@ -46,8 +46,9 @@ export function formatSpan(ms: number): string {
 const UNSAFE = /[^\P{Cc}\t\n]|[\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 
 /**
- * Replaces characters that are unsafe on a terminal with `\uXXXX`. It can also be applied to JSON text. There
- * such characters occur only inside strings, where the escape stands for the same character.
+ * Replaces characters that are unsafe on a terminal with `\uXXXX`. It can also be applied to the output of
+ * `JSON.stringify`. There such characters occur only inside strings, where the escape stands for the same
+ * character.
  */
 export function escaped(text: string): string {
   return text.replace(UNSAFE, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`);

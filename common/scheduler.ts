@@ -12,9 +12,9 @@ import { RoundRobin } from "./fair-queue.js";
  */
 const BUDGET_MS_MIN = 1;
 /**
- * The time that background work may use in an event loop turn, as a fraction of the previous turn's duration.
- * Under heavy load, turns are long and few. A fixed time per turn would then be too little for work such as
- * saving the state and deleting expired messages.
+ * The time that background work may use in an event loop turn, as a fraction of the time that the previous
+ * turn spent on other work. Under heavy load, turns are long and few. A fixed time per turn would then be too
+ * little for work such as saving the state and deleting expired messages.
  */
 const BUDGET_RATIO = 0.25;
 const BUDGET_MS_MAX = 10;

@@ -316,7 +316,10 @@ async function tryLink(disk: Disk, from: string, to: string): Promise<boolean> {
   }
 }
 
-/** The error codes of file systems without hard links. */
+/**
+ * The error codes that mean a hard link is not possible, for example because the file system does not support
+ * it.
+ */
 const CANNOT_LINK = new Set([
   "EXDEV",
   "EPERM",

@@ -1,6 +1,6 @@
 /**
- * Checks a file of the Raft log for corruption while the node is running. It makes the same checks as
- * recovery does at startup. The reads are asynchronous, and throttled by the caller.
+ * Checks a file of the Raft log for corruption while the node is running. It verifies the file's size, its
+ * header and the checksums of its frames. The reads are asynchronous, and throttled by the caller.
  */
 import { type Disk, type Pace, readFully } from "../../common/disk.js";
 import { FRAME_HEADER_BYTES, isBodyIntact, readFrameHeader } from "./frame.js";

@@ -1,8 +1,9 @@
 /**
  * The on-disk Raft log. Each append is one checksummed frame, written to preallocated space with a single
- * asynchronous write on an O_DSYNC descriptor, so it needs no other sync. Appends and compactions run one at
- * a time, so only the last frame can be incomplete. The newest entries are cached in memory; for older
- * entries, only the term and file location are.
+ * asynchronous write. With "fsync" durability, the file is opened with O_DSYNC, so the write needs no other
+ * sync. Appends and compactions run one at a time, so only the last frame can be incomplete.
+ *
+ * The newest entries are cached in memory. For older entries, memory holds only the term and file location.
  */
 
 import { join } from "node:path";

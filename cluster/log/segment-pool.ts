@@ -29,8 +29,8 @@ const SPARES_MAX = 3;
  */
 const EXTENT_BYTES = 4 * 1024 * 1024;
 /**
- * The size of a new log's first segment. It is small so that startup is fast, and most logs in tests never
- * outgrow it.
+ * The size of a new log's first segment, and of segments created while disk space is low. It is small so that
+ * startup is fast, and most logs in tests never outgrow it.
  */
 const FIRST_EXTENT_BYTES = 1024 * 1024;
 const PAGE_BYTES = 4096;
@@ -41,9 +41,9 @@ const PAGE_BYTES = 4096;
 const FILL_PAUSE_MS = 10;
 
 /**
- * After preallocating a Raft log file has failed, preallocation is suspended until the log has used this many
- * more files. The number doubles with each further failure. On a nearly full disk, each attempt uses up the
- * remaining space and makes other writes fail, so attempts must be rare.
+ * After preallocating a Raft log file has failed, preallocation is suspended until this many more files have
+ * been created on demand. The number doubles with each further failure. On a nearly full disk, each attempt
+ * uses up the remaining space and makes other writes fail, so attempts must be rare.
  */
 const BACKOFF_SEGMENTS_MIN = 16;
 const BACKOFF_SEGMENTS_MAX = 1_024;

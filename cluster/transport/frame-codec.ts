@@ -263,8 +263,8 @@ export class FrameDecoder {
   }
 
   /**
-   * Consumes frame header bytes from the current chunk, and returns whether the header is complete. Validates
-   * the body length as soon as it is.
+   * Consumes frame header bytes from the current chunk, and returns whether the header is complete. Throws
+   * `peer_frame` if the header declares an invalid body length.
    */
   #readHeader(): boolean {
     if (this.#headerBytes === FRAME_HEADER_BYTES) return true;

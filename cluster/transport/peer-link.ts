@@ -347,8 +347,7 @@ export class PeerLink {
   #flushSoon(): void {
     if (this.#flushIsDue || !this.#isUp || this.#awaitsDrain) return;
     this.#flushIsDue = true;
-    // Use a promise, which is cheaper than `queueMicrotask` because that creates an `AsyncResource` for each
-    // call.
+    // A promise is cheaper than `queueMicrotask`, which creates an `AsyncResource` for each call.
     void Promise.resolve().then(() => {
       this.#flushIsDue = false;
       this.#flush();

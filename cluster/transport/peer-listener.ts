@@ -3,8 +3,8 @@
  * send. This node replies only with handshake messages and pongs. It sends everything else over separate
  * connections that it dials itself.
  *
- * An attacker without the cluster secret can tie up only a few KiB of memory per connection, for a few
- * seconds, and learns nothing about the membership.
+ * An attacker without the cluster secret can tie up only a little memory per connection, for a few seconds.
+ * The handshake reveals this node's identity, but nothing about the other members.
  */
 
 import type { NodeId } from "../base/types.js";

@@ -63,8 +63,8 @@ export interface PeerView {
 
 export interface Transport {
   /**
-   * Queues a frame for a peer. Never blocks or throws. If the peer is unknown, the connection is down or the
-   * queue is full, the frame is dropped and the `onUnreachable` listener is notified.
+   * Queues a frame for a peer. Never blocks or throws. If the peer is unknown, a connection to it cannot be
+   * established or the queue is full, the frame is dropped and the `onUnreachable` listener is notified.
    */
   send(to: NodeId, frame: PeerFrame): void;
   /**

@@ -13,9 +13,9 @@ export interface ErrorRow<ReasonName extends string = string> {
    */
   readonly reasons?: readonly ReasonName[];
   /**
-   * If set, an MQTT publish that fails with this error closes the connection, so that the client resends the
-   * message. An error acknowledgement would not do, because clients never resend after one (MQTT-4.4.0-2).
-   * The value says why the message should be resent:
+   * If set, a QoS 1 or 2 publish that fails with this error closes the MQTT connection, so that the client
+   * resends the message. An error acknowledgement would not do, because clients never resend after one
+   * (MQTT-4.4.0-2). The value says why the message should be resent:
    *
    * - "unanswerable": the node can report neither success nor failure with certainty.
    * - "transient": an immediate retry may succeed, on this node or another.

@@ -86,9 +86,9 @@ function quoted(text: string): string {
 }
 
 /**
- * Returns whether an access control change may add a user, a permission or a token issuer. Such changes can
- * be rejected when a size limit is reached or the disk is full. Changes that take access away return false,
- * because they must still work then.
+ * Returns whether an access control change counts as adding a user, a permission or a token issuer. Such
+ * changes can be rejected when a size limit is reached or the disk is full. Removing a rule or blocking a
+ * user never counts, because that must still work then.
  */
 export function addsRule(change: AccessChange): boolean {
   if (change.op === "set-user") return change.blocked !== true;

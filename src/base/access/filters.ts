@@ -76,8 +76,8 @@ const WARNINGS_MAX = 20;
 const FILTER_SHOWN_MAX = 200;
 
 /**
- * Returns a warning for each filter that contains an unsupported placeholder, which would be matched
- * literally.
+ * Returns warnings, at most `WARNINGS_MAX`, for the filters that contain an unsupported placeholder, which
+ * would be matched literally.
  */
 export function placeholderWarnings(filters: Iterable<string>): string[] {
   const warnings = new Set<string>();

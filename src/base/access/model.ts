@@ -84,10 +84,7 @@ export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
   }
 }
 
-/**
- * A change to the access rules. Only `add-user` can fail because of the current state; the other operations
- * are idempotent.
- */
+/** A change to the access rules. All operations except `add-user` are idempotent. */
 export type AccessChange =
   /**
    * Creates a user, or fails with `user_exists`. If the cluster does not require authentication yet, this

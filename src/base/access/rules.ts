@@ -137,8 +137,8 @@ export class AccessRules {
   }
 
   /**
-   * Returns the user and the groups whose grants apply to an identity. The list is empty if the user is
-   * blocked or was removed.
+   * Returns the user and the groups whose grants apply to an identity. The list is empty if the identity is
+   * no longer accepted, for example because its user is blocked or its token's issuer was removed.
    */
   subjectsOf({ by, user: name, groups, issuer }: Identity): readonly string[] {
     if (by === "local" || (by === "open" && !this.isClosed)) return [ADMINS];

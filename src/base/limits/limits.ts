@@ -1,7 +1,7 @@
 /**
- * All limits and their rationale, grouped by area. The memory limits are in memory.ts. Relations between
- * limits are asserted when the module loads. For a configurable limit, the value here is the setting's
- * default.
+ * The broker's main limits and their rationale, grouped by area. The memory limits are in memory.ts.
+ * Relations between limits are asserted when the module loads. For a configurable limit, the value here is
+ * the setting's default.
  */
 
 import { assertInvariant } from "../errors.js";
@@ -158,7 +158,7 @@ const consumerLimits = {
   /**
    * These bounds apply to a queue consumer that delivers each topic's messages in order. They limit how many
    * pending messages it tracks in memory for one topic. That number is half of the consumer's overall limit
-   * (`consumerWindowMax`) divided by its number of topics, clamped to these bounds.
+   * (at most `consumerWindowMax`) divided by its number of topics, normally clamped to these bounds.
    */
   laneJobsMin: 32,
   laneJobsMax: 256,
@@ -256,7 +256,7 @@ const accessLimits = {
   groupsPerUserMax: 1_000,
   /**
    * The maximum total number of access control records: users, granted permissions, user and group limits,
-   * and token issuers. Each takes about 300 bytes of memory on every node.
+   * token issuers and logouts. Each takes about 300 bytes of memory on every node.
    */
   accessRulesMax: 2_000_000,
   /**
@@ -413,7 +413,8 @@ const httpLimits = {
   recentReplyBytesMax: 4 * MIB,
   /**
    * In a request-reply call, the reply can be recognized by a JSON field, such as `id`, that has the same
-   * value as in the request. This is the maximum size of that value.
+   * value as in the request. This is the maximum size of that value. It also limits the length of the JSON
+   * strings that conditions on payload fields can test, including those of alarms.
    */
   matchedFieldBytesMax: 1 * KIB,
   /**
@@ -504,8 +505,8 @@ const connectLimits = {
   handshakesMax: 1_024,
   /**
    * The maximum total size of the large MQTT CONNECT packets held in memory while an external login service
-   * checks their credentials. The limit on queued login attempts does not cover this memory. It counts only
-   * the credentials, and not the rest of a packet, such as a will message.
+   * checks their credentials. The separate limit on queued login attempts counts only the credentials, and
+   * not the rest of a packet, such as a will message.
    */
   waitingConnectBytesMax: 32 * MIB,
   /**
@@ -592,9 +593,10 @@ const mqttLimits = {
    */
   replyBytesMax: 64 * KIB,
   /**
-   * The maximum size of a SUBSCRIBE or UNSUBSCRIBE packet. It fits 50,000 filters of 80 bytes, because a
-   * reconnecting client sends all its filters in one packet. The packet is replicated as one command in the
-   * Raft log, so this must not exceed the limit for a batch publish, `batchBytesMax`.
+   * The maximum size of a SUBSCRIBE or UNSUBSCRIBE packet, unless `--max-payload-bytes` is larger. It fits
+   * 50,000 filters of 80 bytes, because a reconnecting client sends all its filters in one packet. The packet
+   * is replicated as one command in the Raft log, so this must not exceed the limit for a batch publish,
+   * `batchBytesMax`.
    */
   subscribePacketBytesMax: 4 * MIB,
   /**
@@ -763,7 +765,8 @@ export const limits = Object.freeze({
   submitCommandsMax: 100_000,
   /**
    * How long a node waits for Raft to commit and apply a command, such as a publish, before it reports a
-   * failure. It is long enough for several leader elections.
+   * failure. The wait is extended to five election timeouts if that is longer, so that it outlasts a leader
+   * election.
    */
   submitTimeoutMs: 10_000,
   /**
@@ -1026,8 +1029,8 @@ export const authenticationLimits = {
   jwksBytesMax: 1 * MIB,
   jwksTimeoutMs: 5_000,
   /**
-   * How long fetched JWKS keys are cached. This bounds how long a key that the issuer has withdrawn is still
-   * accepted.
+   * How long fetched JWKS keys are cached. While the issuer is reachable, this bounds how long a key that it
+   * has withdrawn is still accepted.
    */
   jwksFreshMs: 300_000,
   /**

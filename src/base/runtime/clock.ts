@@ -1,6 +1,6 @@
 /**
- * The interface for time and timers. Only this file and the protocol servers use the system's clock and
- * timers directly, so that tests and the simulator can substitute their own.
+ * The interface for time and timers. The broker's logic uses it instead of the system's clock and timers, so
+ * that tests and the simulator can substitute their own.
  */
 
 import { uptime } from "node:os";

@@ -74,8 +74,8 @@ export function containerBytes(): number {
  * Returns the process's memory limit according to Node, or `Infinity` if there is none. It works outside
  * Linux too, where there are no cgroup files to read.
  *
- * On Linux, Node overlooks the limits of ancestor cgroups. It may also report a cgroup's soft limit, which
- * the process is allowed to exceed. This function returns `Infinity` in that case.
+ * On Linux, Node overlooks the limits of ancestor cgroups. Node may also report a cgroup's soft limit, which
+ * this function ignores because the process is allowed to exceed it.
  */
 function limitKnownToNode(): number {
   // Without a limit, Node returns 0, `undefined` or 2^64, depending on its version.

@@ -39,10 +39,7 @@ export interface ProtocolMetrics {
   readonly connections: Total;
   /** Counts a rejected request or packet under its error code. */
   refused(code: string): void;
-  /**
-   * Counts messages that were not delivered to a subscriber, by reason. Every message that the broker drops
-   * is counted.
-   */
+  /** Counts messages that were dropped instead of being delivered to a subscriber, by reason. */
   dropped(reason: string, messages: number): void;
   /** Returns the total number of dropped messages across all reasons. */
   droppedTotal(): number;
@@ -68,8 +65,8 @@ export interface Metrics {
   /** The number of leader changes that this node has observed, including the loss of the leader. */
   readonly leaderChanges: Count;
   /**
-   * The number of messages that retention removed on this node while a session or shared subscription still
-   * needed them.
+   * An upper bound on the number of messages that retention removed on this node while a session or shared
+   * subscription still needed them.
    */
   readonly sessionMessagesLost: Count;
   /** The number of times that this node's wall clock jumped by more than a second. */

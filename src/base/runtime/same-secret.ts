@@ -1,5 +1,6 @@
 /**
- * Compares two secrets in constant time, so that the response time reveals nothing about the expected secret.
+ * Compares two secrets in constant time, so that the response time reveals nothing about the expected secret
+ * except its length. An empty expected secret never matches.
  */
 import { timingSafeEqual } from "node:crypto";
 

@@ -1,8 +1,8 @@
 /**
- * An index of MQTT topic filters that finds all filters matching a topic name, in time proportional to the
- * name's number of levels. Filters without wildcards are kept in a map. The others form a trie of topic
- * levels. The trie branches only where two filters differ, so it has no more branches than filters. A test
- * checks its results against `filterMatches`.
+ * An index of MQTT topic filters that finds all filters matching a topic name, without testing each filter.
+ * Filters without wildcards are kept in a map. The others form a trie of topic levels. The trie branches only
+ * where two filters differ, so it has no more branches than filters. A test checks its results against
+ * `filterMatches`.
  */
 import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
 import { filterMatches, isWildcard } from "./topic-name.js";

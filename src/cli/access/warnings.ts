@@ -55,9 +55,9 @@ export async function noteClosed(base: URL, response: { readonly closed: boolean
 }
 
 /**
- * Yields a warning about delayed messages after authentication has been turned on. Messages that were
- * scheduled anonymously before then may no longer be published. The node is asked whether there are any. If
- * it denies that request, a general warning is yielded instead.
+ * Yields a warning about delayed messages after authentication has been turned on, which can prevent
+ * anonymously scheduled messages from being published. It asks the node whether any are affected. If the node
+ * denies that request, a general warning is yielded instead.
  */
 async function* closingWarnings(base: URL): AsyncIterable<string> {
   try {

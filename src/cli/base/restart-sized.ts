@@ -22,8 +22,11 @@ const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|pro
 
 /**
  * Re-executes this process with Node.js options that suit the machine's memory and CPUs. Returns only if
- * those options are already set or re-executing is not possible. Call this before using a standard stream:
- * using one changes its mode, and the new process would inherit that change.
+ * those options are already set, or if re-executing is impossible or would lose something, such as an
+ * inherited file.
+ *
+ * Call this before using a standard stream: using one changes its mode, and the new process would inherit
+ * that change.
  */
 export function restartSized(): void {
   const { execve } = process as { execve?: Execve };
