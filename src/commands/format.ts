@@ -47,8 +47,8 @@ export const FOLLOWS = 0x02;
 export const OUTLIVED_LEADER = 0x04;
 /**
  * A flag that the leader sets in a log entry's header when disk space is short. Applying an entry normally
- * also does any timed work that has become due, such as publishing delayed messages. This flag postpones that
- * work to a later entry. It does not require `HAS_DEADLINE`.
+ * also publishes the timed messages that have become due, such as delayed messages. This flag postpones them
+ * to a later entry. It does not require `HAS_DEADLINE`.
  */
 export const LACKS_CAPACITY = 0x08;
 export const DEADLINE_AT = 30;

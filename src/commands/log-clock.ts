@@ -113,7 +113,8 @@ export class LogClock implements Clock {
   readonly #options: LogClockOptions;
   /**
    * This node's latest reading of the cluster's replicated clock. The current time is this value plus the
-   * local monotonic time that has passed since `#monotonicMs`. It is 0 until a log entry has been applied.
+   * local monotonic time that has passed since `#monotonicMs`. It is 0 until the node has applied a log entry
+   * or synchronized its clock.
    */
   #timeMs = 0;
   #monotonicMs: number;
@@ -164,7 +165,8 @@ export class LogClock implements Clock {
 
   /**
    * Returns the current time on the cluster's replicated clock, which is never earlier than the timestamp of
-   * the last applied log entry. Before the first entry, returns the local wall clock time.
+   * the last applied log entry. Until the node has a first reading of that clock, returns the local wall
+   * clock time.
    */
   nowMs(): number {
     this.#advance();
@@ -309,7 +311,8 @@ export class LogClock implements Clock {
 
   /**
    * Compares the cluster's calendar date with a fresh poll of the voters' wall clocks. If they disagree,
-   * returns the `correct-dates` command for the leader to propose, and otherwise `null`.
+   * returns the `correct-dates` command to propose. Returns `null` if they agree, this node is not the
+   * leader, or the cluster version lacks that command.
    */
   correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
     if (!this.#options.isReadyLeader() || !this.#options.hasCalendar()) return null;
@@ -327,7 +330,8 @@ export class LogClock implements Clock {
   /**
    * Detects that the cluster's last outage was longer than measured. That happens if the wall clocks were
    * behind at boot, and shows when the cluster's date is later corrected forward (`offsetMs`). Returns the
-   * command that shortens running timeouts by the missed downtime, or `null` if there is none.
+   * command that shortens running timeouts by the missed downtime. Returns `null` if none was missed, and
+   * before cluster version 9.
    */
   missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
     if (this.#stop === null || this.#options.applied().clusterVersion < MAJORITY_TIME_SINCE) return null;

@@ -9,9 +9,7 @@ import type { ServeConfig, SettingKey } from "./serve-config.js";
 import { SETTINGS } from "./settings.js";
 import { formatExactBytes } from "./units.js";
 
-/**
- * Returns where a setting was given, such as `flag --mqtt-port`, or `undefined` if it has its default value.
- */
+/** Returns where a setting was given, such as `flag --mqtt-port`, or `undefined` if it was not given. */
 export type PlaceOf = (key: SettingKey) => string | undefined;
 
 /**
@@ -178,8 +176,8 @@ function checkMembership(checker: Checker): void {
 }
 
 /**
- * Checks that peers can connect to this node, and that a peer listener reachable from other machines has a
- * cluster secret.
+ * Checks that the peer settings are consistent and give peers an address to connect to. Also checks that
+ * there is a cluster secret if any peer address is not loopback.
  */
 function checkPeers(checker: Checker): void {
   const { config } = checker;

@@ -16,7 +16,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Returns the host to bind the plaintext ports to. A node with a TLS certificate binds them to loopback only.
+ * Returns the host to bind the plaintext ports to. By default, a node with a TLS certificate binds them to
+ * loopback only.
  */
 export function plainHost(host: string, hasCertificate: boolean): string {
   return hasCertificate && !isLoopback(host) ? "127.0.0.1" : host;

@@ -1,7 +1,7 @@
 /**
  * The value types of settings. Each defines a zod schema, its description in help, and how a default is
- * formatted. Every schema accepts strings (from flags and environment variables) and YAML's numbers, booleans
- * and lists.
+ * formatted. Every schema accepts strings, which flags and environment variables provide. Where it suits the
+ * type, a schema also accepts YAML's numbers, booleans or lists.
  */
 import * as z from "zod";
 import { ConfigError } from "../base/errors.js";

@@ -53,8 +53,9 @@ export function readClusterSecret(path: string): ClusterSecret {
 }
 
 /**
- * Reads `--login-secret-file`, without the white space around the secret. Throws and warns as
- * `readClusterSecret` does.
+ * Reads `--login-secret-file`, without the white space around the secret. Throws `ConfigError` if the file is
+ * unreadable or writable by others, or the secret is not one ASCII word. A file that others can read causes
+ * only a warning.
  */
 export function readLoginSecret(path: string): { readonly text: string; readonly warning: string | null } {
   const file = { flag: "--login-secret-file", path };

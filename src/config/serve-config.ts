@@ -22,7 +22,7 @@ export type RetentionSettings = Readonly<Record<RetentionKey, number>>;
 export interface ServeConfig {
   /** This node's id: a positive integer in decimal digits. */
   readonly nodeId: string;
-  /** Whether this node is the only voter. True unless `initialCluster` or `joinUrl` is given. */
+  /** Whether this node is configured to start alone. True unless `initialCluster` or `joinUrl` is given. */
   readonly singleNode: boolean;
   /**
    * The initial voting members of a new cluster, as a frozen array. It is empty if this node starts alone or
@@ -145,8 +145,9 @@ export interface ServeConfig {
   /** Origins that browsers may call from (CORS); "*" for any. Empty: none. */
   readonly corsOrigins: readonly string[];
   /**
-   * The names accepted in the HTTP `Host` header, in addition to IP addresses, `localhost` and the hosts of
-   * `corsOrigins`. "*" accepts any name, and is the default unless `host` is a loopback address.
+   * The names accepted in the HTTP `Host` header, in addition to IP addresses, `localhost`, this machine's
+   * name, and the names in the TLS certificate and `corsOrigins`. "*" accepts any name, and is the default
+   * unless `host` is a loopback address.
    */
   readonly httpHosts: readonly string[];
 }

@@ -39,8 +39,8 @@ const SESSION_NEVER_EXPIRES = 0xffff_ffff;
 const KEEP_ALIVE_SECONDS_MAX = 65_535;
 
 /**
- * The definition of one setting. Its flag is `--` + name, its environment variable is `JANGADA_` + the name
- * in upper case, and its key in a file is the name itself.
+ * The definition of one setting. For example, the name `mqtt-port` gives the flag `--mqtt-port`, the
+ * environment variable `JANGADA_MQTT_PORT`, and the key `mqtt-port` in a file.
  */
 export interface Setting<Value> {
   readonly name: string;

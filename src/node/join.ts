@@ -26,8 +26,8 @@ const JOIN_TIMEOUT_MS = 120_000;
 /**
  * Asks the cluster at `url` to add this node as `member`, proving that it knows the cluster `secret`.
  * Resolves with the cluster's id and member list. Rejects with `FatalError` `join_refused` if the cluster
- * rejects the node (for example because its id was used before), or `join_failed` if no member responds for
- * two minutes.
+ * rejects the node (for example because its id was used before), or `join_failed` if the cluster stays
+ * unreachable or busy for two minutes.
  */
 export async function joinCluster(
   url: string,

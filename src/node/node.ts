@@ -261,8 +261,9 @@ async function waitForFirstUpgrade({ ports, serving: { broker } }: Core): Promis
 
 /**
  * Returns the address at which MQTT clients can reach this node when another node redirects them. That is
- * `--mqtt-advertise` if set, and otherwise the `listening` address. Returns "" if clients could not use it,
- * as when `listening` is a wildcard such as 0.0.0.0 or is not in the TLS certificate.
+ * `--mqtt-advertise` if set, and otherwise the `listening` address. With TLS, it is prefixed with `TLS_MARK`.
+ * Returns "" if clients could not use it, as when `listening` is a wildcard such as 0.0.0.0 or is not in the
+ * TLS certificate.
  */
 function redirectAddress(config: ServeConfig, listening: string, tls: TlsService | null): string {
   const { mqttAdvertise, host, mqttsPort } = config;

@@ -58,9 +58,9 @@ export interface PeerPorts {
 
 export interface PeerSide extends Pick<PeerNetwork, "transport" | "address" | "mustListenFirst"> {
   /**
-   * Returns the initial membership and peer addresses to start Raft with. With `--join`, it first asks the
-   * existing cluster to add this node. The result includes this node's own address, so if the operating
-   * system chooses the port (`mustListenFirst`), start the transport first.
+   * Returns the initial membership and peer addresses to start Raft with. With `--join`, a node that has not
+   * joined yet first asks the existing cluster to add it. The result includes this node's own address, so if
+   * the operating system chooses the port (`mustListenFirst`), start the transport first.
    */
   origin(): Promise<Origin>;
   /**

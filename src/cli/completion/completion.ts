@@ -71,7 +71,7 @@ const SCRIPTS: ReadonlyMap<string, string> = new Map([
 
 /**
  * Trims and escapes completion candidates for bash. Unlike zsh and fish, bash replaces only the part of a
- * word after a quote, `=` or `:`, which is given as `replaced`. For example, if `line` ends in `a:b`, the
+ * word after a quote, `=` or `:`. `replaced` is that part. For example, if `line` ends in `a:b`, the
  * candidate `a:bc` must become `bc`. Escaping is needed because bash inserts the text verbatim.
  */
 function forBash(candidates: readonly string[], line: string, replaced: string): readonly string[] {

@@ -134,8 +134,8 @@ export const consumer: CliCommand = verbCommand({
 });
 
 /**
- * Prints the result of a change to a consumer. A new webhook secret is the only text on standard output, so
- * that a script can capture it.
+ * Prints the result of a change to a consumer. Without `--json`, a new webhook secret is the only text on
+ * standard output, so that a script can capture it.
  */
 async function reportChange(given: ConsumerOptions, response: Consumer, line: string): Promise<void> {
   const { secret } = response;

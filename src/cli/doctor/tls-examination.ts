@@ -178,8 +178,8 @@ interface Handshake {
 }
 
 /**
- * Performs a TLS handshake to inspect the server's certificate chain as a client sees it. Sends no
- * credentials or data. Rejects with the socket's error.
+ * Performs a TLS handshake to inspect the server's certificate chain as a client sees it. Sends no password,
+ * token or other application data. Rejects with the socket's error.
  */
 async function handshakeAt(endpoint: Endpoint, trust: ClientTls["options"]): Promise<Handshake> {
   const socket = connect({

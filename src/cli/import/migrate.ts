@@ -1,4 +1,7 @@
-/** The steps of `jangada import mosquitto`. Everything is read and checked before anything is changed. */
+/**
+ * The steps of `jangada import mosquitto`. The configuration and retained messages of mosquitto are read
+ * before anything is changed.
+ */
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";

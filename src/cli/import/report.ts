@@ -8,8 +8,8 @@ import type { Plan } from "./plan/plan.js";
 const HIDDEN = "***";
 
 /**
- * Formats a configuration line with possible passwords masked. An unknown word is masked too, because it may
- * be a password that wrapped onto its own line.
+ * Formats a configuration line with possible passwords masked. A line that does not look like an option with
+ * a value is masked entirely, because it may be a password that wrapped onto its own line.
  */
 function shown({ option, value }: ConfLine): string {
   const looksLikeOption = value !== "" && /^[a-z][a-z_.]*\d?$/i.test(option);

@@ -1,7 +1,8 @@
 /**
- * Converts the text input of `jangada pub` to UTF-8 with LF line endings. It handles byte order marks, UTF-16
- * and CR line endings. Binary payloads must stay unchanged, so the input is converted only if its beginning
- * looks like text. The result is the same however the input is split into chunks.
+ * Converts the input of `jangada pub --ndjson` and `--records` to UTF-8 lines that end in LF or CRLF. It
+ * handles byte order marks, UTF-16 and CR line endings. Binary payloads must stay unchanged, so the input is
+ * converted only if its beginning looks like text. The result is the same however the input is split into
+ * chunks.
  */
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../base/limits/limits.js";
@@ -23,9 +24,9 @@ const UTF8_MARK_BYTES = 3;
 const HEAD_BYTES_MAX = limits.payloadBytesMax;
 
 /**
- * Returns `input` converted to UTF-8 with LF line endings. The result's `length` is an estimate, based on how
- * much the part converted so far has grown or shrunk. Reading invalid UTF-16 throws `ClientFailure` with the
- * code `input_failed`.
+ * Returns `input` with UTF-16 converted to UTF-8, and CR-only line endings converted to LF. The result's
+ * `length` is an estimate, based on how much the part converted so far has grown or shrunk. Reading invalid
+ * UTF-16 throws `ClientFailure` with the code `input_failed`.
  */
 export function normalizeLines(input: Input): Input {
   const bytes = { read: 0, given: 0 };

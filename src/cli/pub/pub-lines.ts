@@ -145,7 +145,7 @@ export async function publishLines(
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of askedSkip === undefined ? unlessIndentedJson(batches, kind) : batches) {
       // Remember how many input lines are being sent. If a single line is rejected, the error message tells
-      // the user how to skip it. With `--records` that is always so, because a rejected batch is split until
+      // the user how to skip it. With `--records`, count one line, because a rejected batch is split until
       // the invalid line is found.
       underWay = kind === RECORDS ? 1 : batch.lines;
       yield batch;

@@ -82,8 +82,8 @@ const TRYING_MS_MAX = 30_000;
 const AWAY_MS_MAX = 60_000;
 
 /**
- * The retry policy of `jangada pub`. It gives up early on a node that has never responded, and otherwise
- * keeps retrying long enough to outlast a restart.
+ * The retry policy of `jangada pub`. It gives up early if no request has succeeded yet, and otherwise keeps
+ * retrying long enough to outlast a restart of the node.
  */
 export class PublishRetries {
   readonly #clock: Pick<Clock, "monotonicMs">;

@@ -46,8 +46,9 @@ export interface Post {
   readonly body: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * Whether the message had the retain flag when it was exported. It is republished without that flag, so
-   * that an old value cannot unexpectedly replace the topic's current retained message.
+   * Whether the message had the retain flag when it was exported. Unless `--retain` is given, the message is
+   * republished without that flag, so that an old value cannot unexpectedly replace the topic's current
+   * retained message.
    */
   readonly wasRetained?: boolean;
 }

@@ -53,8 +53,9 @@ export function greeting(
   const program = programWords(process.argv[1] ?? "", process.cwd(), process.env["PATH"] ?? "");
   const url = `http://${localAddress(http)}`;
   const urlFlag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
-  // Add `--data-dir` to the example commands in the startup banner, unless the node uses the default
-  // directory. Those commands authenticate with a secret that they read from the node's data directory.
+  // Add `--data-dir` to the example commands in the startup banner, unless the node is an edge or uses the
+  // default directory. Those commands authenticate with a secret that they read from the node's data
+  // directory.
   const isDefault = isEdge || resolve(dataDir) === resolve(DEFAULT_DIRECTORY);
   const flag = isDefault ? urlFlag : `${urlFlag} --data-dir ${quoted(dataDir)}`;
   const lines = [

@@ -22,7 +22,10 @@ const CAUSES: ReadonlyMap<number, string> = new Map([
  * further jobs are left unacknowledged instead.
  */
 const BLAMED_MAX = 3;
-/** The worker gives up when its `--exec` command could not be started for this many jobs in a row. */
+/**
+ * The worker gives up once it has set aside this many jobs for which its `--exec` command could not be
+ * started.
+ */
 const DEFERRED_MAX = 100;
 
 /** Returns why the command could not be started, or `undefined` if it did start. */

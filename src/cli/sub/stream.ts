@@ -41,8 +41,8 @@ export interface SubscriptionHandlers {
   /** Aborting this signal ends the subscription without an error. */
   readonly signal: AbortSignal;
   /**
-   * Called for each message. The next message is delivered after the promise resolves, unless it resolves
-   * with "end".
+   * Called for each message. The next message is delivered after the returned promise resolves. Resolving
+   * with "end" ends the subscription instead.
    */
   readonly onMessage: (record: PrintedRecord) => Promise<"go on" | "end">;
   /**

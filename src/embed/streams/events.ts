@@ -38,8 +38,8 @@ export function appEventText({ event, data }: StreamEvent, id?: string): string 
 
 /**
  * The default conversion of a message to an SSE event, used unless the app supplies a `toEvent` callback. The
- * event's data is the message as JSON, as in the broker's own SSE API. MQTT properties are left out, because
- * a browser that saw a request's Response Topic could forge the reply.
+ * event's data is the message as JSON, as in the broker's own SSE API. Most MQTT properties are left out,
+ * because a browser that saw a request's Response Topic could forge the reply.
  */
 export function recordEvent(message: TopicMessage): StreamEvent {
   const { id, topic, offset, publishedAt, contentType, event, end, retain } = message;

@@ -23,8 +23,8 @@ export interface StreamSettings extends SigningOptions {
 /**
  * Returns a `Response` that streams topics as Server-Sent Events, for Hono, Next.js and other servers based
  * on the Fetch API. `choose` selects the topics, or returns its own response to reject the request. The
- * stream includes every message published after `choose` was called. The promise rejects only if `choose`
- * throws or the arguments are invalid.
+ * stream includes every message published after `choose` was called. The promise rejects if `choose` throws,
+ * the arguments are invalid, or the broker denies access to the stored signing secret.
  */
 export function streamResponse(
   client: Jangada,

@@ -2,7 +2,10 @@
 import type { Schema, SubscribeOptions, TopicMessage } from "jangada";
 
 export interface StreamEvent {
-  /** The event's data. Strings and bytes are sent as they are, and any other value as JSON. */
+  /**
+   * The event's data. Strings and UTF-8 bytes are sent as text. Other bytes are sent as base64, in an event
+   * of type `binary`. Any other value is sent as JSON.
+   */
   readonly data: unknown;
   /** The SSE event type. If it is missing, reserved or invalid, the type is `message`. */
   readonly event?: string | undefined;

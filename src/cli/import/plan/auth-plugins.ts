@@ -58,8 +58,8 @@ const keyOf = ({ option }: ConfLine): string => PLUGIN_OPTION.exec(option)?.[1] 
 
 /**
  * Adds migration advice to the import report for each backend (HTTP, JWT and so on) of mosquitto-go-auth or
- * mosquitto-auth-plug. `loader` is the mosquitto.conf line that loads the plugin. For any other plugin, does
- * nothing and returns false.
+ * mosquitto-auth-plug. `loader` is the mosquitto.conf line that loads the plugin. These plugins are
+ * recognized by their `backends` option. Without that option, does nothing and returns false.
  */
 export function addBackendVerdicts(loader: ConfLine, options: Section): boolean {
   const listed = options.lines.findLast((line) => keyOf(line) === "backends");

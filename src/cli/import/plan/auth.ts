@@ -66,8 +66,8 @@ export function planAuth(conf: Conf, listeners: readonly Listener[], draft: Draf
 
 /**
  * Returns the mosquitto.conf line that gives a plugin the path of its password file or ACL file, depending on
- * `kind`. `loader` is the line that loads the plugin. Returns `undefined` unless that is mosquitto 2.1's
- * built-in plugin for such files.
+ * `kind`. `loader` is the line that loads the plugin. Returns `undefined` unless the plugin is mosquitto
+ * 2.1's own one for such files.
  */
 function fileOfPlugin(loader: ConfLine, options: Section, kind: "password" | "acl"): ConfLine | undefined {
   if (!new RegExp(`${kind}[-_]file[^/\\\\]*$`).test(loader.value)) return undefined;
