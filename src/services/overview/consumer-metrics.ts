@@ -97,8 +97,9 @@ export function registerConsumerMetrics(
       const table = await counted();
       // If all of a consumer's unfinished messages are in its delivery queue, the queue's `size` is its exact
       // lag. Use the count in `table`, which may be outdated, only if more messages are waiting in the store.
-      return consumers.map(({ name, size, backlog, redrive }) => {
-        const more = backlog === null && redrive === null ? 0 : (table.get(name)?.lag ?? 0);
+      return consumers.map(({ name, size, backlog, redrive, bookmarks }) => {
+        const isAllQueued = backlog === null && redrive === null && bookmarks.size === 0;
+        const more = isAllQueued ? 0 : (table.get(name)?.lag ?? 0);
         return [name, Math.max(size, more)] as const;
       });
     },

@@ -1,4 +1,5 @@
 /** Consumers in the overview, the metrics and `jangada top`. */
+
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -6,6 +7,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { consumerTable } from "../../../src/cli/top/overview-text.js";
 import { CONSUMERS_IN_METRICS } from "../../../src/services/overview/consumer-metrics.js";
 import { type OverviewReport, shapes } from "../../../src/services/overview/report.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, receiptsOf } from "./api.js";
 
@@ -100,4 +102,14 @@ it("many consumers give a bounded number of series and problems, with those in t
   expect(series).toContain('jangada_consumer_paused{consumer="newest"} 1');
   const found = problemsOf(await overview()).filter(({ kind }) => kind === "consumer_paused");
   expect([found.length, found.at(-1)?.cause]).toEqual([5, expect.stringContaining("3 more consumers")]);
+});
+
+it("the lag includes the messages that wait behind a busy topic", async () => {
+  const own = new Api((await autoClose(startTestNode())).url);
+  await own.add("ordered", { order: "topic" });
+  await own.publishMany("ordered/a", 3_000);
+  await own.publish("ordered/b", "1");
+  await own.pull("ordered", "max=1");
+  expect(receiptsOf(await own.pull("ordered", "max=1&wait=30"))).toHaveLength(1);
+  expect(await own.text("/metrics")).toContain('jangada_consumer_lag_messages{consumer="ordered"} 3001');
 });
