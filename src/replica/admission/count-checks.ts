@@ -55,8 +55,8 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
 }
 
 /**
- * Checks the cluster-wide limits. The state machine enforces them too, but rejecting early keeps a flood of
- * failing commands out of the log.
+ * Checks for conflicting writes and full retention budgets. The state machine does so too, but rejecting
+ * early keeps a flood of failing commands out of the log.
  */
 export function checkStateLimits({ needs }: Candidate, { machine }: Resources): Failed | null {
   return machine().predictFailure(needs);
