@@ -59,7 +59,7 @@ export class TopicOrder {
         }
         const name = this.#runs[at]?.[place];
         if (name === undefined) return found;
-        if (looks === looksMax) return null;
+        if (looks >= looksMax) return null;
         if (!filterMatches(filter, name)) {
           from = nextCandidate(levels, name);
           break;

@@ -52,6 +52,8 @@ describe("names of topics in their order", () => {
     expect(order.matching("+/17/settings", 5)).toEqual(["dev/17/settings"]);
     expect(order.matching("dev/nobody/#", 1)).toEqual([]);
     expect(order.matching("#", 1_000)).toBeNull();
+    // Earlier filters of the same subscriber may already have exceeded the limit.
+    expect(order.matching("#", -1)).toBeNull();
     expect(order.matching("dev/+/command", 50_000)).toHaveLength(20_000);
     for (let device = 0; device < 20_000; device += 1) order.remove(`dev/${device}/command`);
     expect(order.matching("#", 20_001)).toHaveLength(20_000);
