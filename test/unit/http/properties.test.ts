@@ -199,8 +199,10 @@ describe("an answer's headers", () => {
   });
 
   it("always have a responder's error, or its beginning in whole characters", () => {
+    // A message with NUL in a property is rejected, so it is never stored.
+    const withoutNul = anyText(20).filter((it) => !it.includes("\0"));
     const text = fc
-      .tuple(anyText(20), fc.nat(2_000))
+      .tuple(withoutNul, fc.nat(2_000))
       .map(([it, times]) => it.toWellFormed().repeat(times).slice(0, 5_000).toWellFormed());
     fc.assert(
       fc.property(fc.array(text, { maxLength: 3 }), text, (others, error) => {
