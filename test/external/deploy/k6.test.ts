@@ -54,7 +54,7 @@ else {
     [{ JANGADA_URL: "" }, "set JANGADA_URL"],
     [{ JANGADA_PASSWORD: "wrong" }, "the first publish failed"],
     [{ DURATION: "1m" }, "DURATION must be a whole number"],
-    [{ BYTES: "1100000", PUBLISHERS: "1" }, "thresholds on metrics 'checks, publishes'"],
+    [{ BYTES: "2200000", PUBLISHERS: "1" }, "thresholds on metrics 'checks, publishes'"],
   ])("%o fails", async (variables, words) => {
     const { code, said } = await k6(publish, variables);
     expect(said).toContain(words);
