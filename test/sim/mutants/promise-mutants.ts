@@ -144,7 +144,7 @@ export const PROMISES: readonly Mutant[] = [
       ...edit(
         CLOCK,
         "this.#lookedUptimeMs = upMs;",
-        "this.#lookedUptimeMs = upMs; if (uptimeGainMs > SLACK_MS && !this.#options.leads()) this.#timeMs += uptimeGainMs;",
+        "this.#lookedUptimeMs = upMs; if (uptimeGainMs > SLACK_MS && !this.#options.isReadyLeader()) this.#timeMs += uptimeGainMs;",
       ),
       ...edit("dist/src/commands/patch-header.js", "!== timeMs", "< timeMs"),
     ],
