@@ -169,8 +169,9 @@ function publish(
 }
 
 /**
- * Checks for lost messages by comparing the topic's message count with `acknowledged`. Returns `UNCHECKED` if
- * the topic cannot be read, as for a user with only write permission.
+ * Checks that the benchmark's topic has received at least as many messages as the node has `acknowledged`.
+ * Returns the text to print: "ok", the number of lost messages, or `UNCHECKED` if the topic cannot be read,
+ * as for a user with only write permission.
  */
 async function prove(base: URL, path: string, acknowledged: number): Promise<string> {
   try {

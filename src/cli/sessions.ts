@@ -85,8 +85,8 @@ function cellsOf(session: Wire.Session): readonly string[] {
   const { clientId, connected, node, endsAt, kept, subscriptions, user } = session;
   const end = typeof endsAt === "number" ? `offline, ends ${timeText(endsAt)}` : "offline";
   const place = connected ? `connected to node ${node}` : end;
-  // Show the number of subscriptions only for a persistent session (`kept`). Other sessions' subscriptions
-  // are not replicated, so only the node that the client is connected to knows them (see `GET /clients`).
+  // Show the number of subscriptions only for a persistent session (`kept`). This listing comes from the
+  // replicated state, which does not contain the subscriptions of other sessions. `GET /clients` shows those.
   const follows = kept ? counted(subscriptions, "subscription") : "not kept";
   return [clientId, place, follows, `lag ${lagText(session)}`, ...(user ? [`user ${user}`] : [])];
 }

@@ -1,28 +1,36 @@
 /**
- * The binary format of an envelope, the batch of commands in one Raft log entry.
+ * The binary format of an envelope, the batch of commands in one Raft log entry. It starts with this header:
  *
- * The header is: version u8, flags u8, count u32, sequence u64, time u64, incarnation u64, [deadline u64, lag
- * u64], origin text. Origin is the proposing node, and incarnation identifies its current run. Lag is how far
- * the time may be behind after cluster downtime. The integers are fixed-width and little-endian, so that
- * sequence and time can be filled in last.
+ *     version      u8    the version of this format
+ *     flags        u8    see `HAS_DEADLINE` and the constants after it
+ *     count        u32   the number of commands
+ *     sequence     u64   the batch's number among those that its node has proposed
+ *     time         u64   the entry's timestamp, in milliseconds
+ *     incarnation  u64   a number that increases whenever the proposing node restarts
+ *     deadline     u64   optional: the time after which the commands are rejected
+ *     lag          u64   only with a deadline: how far `time` may be behind after a cluster outage
+ *     origin       text  the id of the proposing node
  *
- * The commands follow. Each starts with its type code, and is described in its feature's codec.ts. Numbers
- * are varints, strings and payloads are prefixed with their length, and lists with their count. A command may
- * be preceded by the identity of its sender (the actor), or by one byte that repeats the previous sender.
+ * These integers are little-endian. They have a fixed width, so that they can be filled in after the commands
+ * have been encoded.
+ *
+ * The commands follow. Each starts with a type code, and its fields are described in its feature's codec.ts.
+ * Numbers are varints. Strings, payloads and lists are prefixed with their length. A command may be preceded
+ * by its sender's identity, or by one byte that means "same sender as before".
  *
  * A type code whose low three bits are 1, 2 or 3 is a publish or a topic change, with flags in the higher
- * bits. A new feature uses the next free multiple of 8, and numbers its commands in a second byte. Zero is
- * never a valid code.
+ * bits. A new feature takes the next free multiple of 8 as its code, and a second byte tells its commands
+ * apart. Zero is never a valid code.
  *
- * Each format version only extends the previous one, so one decoder reads them all. An envelope is written in
- * the format of the lowest cluster version that supports its contents, so that older nodes can read it.
+ * Each format version only extends the previous one, so one decoder reads them all. The encoder uses the
+ * format of the lowest cluster version that supports the batch's contents, so that older nodes can read it.
  */
 import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 
 /**
- * Returns the version of the log entry format that a cluster version uses. Up to cluster version 4, the
- * format's number is one higher, because format 1 is older than cluster version 1. Cluster version 5 did not
- * change the format, so from there on the two numbers are equal.
+ * Returns the version of the log entry format that a cluster version uses. Cluster versions 1 to 4 use
+ * formats 2 to 5, because format 1 predates cluster versions. Cluster version 5 kept format 5, and since then
+ * the two numbers are equal.
  */
 export function envelopeVersionOf(clusterVersion: number): number {
   return clusterVersion < 5 ? clusterVersion + 1 : clusterVersion;
@@ -38,17 +46,19 @@ export const TIME_AT = 14;
 export const INCARNATION_AT = 22;
 export const HEADER_BYTES = 30;
 /**
- * A flag in the header of a Raft log entry, which says that the header has two more fields. The first is the
- * deadline after which the entry's commands are rejected. The second is by how much the entry's timestamp may
- * be too low, because the length of a cluster outage is not known exactly.
+ * A flag in the header of a Raft log entry, which says that the header has two more fields:
+ * - The deadline after which the entry's commands are rejected.
+ * - How far the entry's timestamp may be behind. The cluster's clock stops during an outage, and is then
+ *   moved forward by an estimate of the downtime, which may be too low.
  */
 export const HAS_DEADLINE = 0x01;
 export const FOLLOWS = 0x02;
 export const OUTLIVED_LEADER = 0x04;
 /**
  * A flag that the leader sets in a log entry's header when disk space is short. Applying an entry normally
- * also publishes the timed messages that have become due, such as delayed messages. This flag postpones them
- * to a later entry. It does not require `HAS_DEADLINE`.
+ * also stores any timed messages that have become due, such as delayed publishes. With this flag, they wait
+ * for a later entry, and take no further space yet. The flag is valid with or without a deadline in the
+ * header.
  */
 export const LACKS_CAPACITY = 0x08;
 export const DEADLINE_AT = 30;

@@ -1,19 +1,20 @@
 /**
  * Maintains the cluster's replicated clock, called log time, on which all timeouts and delays are measured.
  *
- * 1. The clock advances with the leader's monotonic clock. The leader writes it into every log entry.
- * 2. The other nodes copy it from the leader. Their copies never change the leader's time.
- * 3. A new leader continues from its own copy, if it received that from the previous leader.
- * 4. Otherwise, and after a system suspend, the leader does not know how much time has passed. Before it
- *    timestamps anything, it polls the voters' wall clocks, and adds the downtime that a majority confirms.
- *    The clock never jumps for another reason, and never changes speed.
- * 5. The real downtime may have been longer than the majority confirms. Log entries record that uncertainty
- *    (`lagMs`), so that it is not mistaken for downtime after the next outage.
- * 6. The calendar date is this clock plus an offset. The leader corrects the offset to match a majority's
- *    wall clocks, which normally affects no timeout.
- * 7. A correction can reveal that the wall clocks were behind at startup, so that too little downtime was
- *    added. Timeouts that began before the shutdown are then shortened by the missing time
- *    (state-machine/stream/missed-downtime.ts).
+ * Normal operation: the clock advances with the leader's monotonic clock, and never changes speed. The leader
+ * writes it into every log entry, and the other nodes only copy it. A new leader continues from its copy.
+ *
+ * After an outage or a system suspend: the leader has no current copy, and does not know how much time has
+ * passed. Before it timestamps anything, it asks the voters for their wall clock times. It then moves the
+ * clock forward by the downtime that a majority confirms. The clock jumps for no other reason.
+ *
+ * If the voters disagree, say between 60 and 70 s of downtime, the clock gains only 60 s. Log entries record
+ * the other 10 s (`lagMs`), so that they are not counted as part of the next outage.
+ *
+ * Calendar dates are this clock plus an offset. When a majority's wall clocks change, the leader adjusts only
+ * the offset, so timeouts are unaffected. The exception is a large step forward soon after an outage. It
+ * shows that the wall clocks were behind at boot, and measured too little downtime. Timeouts from before the
+ * outage are then shortened by that step (state-machine/stream/missed-downtime.ts).
  */
 
 import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
@@ -42,14 +43,14 @@ export interface LogClockOptions {
   readonly applied: () => AppliedState;
   readonly isReadyLeader: () => boolean;
   /**
-   * Returns whether the cluster version supports the `correct-dates` command, with which the leader sets the
-   * cluster's date to match the voters' wall clocks.
+   * Returns whether the cluster version is new enough for the `correct-dates` command. The leader proposes
+   * that command when the date and time in the replicated state no longer match the voters' wall clocks.
    */
   readonly hasCalendar: () => boolean;
   /**
-   * Returns how far the leader has recently set the cluster's date back to match the voters' wall clocks. For
-   * example, after a change from 12:00 to 11:00, it returns one hour until the date reaches 12:00 again, and
-   * then 0.
+   * Returns the size of the last backward adjustment of the cluster's date and time, or 0 if there was none
+   * recently. For example, after the leader has set the time back from 12:00 to 11:00, this returns one hour
+   * until it is 12:00 again.
    */
   readonly setBackMs: () => number;
   /** Called when the wall clock jumps. `jumpMs` is positive for a jump forward. */
@@ -62,21 +63,23 @@ export interface LogClockOptions {
  */
 export interface ClockReport extends LogTime, TimeBounds {
   /**
-   * A time on the receiver's own monotonic clock, before which this clock reading cannot have been taken. It
-   * tells the receiver how old the reading is at most. It is missing if the sender runs release 1.0.0.
+   * The earliest moment at which this clock report can have been created, on the receiving node's monotonic
+   * clock. The receiver subtracts it from the current time to learn how long the report may have been in
+   * transit. Release 1.0.0 does not send it.
    */
   readonly notBeforeMs?: number;
 }
 
 /**
- * What the leader remembers about the last time that the whole cluster was down. The outage's length was
- * measured with wall clocks. If those turn out to have been behind, this record is used to work out how much
- * downtime was missed.
+ * What the leader remembers about the last time that the whole cluster was down. It measures the downtime
+ * with the voters' wall clocks, which can be behind just after a reboot. If they are set forward soon
+ * afterwards, it uses this record to work out how much longer the outage really was.
  */
 interface ClusterOutage extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
   /**
-   * An upper bound on wall clock time minus the cluster's replicated clock, from before the outage. If that
-   * difference is later found to be larger, the replicated clock has missed that much of the downtime.
+   * How far the wall clocks were ahead of the cluster's replicated clock before the outage, at most. For
+   * example, if this is 0 and they are 10 minutes ahead afterwards, the replicated clock has missed 10
+   * minutes of the outage.
    */
   readonly offsetMs: number;
   readonly resumedMs: number;
@@ -95,8 +98,8 @@ const PRECISION_MS = 40;
 const CHECK_PERIOD_MS = 1_000;
 /**
  * Thresholds for detecting that a cluster outage was longer than measured. After a reboot, wall clocks can be
- * behind until NTP sets them, which makes the outage look too short. So if the date moves forward by at least
- * `msMin`, within `withinMs` of the restart, that step counts as more downtime.
+ * behind until NTP sets them, which makes the outage look too short. So if they jump forward by at least
+ * `msMin`, within `withinMs` of the restart, the jump is added to the outage's length.
  */
 const MISSED_DOWNTIME = { msMin: 60_000, withinMs: 3_600_000 } as const;
 /**
@@ -107,44 +110,47 @@ const PLAUSIBLE_MS = 1_735_689_600_000;
 export class LogClock implements Clock {
   /**
    * Called when this node should ask the Raft voters for their wall clock times again: after a leader change,
-   * or when its own clock has jumped. The callback must not read this `LogClock`.
+   * or when its own clock has jumped. The callback can run in the middle of an update of this `LogClock`, so
+   * it must not read the time from it.
    */
   onNeedsPoll: (() => void) | null = null;
   readonly #options: LogClockOptions;
   /**
-   * This node's latest reading of the cluster's replicated clock. The current time is this value plus the
-   * local monotonic time that has passed since `#monotonicMs`. It is 0 until the node has applied a log entry
-   * or synchronized its clock.
+   * This node's copy of the cluster's replicated clock, in milliseconds. Each read first advances it by the
+   * local monotonic time since the previous read. It is 0 until the node has applied a log entry or
+   * synchronized its clock.
    */
   #timeMs = 0;
   #monotonicMs: number;
   /**
-   * The Raft term in which this node last synchronized its copy of the cluster's replicated clock, or `null`
-   * if it has not done so since startup.
+   * The Raft term in which this node last synchronized its clock with the cluster, or `null` if it has not
+   * done so since startup. On becoming leader, the node uses this to decide whether its clock is recent
+   * enough to continue from.
    */
   #term: number | null = null;
   #needsPoll = true;
   /**
-   * How long this machine has been suspended since the node last synchronized with the cluster's replicated
-   * clock, as measured by the machine's own clocks.
+   * How long this machine has been suspended (asleep) since the node last synchronized its clock with the
+   * cluster. The node's clock stands still during a suspend, so it must not timestamp log entries while this
+   * is above 0.
    */
   #suspendedMs = 0;
   /**
-   * The timestamp in the last Raft log entry that this node has applied. The next field records when the node
-   * first saw it, on the local monotonic clock.
+   * The timestamp of the last Raft log entry that this node has applied. It is kept to notice when a newer
+   * entry has been applied, so that the node can measure the time that has passed since then.
    */
   #entryMs = 0;
   #entrySeenMs = 0;
   /**
-   * An upper bound on wall clock time minus the cluster's replicated clock. The exact difference is uncertain
-   * if the voters' wall clocks disagreed on how long the cluster was down. It is `null` if there is no such
-   * uncertainty. A correction of the cluster's date leaves this bound unchanged.
+   * How far the wall clocks may be ahead of the cluster's replicated clock, at most, or `null` if the
+   * difference is known. For example, suppose that the clocks were equal before an outage, which the voters
+   * measure as 60 to 70 s. The replicated clock is moved forward by only 60 s, so this becomes 10 s.
    */
   #offsetMaxMs: number | null = null;
   /**
-   * A lower and upper bound on the wall clock time, from the last poll of the Raft voters' clocks. Each is
-   * stored as an offset from the local monotonic clock. Adding that clock gives the current bounds, even when
-   * no new poll is possible.
+   * The earliest and latest that the wall clock time can be, according to the Raft voters' last answers. Both
+   * are stored minus this node's monotonic time. Adding the current monotonic time thus gives up-to-date
+   * values without asking the voters again.
    */
   #wallOffsets: TimeBounds | null = null;
   #isAlone = false;
@@ -223,18 +229,18 @@ export class LogClock implements Clock {
    */
   logTime(): TermTime | null {
     const timeMs = this.nowMs();
-    // Check for a system suspend now, instead of waiting for the periodic check. This clock stands still
-    // during a suspend, so it could otherwise give a log entry a timestamp in the past. Timeouts counted from
-    // that timestamp would expire early.
+    // Before timestamping a log entry, check whether the machine has just woken from a suspend, which the
+    // periodic check may not have noticed yet. This clock stands still during a suspend. After an hour's
+    // sleep, the timestamp would be an hour old, and timeouts counted from it would expire an hour early.
     if (this.#wallGainMs() > SLACK_MS) this.#checkClocks();
     if (this.#term === null || this.#suspendedMs > 0) return null;
     return { timeMs, lagMs: this.#lagMs, offsetMs: this.#offsetMs, term: this.#term };
   }
 
   /**
-   * Returns the current Unix time according to the Raft voters' wall clocks. Use it for times that are shared
-   * with other systems, such as a token's expiry. If the voters' clocks are adjusted, the result follows them
-   * even while there is no leader.
+   * Returns the current Unix time, in milliseconds, on which the Raft voters' wall clocks agree. Use it for
+   * times that are shared with other systems, such as a token's expiry. It does not depend on the cluster
+   * having a leader.
    */
   calendarMs(): number {
     const ownMs = this.#options.clock.nowMs();
@@ -262,9 +268,10 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Records the wall clock times that the Raft voters have reported. If this node is the leader and the
-   * cluster has been down, it moves the replicated clock forward by the downtime that those times show.
-   * Returns that jump in milliseconds, or 0 if this node is not the leader.
+   * Handles the Raft voters' answers (`poll`) to a request for their wall clock times. Every node stores
+   * them. After an outage, the leader also works out from them how long the cluster was down, and moves the
+   * replicated clock forward by that much. Returns how many milliseconds the clock was moved, or 0 on a
+   * follower.
    */
   polled(poll: ClockPoll): number {
     const hasTime = (this.logTime()?.term ?? -1) >= poll.term;
@@ -273,9 +280,9 @@ export class LogClock implements Clock {
     this.#isAlone = poll.isAlone;
     if (!this.#options.isReadyLeader()) return 0;
     if (!hasTime) this.resume(poll);
-    // A new leader's clock is slightly behind the old leader's, because it was copied over the network.
-    // Record how far it is behind the voters' wall clocks, so that the cluster's date can be corrected.
-    // Otherwise the cluster would lose a little more time with every election.
+    // Record how far this leader's clock is behind the voters' wall clocks, so that `correction()` can make
+    // up the difference. A new leader is slightly behind, because the old leader's time reached it with a
+    // network delay. Uncorrected, these delays would add up over many elections.
     else if (this.#needsPoll) this.#offsetMaxMs ??= poll.earliestMs - this.#timeMs;
     this.#needsPoll = false;
     const lagMs = Math.min(this.#lagMs, poll.latestMs - this.#timeMs - this.#offsetMs);
@@ -284,10 +291,11 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Moves the cluster's replicated clock forward by the time that the cluster was down. The leader measures
-   * that time with the voters' wall clocks, which put the present between `earliestMs` and `latestMs`. If
-   * some voters stayed up, `runningMs` is their reading of the replicated clock, and the jump goes no further
-   * than that.
+   * Moves the cluster's replicated clock forward after an outage, by the time that the cluster was down.
+   *
+   * According to the voters' wall clocks, it is now between `earliestMs` and `latestMs`. The downtime is
+   * counted only up to `earliestMs`. If some voters kept running, their copies of the replicated clock never
+   * stopped. `runningMs` is the time that they show, and limits the jump.
    */
   resume({ earliestMs, latestMs, runningMs = null, term = 0 }: TimeBounds & Partial<ClockPoll>): void {
     this.#advance();
@@ -296,9 +304,9 @@ export class LogClock implements Clock {
     const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
     const continuedMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
     const confirmedMs = Math.min(earliestMs - offsetMs, continuedMs ?? Number.POSITIVE_INFINITY);
-    // Do not mistake a repair of the wall clocks for downtime. For example, they may have been set back an
-    // hour before the outage, and put right during it, which looks like an hour of downtime. So count no
-    // downtime if it is large enough to be the undoing of such a recent step back.
+    // Get how far the wall clocks were set back shortly before the outage, if at all. Suppose that it was one
+    // hour, and that a reboot put them right again. That would look like an hour of downtime. So the next
+    // lines ignore a measured downtime that is about this long or longer.
     const backMs = continuedMs === null ? this.#options.setBackMs() : 0;
     const isCorrected = backMs > 0 && confirmedMs - leastMs >= UNDO_JUMP_RATIO * backMs - 2 * SLACK_MS;
     this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
@@ -310,9 +318,10 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Compares the cluster's calendar date with a fresh poll of the voters' wall clocks. If they disagree,
-   * returns the `correct-dates` command to propose. Returns `null` if they agree, this node is not the
-   * leader, or the cluster version lacks that command.
+   * Checks the date and time in the replicated state against the voters' wall clocks, which say that it is
+   * between `earliestMs` and `latestMs`. If it is too far outside that range, returns a command that corrects
+   * it. Returns `null` otherwise, and also if this node is not the leader or the cluster version lacks that
+   * command.
    */
   correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
     if (!this.#options.isReadyLeader() || !this.#options.hasCalendar()) return null;
@@ -328,10 +337,10 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Detects that the cluster's last outage was longer than measured. That happens if the wall clocks were
-   * behind at boot, and shows when the cluster's date is later corrected forward (`offsetMs`). Returns the
-   * command that shortens running timeouts by the missed downtime. Returns `null` if none was missed, and
-   * before cluster version 9.
+   * Checks whether a correction of the cluster's date shows that the last outage was longer than measured.
+   * For example, if NTP sets the wall clocks forward by 10 minutes soon after a reboot, they had measured 10
+   * minutes too little downtime. Returns a command that makes timeouts from before the outage expire that
+   * much sooner. Returns `null` if no downtime was missed, or before cluster version 9.
    */
   missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
     if (this.#stop === null || this.#options.applied().clusterVersion < MAJORITY_TIME_SINCE) return null;
@@ -351,8 +360,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Synchronizes an edge node's clock with the time sent by the Raft member that it replicates from. No Raft
-   * term is tracked, because an edge never becomes the leader.
+   * Sets this clock from the time that a Raft member has sent in `report`. It is used on edge nodes, which
+   * copy a member's state without taking part in Raft.
    */
   follow(report: ClockReport): void {
     const { notBeforeMs } = report;
@@ -402,8 +411,9 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns how much the wall clock has gained on the monotonic clock since `#checkClocks` last compared
-   * them. A large value means that the wall clock was changed or the machine was suspended.
+   * Returns how much further the wall clock has advanced than the monotonic clock since the last periodic
+   * check. This is normally near 0. A large value means that the wall clock was changed or the machine was
+   * suspended.
    */
   #wallGainMs(): number {
     return this.#options.clock.nowMs() - this.#lookedWallMs - (this.#monotonicMs - this.#lookedMonotonicMs);

@@ -45,9 +45,10 @@ export function markOverdue(payload: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a copy of an encoded batch of commands, with a flag that says that the Raft leader changed while
- * the batch was waiting to commit. The flag is part of the batch's deadline (`Deadline.hasOutlivedLeader`),
- * so a batch without a deadline is returned unchanged.
+ * Returns a copy of an encoded batch of commands, flagged as created before the current Raft leader was
+ * known. The state machine then distrusts the arrival times in the commands, because the proposing node's
+ * clock may differ from the new leader's. Only a header with a deadline can carry this flag, so any other
+ * batch is returned unchanged.
  */
 export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
   const flags = payload[format.FLAGS_AT] ?? 0;

@@ -215,9 +215,9 @@ function checkPeers(checker: Checker): void {
 }
 
 /**
- * Returns which setting to name in the error for a Raft peer port that other machines can reach without a
- * cluster secret. That is the setting that contains the non-loopback address `reachable`, or `peerHost` if
- * there is no such address.
+ * Chooses the setting to blame in the error "the Raft port is open to other machines, but there is no cluster
+ * secret". `reachable` is a non-loopback peer address found in the configuration. Returns the setting that
+ * contains it, or the listen address setting (`peerHost`) if none was found.
  */
 function openKey(checker: Checker, reachable: string | undefined): SettingKey {
   if (reachable === undefined) return "peerHost";

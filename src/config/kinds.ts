@@ -98,9 +98,10 @@ export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Set
 }
 
 /**
- * Returns two functions for the text of a duration setting, such as `90s`. `read` parses it to a number in
- * units of `unitMs`. `warning` describes a likely mistake, such as `6M` meant as months. It returns the text
- * instead of logging it, so that the caller can add which flag or file the value came from.
+ * Creates the parser for a duration setting such as `90s`. It consists of two functions:
+ * - `read` returns the duration in units of `unitMs`, or `undefined` if it is invalid.
+ * - `warning` returns a description of a likely mistake, such as `6M` (minutes) meant as months. The caller
+ *   logs it together with the flag or file that the value came from.
  */
 function timeReader(
   rule: DurationRule,

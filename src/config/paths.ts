@@ -12,9 +12,9 @@ const HOME = /^~(?=$|[\\/])/;
 const FOR_A_SHELL = /^~[^/]+|\$\{?[A-Za-z_]\w*\}?|%[A-Za-z_]\w*%/;
 
 /**
- * Returns whether `path`, with its `~` left unexpanded, is an existing file or a non-empty directory. Earlier
- * releases did not expand `~`, so a node may have its data in a directory of that name, and must keep using
- * it.
+ * Returns whether a path such as `~/data`, taken literally, is an existing file or a non-empty directory.
+ * Earlier releases did not expand `~` to the home directory, and so stored data in a folder named `~`. An
+ * upgraded node must keep using that data.
  */
 function isInUse(path: string): boolean {
   try {
@@ -32,7 +32,10 @@ export function withHome(path: string): string {
   return HOME.test(path) && !isInUse(path) ? join(homedir(), path.slice(1)) : path;
 }
 
-/** Returns a warning if a shell would have expanded the path differently from how it is read here. */
+/**
+ * Returns a warning if a configured path contains shell syntax that Jangada takes literally. For example,
+ * `$HOME/data` in a settings file means a folder that is actually named `$HOME`.
+ */
 export function warningOfPath(path: string): string | undefined {
   if (HOME.test(path)) {
     if (!isInUse(path)) return undefined;

@@ -71,8 +71,8 @@ export type PeerChoices = Pick<
  * Returns where this node listens for its Raft peers, or `null` if it has no peer port. Values that are not
  * set come from the node's own entry in `--initial-cluster`.
  *
- * If peers reach the node by a host name, it listens on all interfaces. In a container or behind NAT, that
- * name may resolve to an address that the node cannot bind.
+ * If peers reach the node by a host name, the node listens on 0.0.0.0 by default. Listening on the name
+ * itself could fail: in a container or behind NAT, it may resolve to an address that is not local.
  */
 export function peerSettings(choices: PeerChoices): PeerSettings | null {
   const { nodeId, initialCluster, peerHost, peerPort, peerAdvertise } = choices;

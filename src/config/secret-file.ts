@@ -93,9 +93,9 @@ function hiddenPartOf(secret: Buffer): string | null {
 }
 
 /**
- * Returns whether a secret file's permission bits (`mode`) let other accounts read it. `isOwn` says whether
- * the node's account owns the file. For a file with another owner, group read permission is ignored, because
- * the node itself may rely on it, as with a secret mounted by Kubernetes.
+ * Returns whether a secret file's permission bits (`mode`) let other accounts read it. If the node's account
+ * does not own the file (`isOwn` is false), only world read permission counts. The node may then need the
+ * group permission to read the file at all, as with a secret mounted by Kubernetes.
  */
 export function isReadableByOthers(mode: number, isOwn: boolean): boolean {
   return (mode & (isOwn ? READABLE_BY_OTHERS : WORLD_READABLE)) !== 0;

@@ -85,9 +85,9 @@ export interface ServeConfig {
   readonly loginSecretFile: string | null;
   readonly loginCa: string | null;
   /**
-   * How long the node waits for the external service at `loginUrl` to accept or reject a client. If an
-   * application passes an `authenticate` callback to `startBroker` instead, this setting and the next two
-   * apply to that callback.
+   * How long the node waits for an external authentication check to accept or reject a client. That check is
+   * either the HTTP service at `loginUrl`, or the `authenticate` callback of an application that embeds the
+   * broker.
    */
   readonly loginTimeoutMs: number;
   readonly loginCacheMs: number;
@@ -121,13 +121,16 @@ export interface ServeConfig {
    */
   readonly keepAliveSecondsMax: number;
   /**
-   * The extra bytes of messages, beyond `retentionBytes`, that are kept for persistent sessions that are
-   * behind.
+   * How many bytes of old messages a node may keep beyond its normal size limit (`retentionBytes`), because
+   * persistent MQTT sessions have not received them yet.
    */
   readonly sessionBacklogBytes: number;
   /** MQTT subscriptions to exactly these filters are refused. */
   readonly denySubscribe: readonly string[];
-  /** The IP networks and address classes (such as `private`) to which consumers may push messages. */
+  /**
+   * The IP networks to which webhooks and MQTT bridges may connect. An entry can also be a keyword for a
+   * class of addresses, such as `private`.
+   */
   readonly pushNetworks: readonly string[];
   /** How often `$SYS` topics are published; 0 for never. */
   readonly sysIntervalMs: number;

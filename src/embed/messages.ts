@@ -11,7 +11,10 @@ export interface ThreadData {
   /** The settings passed to `startBroker`, keyed by option name and not yet validated. */
   readonly settings: Readonly<Record<string, unknown>>;
   readonly memory: GivenMemory;
-  /** The Node flags of the application's process, which the broker's thread does not inherit. */
+  /**
+   * The Node.js flags of the application that embeds the broker. The broker's thread needs them to work out
+   * its real heap limit, because a flag such as `--max-old-space-size` overrides the thread's own limit.
+   */
   readonly hostFlags: string;
   readonly hasAuthenticate: boolean;
   /**

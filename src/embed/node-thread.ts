@@ -21,9 +21,9 @@ export type Ready = Extract<FromThread, { readonly kind: "ready" }>;
 
 const MIB = 1024 * 1024;
 /**
- * The file name of the script that runs the broker's worker thread. build/publish.js places it next to this
- * module. A bundler may move this module among an application's own files, where a generic name such as
- * `worker.js` could match the wrong file.
+ * The file name of the script that runs the broker's worker thread. It is looked up next to this module,
+ * where build/publish.js puts it. The name is deliberately distinctive. If a bundler moved this module into
+ * an application's folder, looking for `worker.js` could find and run the application's own file.
  */
 const SCRIPT = "jangada-thread.js";
 

@@ -13,8 +13,8 @@ import { BrokerError, type BrokerOptions } from "./broker.js";
 const MIB = 1024 * 1024;
 const DEFAULT_MEMORY_BYTES = 1024 * MIB;
 /**
- * Matches the options that are paths. They are made absolute, because the node reads them again later, when
- * the application may have changed its working directory.
+ * Matches the names of the `startBroker` options whose values are file paths. These paths are made absolute
+ * at startup, so that they stay valid if the application later changes its working directory.
  */
 const PATHS = /^(dataDir|tlsCert|tlsKey|\w+Ca|\w+File)$/;
 

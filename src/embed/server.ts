@@ -79,8 +79,9 @@ class RunningBroker extends EventEmitter {
   readonly client: Jangada;
   readonly #thread: NodeThread;
   /**
-   * Resolves once the broker has shut down, with the error that `close()` should throw. It resolves with
-   * `null` after a clean shutdown, and also if the error has already been emitted as an `error` event.
+   * Resolves once the broker has shut down. The value is the error for `close()` to throw, or `null` after a
+   * clean shutdown. It is also `null` if the broker failed before `close()` was called, because the `error`
+   * event reports that failure instead.
    */
   readonly #closed: Promise<BrokerError | null>;
   #isCloseAsked = false;

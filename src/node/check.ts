@@ -54,9 +54,9 @@ export async function dryRunNode(
   try {
     front = new Front(config, { logger }, tls, "");
     if (!isEdge) return await keptAlive(checkDirectory(front, tell));
-    // Skip the warning that clients need no credentials, by assuming that the cluster requires them
-    // (`isClosed`). A node with `--edge-of` could learn the truth only from the cluster, which
-    // `serve --check` does not contact.
+    // Log the authentication warnings, except "clients need no credentials", which `isClosed: true`
+    // suppresses. `serve --check` cannot tell whether that one applies. A node with `--edge-of` gets its
+    // access rules from the cluster, and the check does not contact the cluster.
     front.warnAboutAuthentication({ isClosed: true });
     tell("an edge has no data directory, and its members were not asked");
     return { isInUse: false };
@@ -137,7 +137,11 @@ async function dryRunStartup(
   }
 }
 
-/** Returns `ports` with the network stubbed out, so that the dry run contacts no peer, webhook or bridge. */
+/**
+ * Returns a copy of the node's injected dependencies (`ports`) in which all network access is stubbed out.
+ * `serve --check` uses it to test startup without contacting any peer, webhook or bridge. `tell` prints a
+ * note for the user.
+ */
 function withoutNetwork(ports: CorePorts, tell: Attempt["tell"]): CorePorts {
   const offline: Omit<PeerNetwork, "address" | "advertised"> = {
     transport: silentTransport(),

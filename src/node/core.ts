@@ -37,8 +37,9 @@ export interface ReplicationHalf {
 }
 
 /**
- * The parts of a node that `startCore` and `stopCore` need. `half` keeps the replicated state up to date, and
- * `serving` serves clients from that state. Nodes that take no part in Raft have these parts too.
+ * What `startCore` and `stopCore` need to start and stop a node, whether or not it is a Raft member. `half`
+ * is the node's replication side, which keeps its copy of the state up to date. `serving` is the side that
+ * serves clients from that state.
  */
 interface AnyCore {
   readonly ports: Pick<CorePorts, "clock" | "lifecycle"> & {
@@ -94,8 +95,9 @@ export async function stopCore(
   const timeoutMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
   if (!hasFailed) await waitForPendingCommands(core, timeoutMs(limits.stopTimeoutMs));
   core.serving.brokers.flushNow();
-  // Stop the MQTT and HTTP servers while the node still accepts commands, so that they can commit their
-  // clients' delivery progress and disconnections.
+  // Stop the MQTT and HTTP servers before the node stops accepting Raft proposals. While stopping, the
+  // servers still need to commit which messages their clients have received, and that those clients have
+  // disconnected.
   for (const server of servers) await server.stop();
   const lastTimeoutMs = timeoutMs(closingAtMs - clock.monotonicMs());
   lifecycle.phase = "stopping";

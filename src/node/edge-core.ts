@@ -20,8 +20,8 @@ import type { MemberLimits, ServingPorts } from "./ports.js";
 import { createServing, type Serving, type Upstream } from "./serving.js";
 
 /**
- * The injected dependencies of an edge node, which serves clients from a copy of a Raft member's state. Each
- * edge process needs a `config.nodeId` that has never been used before, in the form that `isEdge` recognizes.
+ * The injected dependencies of an edge node, which serves clients from a copy of a Raft member's state.
+ * `config.nodeId` must be a name such as `edge-HOST-a1b2c3` (see `isEdge`), and must be new at every start.
  */
 export interface EdgePorts
   extends Omit<ServingPorts, "incarnation">,
@@ -40,21 +40,22 @@ const START_POLL_MS = 5;
  */
 const PROPOSE_AGAIN_MS = 50;
 /**
- * The timeout of a linearizable read on an edge node, which has to ask a Raft member whether its copy of the
- * state is current. The unit is the heartbeat interval between the two. The timeout outlasts an election and
- * a switch to another member, but ends the wait if the quorum is lost.
+ * The timeout of a linearizable read on an edge node, in heartbeat intervals. An edge node takes no part in
+ * Raft, so it must ask a Raft member what has been committed. This is long enough for an election and for
+ * reconnecting to another member. It keeps the read from waiting forever if the quorum is lost.
  */
 const BARRIER_BEATS = 10;
 /**
- * How long an edge node, which forwards writes to a Raft member, keeps accepting them while it knows no
- * leader. The unit is the heartbeat interval between edge and member. This leaves time to give up on one
- * member, fail to reach a second, and connect to a third.
+ * For how many heartbeat intervals an edge node keeps accepting writes while it knows no Raft leader. An edge
+ * node forwards writes to one Raft member, and must find another if that one fails. This is long enough to
+ * notice the failure, try a second member in vain, and connect to a third.
  */
 const LEADERLESS_BEATS = 12;
 /**
- * How often an edge node discards the state machine's list of unsaved changes, which it never writes to disk.
- * It does so once per this many status messages from the Raft member that it copies. Doing it more often
- * would cost more, because a frequently changed record would be listed and discarded each time.
+ * An edge node clears its list of changed state records after this many status messages from the cluster. The
+ * state machine keeps that list in order to save the records to disk. An edge node saves nothing, so the list
+ * would otherwise grow forever. Clearing it rarely is cheaper, because a record is listed only once, however
+ * often it changes in between.
  */
 const STATUSES_PER_DROP = 6;
 
@@ -76,8 +77,9 @@ export class EdgeCore implements ReplicationHalf {
   #status: MemberStatus | null = null;
   #leaderId = "";
   /**
-   * The number that identifies this edge node's current registration with the cluster. It is 0 while the edge
-   * is not registered, and so cannot submit commands.
+   * The number that the cluster assigned to this edge node when it last registered, or 0 while it is not
+   * registered. An edge node is not a Raft member, so the cluster accepts its writes only after it has
+   * registered.
    */
   #incarnation = 0;
   #isAsking = false;
@@ -189,9 +191,9 @@ export class EdgeCore implements ReplicationHalf {
       disk: () => this.#diskStatus(),
       diskFreeSpace: () => this.#status?.diskRoom,
       memories: () => new Map(this.#status?.memories),
-      // `otherNode` gives the address to which MQTT clients can be redirected. A Raft member's worker process
-      // uses the same address as that member. A standalone edge node gives none, because its clients must
-      // connect through their load balancer, and not directly to a Raft member.
+      // `otherNode` returns the address of another node to which MQTT clients can be redirected. A worker
+      // process uses the address chosen by its parent, a Raft member. A standalone edge node returns `null`,
+      // because a redirect to a Raft member would make its clients bypass their load balancer.
       liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
       status: () => this.#nodeStatus(),
     };
@@ -246,15 +248,14 @@ export class EdgeCore implements ReplicationHalf {
   }
 
   /**
-   * Keeps this edge node registered in the replicated state, without which it cannot submit commands. The
-   * leader removes the registration of an edge that is unreachable for too long, and ends its MQTT
-   * connections. This method detects that, and asks for a new registration, whose number it keeps in
-   * `#incarnation`.
+   * Checks whether the replicated state still lists this edge node, and asks to be registered if it does not.
+   * An edge node is not a Raft member, and the cluster accepts its writes only while it is registered. The
+   * leader removes an edge node that has been unreachable for too long, which also ends its MQTT connections.
    */
   #followState(): void {
     const { submitter, listener, clock } = this.serving;
-    // Bring this node's copy of the cluster's clock up to the timestamp of the log entry that was just
-    // applied. Reading the clock does that, so the result is not needed.
+    // Read the clock only for the side effect: if it is behind the timestamp of the last applied log entry,
+    // it moves forward to that timestamp.
     clock.nowMs();
     const { incarnation } = this.mirror.machine.origins.lastOf(this.ports.config.nodeId);
     if (incarnation !== this.#incarnation) {

@@ -45,15 +45,14 @@ export interface Attachment {
   readonly members: readonly string[];
   readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
   /**
-   * A secret with which a client can authenticate to this process as an administrator. A Raft member writes
-   * its secret to a file for the CLI. An edge node has no data directory, so no other program can learn its
-   * secret.
+   * A secret with which a client can authenticate to this process as an administrator. A standalone edge node
+   * generates a random one, but has no data directory in which to leave it for the CLI.
    */
   readonly localSecret: string;
   /**
-   * Handles incoming connections from edge nodes, which ask a Raft member for a copy of its state. It is set
-   * only in a member's worker process, which may receive such a connection and must relay it to the main
-   * process.
+   * Passes a connection from an edge node, which wants a copy of the replicated state, on to the main process
+   * that runs Raft. It is set only in worker processes. They serve the node's HTTP port, so such a connection
+   * can arrive at one of them.
    */
   readonly edgeGate?: EdgeGate;
 }
@@ -62,8 +61,8 @@ const HOST_LENGTH_MAX = 63;
 const START_NOTICE_MS = 5_000;
 
 /**
- * Generates a unique name for an edge node, and returns it with the means to connect to the cluster members
- * listed in `--edge-of`.
+ * Prepares an edge node, which copies the state from a Raft member, for connecting to its cluster. Returns a
+ * newly generated node name, the member URLs from `--edge-of`, and a function that connects to one of them.
  */
 function attachmentOf(config: ServeConfig): Attachment {
   const secret = clusterSecretOf(config);

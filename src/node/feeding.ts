@@ -47,9 +47,9 @@ export function createFeeding(
       isPaused: diskPressure.isPaused,
       isInDoubt: serving.contact.isInDoubt,
       refuses: refuses(),
-      // Tell each edge node how much disk space its clients' writes may use. The free space is divided
-      // equally among this member and all edges. It is capped first because it may be `Infinity`, which JSON
-      // cannot represent.
+      // Tell each edge node (a node without a disk, which forwards writes to a Raft member) how many bytes
+      // its clients may still write. This member and all edge nodes get equal shares of the free disk space.
+      // `Math.min` replaces `Infinity`, which JSON cannot represent.
       spareBytes:
         Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.nodes.edgeCount + 1),
       diskRoom: serving.diskQuotas.freeSpace,

@@ -90,9 +90,9 @@ export interface NodeStartOptions {
    */
   readonly onCertificate?: (certificate: ServedCertificate | null) => void;
   /**
-   * A TLS certificate to use instead of reading the certificate files. A node's main process passes its own
-   * to its worker processes, so that all use the same one even if the files have changed. `clusterSecret` is
-   * passed for the same reason.
+   * A TLS certificate to use instead of reading the certificate files. A node's main process passes its
+   * certificate and cluster secret to its worker processes. All processes thus use the same ones, even if the
+   * files have changed since the main process read them.
    */
   readonly certificate?: ServedCertificate;
   readonly clusterSecret?: Uint8Array | null;
@@ -117,8 +117,8 @@ export interface Backing extends Pick<NodeServices, "cluster" | "ofMember" | "me
   readonly serving: Serving;
   readonly sources: MonitoredSources;
   /**
-   * Verifies clients' passwords in place of this process. A node's worker processes set it, so that the
-   * node's main process does the verification.
+   * A replacement for the built-in password check. A node's worker processes set it to forward each check to
+   * the node's main process.
    */
   readonly passwords?: OwnAuthenticator["passwords"];
   readonly verdicts?: Verdicts;
@@ -312,8 +312,8 @@ export class Front {
 
   /**
    * Creates the authenticator that checks clients' credentials with an external service, or returns
-   * `undefined` if none is configured. `verdicts` is given only in a worker process. It forwards each check
-   * to the node's main process, which calls the service.
+   * `undefined` if none is configured. Only a node's main process calls that service directly. A worker
+   * process passes `verdicts`, an object that forwards each check to the main process.
    */
   #openAuthentication(
     broker: NodeBroker,

@@ -55,8 +55,9 @@ export class Lifecycle {
 
   constructor(clock: Clock, electionTimeoutMs: number = limits.electionTimeoutMs) {
     this.#clock = clock;
-    // Keep accepting commands for at least two election timeouts while there is no leader. That covers a
-    // split vote, after which the next election starts within this time.
+    // Tolerate a missing leader for at least two election timeouts before rejecting writes. After a split
+    // vote, the next election can take that long to start, and clients should not get errors just because of
+    // that.
     this.leaderlessMsMax = Math.max(limits.leaderlessMsMax, 2 * electionTimeoutMs);
     this.#since = new Date(clock.nowMs()).toISOString();
     this.#startedMs = clock.monotonicMs();

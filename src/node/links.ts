@@ -21,8 +21,9 @@ const RELAY_TIMEOUT_MS = 2_500;
  */
 const RELAY = "ask-edge";
 /**
- * The maximum size of a node's response to a monitoring request from another node. The connection between
- * nodes is closed if a message exceeds its size limit, so this is only half of that limit.
+ * The maximum size of a node's response to a monitoring request from another node. It is half of the largest
+ * message that the connection between nodes allows. An oversized response thus fails only its own request,
+ * instead of closing the connection.
  */
 const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -55,9 +56,9 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
       if (!peers.includes(node)) throw new Error(`node ${node} is down`);
       return raft.calls.call(node, name, { question }, { timeoutMs: TIMEOUT_MS, isBulk: true });
     }
-    // Choose the Raft members through which to reach `node`, which is not a member itself. A worker process
-    // is reached through the member that runs it. An edge node may be connected to any member, so try them
-    // all: the wrong ones fail immediately.
+    // `node` is not a Raft member, so a member that is connected to it must relay the request. For a worker
+    // process, that is its parent node. For a standalone edge node, it could be any member, so ask them all.
+    // Those without a connection to it fail immediately.
     const relays = peers.filter((peer) => peer === (nodeOfWorker(node) ?? peer));
     const options = { timeoutMs: RELAY_TIMEOUT_MS, isBulk: true };
     return Promise.any(
@@ -83,9 +84,9 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
 }
 
 /**
- * Creates the transport for monitoring requests in a process that does not run Raft, but copies a Raft
- * member's state. The process can query only that member. It never needs to query others, because it forwards
- * HTTP requests about the whole cluster to the member.
+ * Creates the transport for monitoring requests on an edge node, which copies the state from one Raft member.
+ * It can reach only that member. That is enough, because HTTP requests for cluster-wide data are forwarded to
+ * the member, which then queries the other nodes.
  */
 export function edgeLinks({ uplink, ports }: EdgeCore): NodeLinks {
   const { nodeId } = ports.config;

@@ -49,8 +49,8 @@ export interface MaintenanceParts {
 
 export interface MemberMaintenance {
   /**
-   * Reports this node's progress in catching up with the leader's log. This task and the next two run during
-   * startup, whereas those in `services` start only afterwards.
+   * The background task that reports this node's progress in catching up with the leader's log. Like
+   * `timekeeper` and `liveness`, it already runs while the node is starting.
    */
   readonly catchUp: CatchUpWatch;
   readonly timekeeper: Timekeeper;
@@ -94,9 +94,10 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   const versionUpgrader = createClusterVersionUpgrader(ports, group);
   const topics = new EmptyTopicRemover({
     ...shared,
-    // Only the leader removes empty topics, so returning false here turns the removal off. Do that if topics
-    // are not created automatically, because every topic was then created on purpose. Checking each topic
-    // instead would not work, because Jangada's first release did not record how a topic was created.
+    // Remove empty topics only on the leader, and only if publishing creates topics automatically
+    // (`autoCreate`). Without that setting, users have created every topic on purpose, so all must be kept.
+    // The topics themselves cannot be relied on to show this, because Jangada's first release did not record
+    // how a topic was created.
     isLeader: () => config.autoCreate && raft.isLeader,
     machine: () => replica.machine,
     store: storage.store,
@@ -168,9 +169,9 @@ function hearsMajority(raft: RaftNode, self: string): boolean {
 }
 
 /**
- * Returns whether a Raft member is reachable and has not stopped replicating because of a full disk. A member
- * with a full disk disconnects its clients, but cannot record that in the log. Treating it as down lets the
- * leader do so.
+ * Returns whether a Raft member can serve clients: it is reachable, and not paused by a full disk. A member
+ * with a full disk disconnects its clients, but cannot write those disconnections to the log. Returning false
+ * makes the leader declare the member down, which marks its clients as disconnected.
  */
 function isServing(raft: RaftNode, member: string): boolean {
   const isAlive = raft.peers().some(({ id, isAlive }) => id === member && isAlive);

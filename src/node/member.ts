@@ -25,10 +25,7 @@ import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import type { MemberPorts } from "./ports.js";
 import type { Serving, StateListener, Upstream } from "./serving.js";
 
-/**
- * How often a starting node checks whether the cluster has been initialized. The next two constants say when
- * a node that is still waiting first logs that, and how often it repeats the message.
- */
+/** How often a starting node checks whether the cluster has committed the log entry that initializes it. */
 const START_POLL_MS = 2;
 const FIRST_NOTICE_MS = 1_000;
 const START_NOTICE_MS = 5_000;
@@ -36,8 +33,8 @@ const START_NOTICE_MS = 5_000;
 /**
  * This node as a Raft member, with its storage and background tasks.
  *
- * The state machine requires all proposals from one node to be numbered in a single sequence. Background
- * tasks and client requests therefore share one `Submitter`, which assigns those numbers.
+ * The background tasks propose commands through the same `Submitter` as clients do. A `Submitter` numbers its
+ * proposals, and the state machine expects one sequence of numbers per node, so a second one would conflict.
  */
 export class LocalMember {
   readonly replica: Replica;
@@ -52,8 +49,9 @@ export class LocalMember {
   readonly #dueMessageGate: DueMessageGate;
 
   /**
-   * Creates the Raft member without opening any file or socket. The callback `serve` creates the part of the
-   * node that serves clients. That part depends on this member, so the caller cannot create it beforehand.
+   * Creates the Raft member without opening any file or socket. `serve` is a factory for the part of the node
+   * that serves clients. The constructor calls it once the Raft node and state machine, which that part
+   * needs, exist.
    */
   constructor(ports: MemberPorts, serve: (upstream: Upstream) => Serving) {
     this.#ports = ports;
@@ -133,8 +131,9 @@ export class LocalMember {
   }
 
   /**
-   * Returns the shutdown steps that close the stores. If `hasFailed` is set, the final checkpoint is skipped,
-   * and the next startup recovers from the log.
+   * Returns the functions to call at shutdown to close the node's storage. Normally they first save the state
+   * machine to disk. After a fatal error (`hasFailed`) they do not, and the next startup replays the Raft log
+   * instead.
    */
   closingSteps(hasFailed: boolean): readonly (() => unknown)[] {
     return [
@@ -283,9 +282,9 @@ export class LocalMember {
     if (peers.mustListenFirst) await raft.listen();
     await raft.start(await peers.origin());
     peers.assertReaches(raft.status());
-    // Record in the data directory that it now has a Raft log, so that a later startup can detect the loss of
-    // that log. Do this before the node can vote, because a node that has forgotten its vote must not start
-    // as if it were new.
+    // Record in the data directory that this node has a Raft log, before the node can vote. If the log is
+    // later lost, startup can then tell this node from a new one. Starting as new would be unsafe: having
+    // forgotten its vote, the node could vote twice in one term.
     await this.#ports.directory.keepHasRun();
     if (!peers.mustListenFirst) await raft.listen();
   }
@@ -315,11 +314,12 @@ export class LocalMember {
   }
 
   /**
-   * Waits until the cluster is initialized and this node has applied everything committed before its startup.
-   * Then tells the cluster that the node has restarted, so that its former clients count as disconnected.
+   * Waits at startup until this node has applied all committed log entries. Then tells the cluster that the
+   * node has restarted, so that its former clients count as disconnected.
    *
-   * A new cluster is initialized, and accepts writes, only after all its initial members have connected. A
-   * member that loses its disk before then therefore loses no acknowledged data.
+   * In a new cluster, it first waits for all initial members to connect, and initializes the replicated
+   * state. No writes are accepted before that, so a member that loses its disk during setup loses no
+   * acknowledged data.
    */
   async #untilCurrent(): Promise<void> {
     const { logger, lifecycle, directory, clock } = this.#ports;

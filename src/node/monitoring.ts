@@ -60,8 +60,8 @@ interface Front {
 }
 
 /**
- * The sources of monitoring data that depend on the kind of node. A Raft member supplies its own storage and
- * peers. An edge node, which only copies a member's state, supplies substitutes.
+ * The sources of monitoring data that differ between a Raft member and an edge node. An edge node only copies
+ * a member's state, so it reports on that copy, and lists no disks or background tasks.
  */
 export interface MonitoredSources extends Pick<OverviewSources, "store" | "machine" | "disks"> {
   readonly links: NodeLinks;
@@ -242,8 +242,8 @@ function* ownProblems(
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   for (const service of services) yield* service.problems?.({ lost }) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
-  // Report this process's memory shortage only if it is not a Raft member. Members send their memory usage to
-  // each other, so the member that builds `GET /overview` already knows about theirs.
+  // Report low memory here only for edge nodes and worker processes. Raft members already send their memory
+  // usage to each other, and `GET /overview` reports their shortages from that data.
   if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* limitProblems(config.nodeId, [
     ...stateLimitUsage(machine(), config.topicsMax),

@@ -42,14 +42,14 @@ import { Workers, type WorkersNode } from "./workers/workers.js";
 export type { NodeStartOptions as StartOptions, RunningNode } from "./front.js";
 
 /**
- * The entry script of worker processes. The relative path also works in the bundled build, which puts
- * worker.js next to all other chunks (build/bundle.js).
+ * The entry script of a node's worker processes. worker.js is next to this module even after bundling,
+ * because build/bundle.js puts both in the same folder.
  */
 const WORKER = new URL("./worker.js", import.meta.url);
 /**
- * How long a node of a new cluster waits at startup for the leader to upgrade to the newest cluster version.
- * The leader must first ask all members which versions they support. The timeout covers five such attempts,
- * because a busy member may miss the first.
+ * How long startup waits for a new cluster to enable its newest features by raising the cluster version. The
+ * leader does that once all members have told it which versions they support. It asks them periodically, and
+ * a busy member may not answer at first, so this allows for five tries.
  */
 const FIRST_UPGRADE_TIMEOUT_MS = 5 * limits.clusterVersionCheckPeriodMs;
 const FIRST_UPGRADE_POLL_MS = 2;
@@ -260,10 +260,10 @@ async function waitForFirstUpgrade({ ports, serving: { broker } }: Core): Promis
 }
 
 /**
- * Returns the address at which MQTT clients can reach this node when another node redirects them. That is
- * `--mqtt-advertise` if set, and otherwise the `listening` address. With TLS, it is prefixed with `TLS_MARK`.
- * Returns "" if clients could not use it, as when `listening` is a wildcard such as 0.0.0.0 or is not in the
- * TLS certificate.
+ * Returns the address that other nodes give to MQTT clients to redirect them to this node. That is
+ * `--mqtt-advertise` if set, and otherwise the `listening` address. With TLS, it starts with `mqtts://`.
+ * Returns "" if there is no usable address, as when the node listens on 0.0.0.0 or on a host that its
+ * certificate does not name.
  */
 function redirectAddress(config: ServeConfig, listening: string, tls: TlsService | null): string {
   const { mqttAdvertise, host, mqttsPort } = config;

@@ -21,7 +21,10 @@ import type { JoinTicket, NewMember } from "../replica/cluster-control.js";
 import type { DataDirectory } from "../replica/data-directory.js";
 import { joinCluster } from "./join.js";
 
-/** The callbacks through which the peer transport consults and notifies the Raft node during handshakes. */
+/**
+ * The callbacks that the network layer calls when it sets up a connection to a Raft peer. They supply this
+ * node's identity, decide whether to accept the peer, and tell Raft the outcome.
+ */
 export interface PeerGate
   extends Pick<TcpTransportOptions, "identity" | "admit" | "tagOf" | "onOtherDirectoryExpected"> {
   readonly onMet: (peer: PeerIdentity) => void;
@@ -51,16 +54,21 @@ export interface PeerPorts {
     DataDirectory,
     "root" | "tag" | "hasLog" | "ticket" | "restoredFrom" | "keepTicket"
   >;
-  /** Creates the peer network. Returns `null` if the node has no peer port. */
+  /**
+   * Creates the network layer for reaching the Raft peers. `gate` decides which peers it accepts. Returns
+   * `null` if the node has no port for peer connections.
+   */
   readonly network: (gate: PeerGate) => PeerNetwork | null;
   readonly logger: Logger;
 }
 
 export interface PeerSide extends Pick<PeerNetwork, "transport" | "address" | "mustListenFirst"> {
   /**
-   * Returns the initial membership and peer addresses to start Raft with. With `--join`, a node that has not
-   * joined yet first asks the existing cluster to add it. The result includes this node's own address, so if
-   * the operating system chooses the port (`mustListenFirst`), start the transport first.
+   * Returns the initial membership and node addresses to start Raft with. With `--join`, a node that has not
+   * joined yet first asks the existing cluster to add it.
+   *
+   * If the operating system chooses this node's Raft port, call this only after the transport is listening.
+   * The node's own address is not known before then.
    */
   origin(): Promise<Origin>;
   /**
@@ -138,8 +146,9 @@ export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logge
 }
 
 /**
- * Returns a stub Raft transport for a node that has no port for peer connections. Such a node is the only
- * voter, but its cluster may still list learners from an earlier run. The stub reports those as unreachable.
+ * Returns a stub Raft transport for a single node that has no port for peer connections. It reports every
+ * peer as unreachable. There can still be peers, because learners may have joined during an earlier run in
+ * which the node had such a port.
  */
 function isolatedTransport(ownId: NodeId): Transport {
   let peers: readonly PeerView[] = [];
@@ -170,9 +179,9 @@ export function silentTransport(): Transport {
 }
 
 /**
- * Throws `peer_port_missing` unless this node, which has no port for Raft peers, is its cluster's only voter.
- * The error suggests an `--initial-cluster` value that lists the members. They are taken from the log
- * (`roster`), or else from the list that the node saved when it joined (`ticket`).
+ * Checks that a node started without a port for Raft peers is its cluster's only voter. Otherwise throws
+ * `peer_port_missing`, with a message that lists the members for use in `--initial-cluster`. That list comes
+ * from the Raft log (`roster`), or else from the saved response to the node's join request (`ticket`).
  */
 function assertAlone(
   nodeId: NodeId,
@@ -190,8 +199,8 @@ function assertAlone(
 }
 
 /**
- * Joins the cluster at `url` and stores the join ticket. This runs once per data directory; afterwards the
- * membership comes from the Raft log.
+ * Asks the cluster at `url` to add this node, and saves the response (the cluster's id and members) in the
+ * data directory. This happens only once. Afterwards, the membership comes from the Raft log.
  */
 async function join(
   url: string,
@@ -228,13 +237,14 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
   }
   if (initialCluster.length === 0) return lone(nodeId, directory.tag, peer);
   const members: Record<NodeId, RosterMember> = {};
-  // List the initial members with an empty `tag`, the id of a member's data directory. Every member must
-  // build an identical first log entry, but so far each knows only its own tag. The tags are recorded later.
+  // List the initial members for the first log entry, which must be identical on all of them. Leave `tag`,
+  // the id of each member's data directory, empty for now, because no member knows the others' ids yet.
   for (const founder of initialCluster)
     members[founder.id] = { peer: founder.peer, tag: "", wantsVote: true };
   const ids = Object.keys(members).sort();
-  // Derive the cluster id from the initial members and from the backup, if any, that this data directory was
-  // restored from. Members that start from different data then get different ids and reject each other.
+  // Compute the cluster id from the initial members and the backup, if any, that this node was restored from.
+  // Nodes reject peers with another cluster id. This keeps nodes that were restored from different backups
+  // from forming one cluster.
   const clusterId = clusterIdOf(
     ids.map((id) => `${id}=${members[id]?.peer}`).join(",") + directory.restoredFrom,
   );
@@ -242,16 +252,17 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
   return {
     peer,
     founding: { ...EMPTY_CONF_STATE, voters: ids, roster },
-    // Pass the peer addresses from `--initial-cluster` even on a restart. The existing log then decides who
-    // the members are, but the addresses in it may be out of date.
+    // Give Raft the peer addresses from `--initial-cluster`, even on a restart. A restarted node takes the
+    // membership from its log, but a peer may have moved since the log recorded its address.
     contacts: contactsOf(initialCluster),
   };
 }
 
 /**
- * Returns the Raft startup parameters for a node that joined an existing cluster. `peer` is this node's own
- * address. The other nodes' addresses come from `members`, the list received on joining, unless
- * `--initial-cluster` (`told`) gives different ones.
+ * Returns the Raft startup parameters for a node that has joined an existing cluster.
+ * - `peer` is this node's own address.
+ * - `members` has the addresses that the cluster sent when the node joined.
+ * - `told` has any addresses from `--initial-cluster`, which take precedence.
  */
 function joined(peer: string, { members }: JoinTicket, told: readonly Founder[] = []): Origin {
   return { peer, founding: null, contacts: contactsOf([...members, ...told]) };

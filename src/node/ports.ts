@@ -110,7 +110,10 @@ export interface MemberPorts extends PeerPorts {
 export interface MemberLimits
   extends Pick<ReplicaMaintenanceOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"> {
   readonly raft: RaftNodeLimits;
-  /** Overrides the state machine's limits. The simulator lowers them so that a short run reaches them. */
+  /**
+   * Overrides the limits on how much the replicated state may hold. Simulation tests lower them, so that a
+   * short test can reach a limit.
+   */
   readonly ceilings?: MachineOptions;
   readonly messageSegmentBytes: number;
   /** Overrides `limits.scrub`, the pacing of the background check for corrupt files. */
@@ -132,8 +135,8 @@ export interface MemberLimits
   /** How long a stopping node waits for pending commands before it closes its protocol servers. */
   readonly stopTimeoutMs: number;
   /**
-   * The longest that a graceful shutdown waits for pending Raft commands, counted from its start. After that,
-   * the node closes its files and peer connections regardless.
+   * How long after the start of a graceful shutdown the node stops waiting for its Raft proposals to commit.
+   * It then closes its files and peer connections regardless.
    */
   readonly stopDeadlineMs: number;
 }
@@ -159,25 +162,29 @@ export interface NodeParts extends FrontParts {
 }
 
 const STOP_TIMEOUT_MS = 1_000;
-/** The part of `limits.shutdownMs` that is reserved for closing files and peer links. */
+/**
+ * How much of a node's shutdown timeout (`limits.shutdownMs`) is reserved for the last step, closing its
+ * files and Raft connections.
+ */
 const CLOSING_MS = 4_000;
 /**
- * How many bytes of heap a node needs for each byte of Raft log entries that it applies in one batch. Small
- * messages take about 20 times their log size in memory until they are written to disk. They may use a tenth
- * of the heap, which gives 20 * 10.
+ * The heap size divided by this number limits how many bytes of Raft log entries a node applies at once.
+ * Small messages take about 20 times as much space in memory as in the log. Applying 1/200 of the heap size
+ * therefore fills about a tenth of the heap.
  */
 const HEAP_PER_APPLIED_BYTE = 200;
 /**
- * The Raft tick interval. The leader sends a heartbeat on every tick. The interval does not scale with the
- * election timeout, so heartbeats stay frequent enough for all members while that setting is changed one node
- * at a time.
+ * The Raft tick interval. The leader sends a heartbeat on every tick. It is fixed instead of derived from the
+ * election timeout, because members can have different timeouts while an operator changes that setting. A
+ * leader with a long timeout would otherwise send heartbeats too rarely for a follower with a short one.
  */
 const TICK_MS = 50;
 const EDGE_GONE_BEATS = 10;
 
 /**
- * Returns the limits for connections between a member and its edges. The timings scale with the election
- * timeout, which operators raise on slow networks.
+ * Returns the timeouts and buffer sizes for streaming a Raft member's state to edge nodes, which serve
+ * clients without taking part in Raft. The timeouts grow with the election timeout, so that raising that one
+ * setting for a slow network adapts them too.
  */
 export function feedLimits(config: Pick<ServeConfig, "electionTimeoutMs" | "workers">): FeedLimits {
   const { electionTimeoutMs } = config;

@@ -42,8 +42,8 @@ export interface Upstream
   /** The number that identifies the Raft group. It is part of the message ids that clients receive. */
   readonly group: number;
   /**
-   * Returns whether this node is the Raft leader and has applied all entries from earlier terms. Only such a
-   * leader may put its own time into new log entries.
+   * Returns whether this node is the Raft leader and has applied all entries from earlier terms. Only then
+   * has it seen the previous leaders' timestamps, and may it timestamp new log entries with its own clock.
    */
   readonly isReadyLeader: () => boolean;
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
@@ -67,9 +67,9 @@ export interface StateListener
   /** Called when the leader changes. `leaderId` is "" if there is no leader. */
   readonly onLeader: (leaderId: string) => void;
   /**
-   * Called when the cluster may have deleted its records of this node's connected clients, for example after
-   * declaring the node down. The callback submits them again: which clients are online, and which are waiting
-   * for a job from a queue.
+   * Called when the cluster may have deleted its records of this node's clients, for example after wrongly
+   * declaring the node down. The node then tells the cluster again which of its clients are online, and which
+   * are waiting for a job from a queue.
    */
   readonly onForgotten: () => void;
 }
@@ -238,9 +238,8 @@ function createBroker(
     store,
     liveness,
     status,
-    // Create the formatter of message ids on first use. Every id includes a random identifier of the
-    // cluster's message history. That identifier is in the replicated state, which has not been loaded yet
-    // when this object is created.
+    // Create the formatter of message ids on first use instead of now. It needs a random tag from the
+    // replicated state, which goes into every id, and that state has not been loaded yet.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);
       return eventIds;
@@ -289,8 +288,9 @@ function listenerOf(
   { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
 ): StateListener {
   const onForgotten = (): void => {
-    // Do not resubmit the clients' state yet if this is an edge node (a node outside Raft) that the cluster
-    // has not registered. Its commands would be rejected. This callback runs again once it is registered.
+    // An edge node (a node outside Raft) must be registered with the cluster before it can write.
+    // `incarnation` is 0 until then. Skip the writes below in that case, because this callback runs again
+    // after the registration.
     if (isEdge(config.nodeId) && replica.machine.origins.lastOf(config.nodeId).incarnation === 0) return;
     presences.holdAgain();
     consumers.pulls.askAgain();

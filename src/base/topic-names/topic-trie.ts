@@ -7,7 +7,10 @@
 import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
 import { filterMatches, isWildcard } from "./topic-name.js";
 
-/** A trie leaf: one filter whose remaining levels are not shared with any other filter. */
+/**
+ * A trie leaf, which holds a single topic filter and its values. For example, if `a/+/c` is the only filter
+ * that starts with `a`, it is stored as one leaf instead of three trie nodes.
+ */
 class Leaf<Value> {
   readonly filter: string;
   held: Held<Value>;
@@ -30,7 +33,10 @@ class Branch<Value> {
   /** This trie node's children for topic levels that are not wildcards, keyed by the level's text. */
   #named: Map<string, Slot<Value>> | null = null;
   #any: Slot<Value> | undefined;
-  /** The values stored under the topic filter that the path to this trie node spells, such as `a/+`. */
+  /**
+   * The values of the topic filter that ends at this trie node. For example, the node reached through the
+   * levels `a` and `+` holds the values added for the filter `a/+`.
+   */
   here: Held<Value>;
   /**
    * The values stored under the topic filter made of this trie node's path and `#`, such as `a/#`. That
@@ -138,8 +144,8 @@ function collect<Value>(held: Held<Value>, found: Set<Value>): void {
 }
 
 /**
- * Returns the index at which the topic level that starts at `at` ends: the next slash, or the end of `text`.
- * If no level is left, `at` is `text.length + 1` and the result is `text.length`.
+ * Returns the end index of the topic level that starts at index `at` of `text`. That is the index of the next
+ * slash, or `text.length` if there is none. `at` may be past the end of `text`.
  */
 function levelEnd(text: string, at: number): number {
   const end = text.indexOf("/", at);
@@ -189,8 +195,9 @@ function sharedLevels(stem: string, filter: string, at: number): string {
 }
 
 /**
- * Splits a trie branch's compressed path (`stem`) after `length` characters, so that a new filter can diverge
- * there. Returns the new parent branch, or `branch` itself if `length` covers the whole path.
+ * Splits a trie branch that covers several topic levels (its `stem`, such as `b/c/`) into a parent and a
+ * child. This makes room for a new filter that shares only the first `length` characters of those levels.
+ * Returns the new parent, or `branch` itself if the filter shares them all.
  */
 function splitAt<Value>(branch: Branch<Value>, length: number): Branch<Value> {
   const { stem } = branch;

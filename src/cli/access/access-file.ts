@@ -20,9 +20,11 @@ const HEADER =
   "# Users and rights of a Jangada cluster. `jangada access apply FILE` also removes what is not listed here.\n";
 
 /**
- * The js-yaml schema for writing an access rules file. It forces quotes around strings such as `a:,b`, which
- * would otherwise be read back as two fields inside braces. js-yaml quotes any string that looks like another
- * type, so the schema declares a dummy type that matches those strings.
+ * The js-yaml schema for writing an access rules file. It puts quotes around strings such as `a:,b`.
+ * Unquoted, `{name: a:,b}` would be read back as two fields.
+ *
+ * js-yaml quotes a string that could be mistaken for another type, such as "true". The schema triggers this
+ * by declaring a dummy type that matches the problematic strings.
  */
 const WRITTEN = yaml.DEFAULT_SCHEMA.extend({
   implicit: [new yaml.Type("!quoted", { kind: "scalar", resolve: (text) => /:[,[\]{}]/.test(text) })],
@@ -109,11 +111,13 @@ function typedText(key: string, text: string): unknown {
 }
 
 /**
- * Returns a deep copy of the parsed access rules file `root`, converting strings to numbers or booleans where
- * the field requires it. Copying expands YAML aliases, so a small file can produce a huge copy. `refuse` is
- * therefore called if the copy gets too large or too deeply nested.
+ * Returns a deep copy of the parsed access rules file `root`, in which numeric and boolean fields are
+ * converted from strings.
  *
- * `curly` receives the first entry that has a value in typographic quotes, for the caller to warn about.
+ * Calls `refuse` if the copy has more than `valuesMax` values, too much text or too deep nesting. Even a
+ * small file can cause that, because each YAML alias is copied in full.
+ *
+ * The first entry with a value in curly quotation marks is added to `curly`, so that the caller can warn.
  */
 function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[]): object {
   let values = 0;

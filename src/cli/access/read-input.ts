@@ -10,8 +10,8 @@ import { openInput, readAll } from "../base/input.js";
 import { oneLine } from "../base/output.js";
 
 /**
- * The maximum size of a key file or piped password that the CLI reads. It exceeds the node's limit of 64 KiB
- * because a key file may hold whole certificates, from which only the keys are sent to the node.
+ * The maximum size of a key file or piped password that the CLI reads. A node accepts only 64 KiB, but a key
+ * file may be larger: it can contain whole certificates, and the CLI sends only their keys.
  */
 const SMALL_FILE_BYTES_MAX = 256 * 1024;
 

@@ -163,9 +163,9 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
     response,
     `${password === null ? "removed" : "changed"} the password of ${name}`,
   );
-  // Warn if messages that this user scheduled for later can no longer be published. The cluster treats a user
-  // with a password and a token user of the same name as different identities. Adding or removing the
-  // password can therefore invalidate the identity that scheduled the messages.
+  // Warn if messages that this user has scheduled for later can no longer be published. That can happen when
+  // a password is added or removed. The cluster regards "alice with a password" and "alice with a token" as
+  // different users, so the messages' sender may no longer be valid.
   await warn(stoppedDelayWarnings(base));
 }
 

@@ -55,9 +55,9 @@ export async function noteClosed(base: URL, response: { readonly closed: boolean
 }
 
 /**
- * Yields a warning about delayed messages after authentication has been turned on, which can prevent
- * anonymously scheduled messages from being published. It asks the node whether any are affected. If the node
- * denies that request, a general warning is yielded instead.
+ * Yields a warning if turning on authentication has blocked delayed messages that anonymous clients scheduled
+ * earlier. The CLI asks the node for such messages. If the CLI itself is now denied access, it cannot check,
+ * and warns that there may be some.
  */
 async function* closingWarnings(base: URL): AsyncIterable<string> {
   try {

@@ -96,8 +96,9 @@ function fileOf(command: string, args: readonly string[]): string {
 }
 
 async function rootOf(given: Given<typeof directoryOptions>): Promise<string> {
-  // Pass `JANGADA_CONFIG` on as if it were `--config`, which makes an unreadable settings file an error.
-  // Otherwise the file would be ignored, and a restore or recovery would act on the default data directory.
+  // Fail if the settings file named by `JANGADA_CONFIG` is unreadable, by treating that variable like
+  // `--config`. Other commands ignore such a file and use the default data directory. A restore or recovery
+  // must not do that, because it could change the wrong directory.
   const config = given.config ?? process.env["JANGADA_CONFIG"];
   return resolve((await namedDirectory(given["data-dir"], config)) ?? DEFAULT_DIRECTORY);
 }

@@ -17,8 +17,9 @@ function contentsLine({ topics, sessions, eventId }: Contents): string {
 }
 
 /**
- * Returns advice on keeping retention from deleting the messages of a restored backup that is `ageMs` old.
- * The suggested `--retention-age` covers the backup's age plus the default retention age.
+ * Returns the retention warning to print after restoring a backup that is `ageMs` old. A node deletes
+ * messages by age, so it may soon delete the restored ones. To keep them, the text suggests a
+ * `--retention-age` of the backup's age plus the default retention age.
  */
 export function retentionAdvice(ageMs: number): string {
   const hours = Math.max(0, Math.floor(ageMs / HOUR_MS));

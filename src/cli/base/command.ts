@@ -12,10 +12,7 @@ export interface CliCommand {
   readonly usage: string;
   /** A one-sentence description for the help, in lower case and without a full stop. */
   readonly summary: string;
-  /**
-   * The flags that this CLI command accepts. Shell completion offers them, and also reads the next two
-   * fields: the command's subcommands (`verbs`) or the names of its positional arguments (`takes`).
-   */
+  /** The flags that this CLI command accepts. Shell completion suggests them to the user. */
   readonly options?: Options;
   readonly verbs?: Verbs;
   readonly takes?: readonly string[];
@@ -46,9 +43,9 @@ export interface Option<Value> {
   /** Whether each use of the flag appends to a list. Otherwise the last use wins, with a warning. */
   readonly isRepeatable?: true;
   /**
-   * Whether giving this flag twice with different values is an error. Normally the last value wins. That is
-   * unsafe for a flag that restricts what the command may change, because the first restriction would be
-   * lost.
+   * Whether giving this flag twice with different values is an error, instead of the last value winning. Set
+   * it for flags that act as a safety check. For example, `--if-version A --if-version B` must not silently
+   * drop the first condition.
    */
   readonly isGuard?: boolean;
 }

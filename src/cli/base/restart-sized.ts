@@ -21,12 +21,12 @@ type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) =>
 const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|proc\/self)\/fd\//;
 
 /**
- * Re-executes this process with Node.js options that suit the machine's memory and CPUs. Returns only if
- * those options are already set, or if re-executing is impossible or would lose something, such as an
- * inherited file.
+ * Replaces this process with a new run of the same command, using Node.js options that suit the machine's
+ * memory and CPUs. Does nothing if those options are already set, or if the process cannot be replaced
+ * safely, for example because that would close an inherited file.
  *
- * Call this before using a standard stream: using one changes its mode, and the new process would inherit
- * that change.
+ * Call this before using stdin, stdout or stderr. Node changes a stream's file descriptor mode on first use,
+ * and the new process would inherit the changed mode.
  */
 export function restartSized(): void {
   const { execve } = process as { execve?: Execve };

@@ -41,15 +41,16 @@ interface VerbCommand<Table extends Options, Target> extends Pick<CliCommand, "n
   readonly advice?: FlagHints;
   /**
    * Validates a subcommand's arguments and flags, and throws `ConfigError` if they are invalid. It runs
-   * before `target()`, so that a usage error is reported before any password prompt.
+   * before the CLI looks up credentials, so that the user sees a usage error before any password prompt.
    */
   check?(verb: string, args: readonly string[], given: NoInfer<Given<Table>>): void;
   target(given: NoInfer<Given<Table>>): Target | Promise<Target>;
 }
 
 /**
- * The flags that every subcommand accepts by default. They select the node, the credentials and the output
- * format. To limit such a flag to certain subcommands, list it in the `flags` of those subcommands.
+ * The flags that CLI subcommands accept without having to declare them. They select the node, the credentials
+ * and the output format. Exception: if some subcommands of a command do declare one of these flags, its other
+ * subcommands reject that flag.
  */
 const SHARED: readonly string[] = ["url", "user", "data-dir", "config", "ca", "cert", "cert-key", "json"];
 

@@ -258,8 +258,8 @@ async function namesAt(
     {},
     asked,
   );
-  // Offer no completions if the names do not fit in one page. The shell inserts the common prefix of the
-  // names that it gets, and that prefix may be wrong for a name on a later page.
+  // Offer no completions if the node has returned only the first page of names. A partial list would mislead
+  // the shell: given `aa1` and `aa2`, it inserts `aa`, although the user may want `ab` from the next page.
   if (page.next) return [];
   const names = rowsIn<Record<string, unknown>>(page, rows, {}).map((row) => String(row[field]));
   return adjust?.(names) ?? names;

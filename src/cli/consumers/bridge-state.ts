@@ -60,8 +60,8 @@ export async function noteLink(bridge: Bridge, isJson: boolean): Promise<void> {
     );
   else {
     if (!isJson) await print(`connected over MQTT ${protocol}\n`);
-    // Show an error that occurred after connecting, such as a rejected subscription, which leaves the
-    // connection open.
+    // Print the bridge's last error if it happened during the current connection. A bridge can be connected
+    // and still have a problem, for example if the remote broker has rejected its subscription.
     if (at >= Number(since)) noteWarning(message);
   }
 }

@@ -100,8 +100,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
   );
   if (config === "help") return;
   yield* warnings;
-  // Send no password or token while probing whether a node is running, because another program may be
-  // listening on its port.
+  // Do not use the user's password or token to probe whether a node is running, because another program may
+  // be listening on its port. Use only the secret that the node writes to its data directory, if any.
   actAs({ by: "directory", directory: config.dataDir });
   const own = await ownNode(config);
   // If the node is already running, its ports are rightly in use. Set them to 0, which the port check skips.
@@ -113,8 +113,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     const running = own && localUrl(config.host, config.httpsPort);
     yield* examineFiles(config, caFile(given), running ? endpointOf(running).host : undefined);
   }
-  // Copy the flags without the TLS ones, for requests over plain HTTP, where a TLS flag is an error.
-  // `jangada doctor` accepts those flags anyway, because it also checks the certificate files.
+  // `plain` is the user's flags without the TLS ones. Use it to connect to `http://` URLs, for which
+  // `selectNode` rejects TLS flags. The user may have given those only for the certificate checks.
   const { ca, cert, "cert-key": key, ...plain } = given;
   if (checksData) yield* examineDirectory(config.dataDir, (url) => selectNode({ ...plain, url }));
   if (own !== null) yield* await examineNode(await selectNode({ ...plain, url: own.href }), config.host);

@@ -113,9 +113,9 @@ function listenTrouble(host: string, port: number): Promise<string | null> {
 }
 
 /**
- * The fraction of `--max-connections` that must fit within the open file limit, or `jangada doctor` warns. A
- * node needs a few descriptors for its own files. Requiring 100% would therefore cause a warning even if the
- * two limits were equal.
+ * `jangada doctor` warns if the open file limit leaves room for less than this fraction of
+ * `--max-connections`. It is below 1 because the node's own files take a few descriptors, and that small
+ * shortfall does not deserve a warning.
  */
 const NEARLY_ALL = 0.9;
 
@@ -145,8 +145,9 @@ const capacity: Examination = async ({ dataDir, retentionBytes, sessionBacklogBy
   const directory = await existing(resolve(dataDir));
   const free = (await diskSpace(directory))?.freeBytes;
   if (free === undefined) return [warning(`the file system of ${directory} does not report its free space`)];
-  // Estimate the disk space that a node needs. It stores the message history, older messages that persistent
-  // sessions have yet to receive, and the Raft log, which grows while a member is catching up.
+  // Estimate the disk space that a node needs: the message history, the backlog of persistent sessions, and
+  // the Raft log. Allow the log 8 times the size that triggers a snapshot, because it grows while a member is
+  // catching up.
   const wanted = retentionBytes + sessionBacklogBytes + 8 * snapshotLogBytes;
   const text = `${approximateBytes(free)} free at ${directory}`;
   return [

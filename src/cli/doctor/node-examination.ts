@@ -32,9 +32,9 @@ export async function examineNode(
     const facts = await nodeFacts(base);
     const metrics = await metricsOf(base);
     const version = facts.version === undefined ? "" : `, version ${facts.version}`;
-    // Detect an edge node, which serves clients without taking part in Raft, from a metric that only edges
-    // have. An edge has no disk to check. Its name must come from `facts`, because `group` describes the Raft
-    // member that the edge is connected to.
+    // Find out whether this is an edge node, which serves clients without taking part in Raft. Only edge
+    // nodes export this metric. They have no disk to check. Their cluster status (`group`) comes from a Raft
+    // member and has that member's id, so their own id is read from `facts`.
     const isEdge = metrics.sums.has("jangada_edge_has_member");
     const name = isEdge ? facts.nodeId : group.nodeId;
     return [

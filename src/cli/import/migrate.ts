@@ -197,9 +197,8 @@ async function applyToNode(
   // messages to remote brokers that have already received them from mosquitto.
   if (retained !== undefined) await applyRetained(run, plan, retained.messages);
   const isWaiting = await applyBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
-  // Import users and permissions last, because creating the first user turns on authentication. After that,
-  // the node rejects this command's requests, unless the command can read the administrator secret in the
-  // node's data directory.
+  // Import users and permissions last, because creating the first user makes the node require credentials.
+  // The import may be running without any, so its later requests could be rejected.
   await applyAccess(run, plan.auth);
   if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
     await say("nothing to change");

@@ -82,8 +82,8 @@ const LATER: Flags = ["delay", "at", "every", "cron"];
 const LINES: Flags = ["ndjson", "records"];
 
 /**
- * The flags of `jangada pub` that cannot be combined. In each pair of lists, every flag in the first
- * conflicts with every flag in the second, except itself.
+ * The flags of `jangada pub` that cannot be combined. Each row has two lists, and a flag from the first must
+ * not be used with a different flag from the second. For example, `--patch` excludes `--qos`.
  */
 const EXCLUDES: readonly (readonly [Flags, Flags])[] = [
   [CONDITIONS, [...CONDITIONS, ...LATER, ...LINES]],
@@ -144,8 +144,9 @@ export function isDelayed(given: PubOptions): boolean {
  * Returns the idempotency key given to `jangada pub` with `--idempotency-key` or `--key`. Throws
  * `ConfigError` if the flags conflict.
  *
- * For a delayed message, `--key` is the message's name and not an idempotency key. Publishing under the same
- * name again must restart the delay, so it must not be ignored as a duplicate.
+ * For a delayed message, only `--idempotency-key` counts. `--key` then names the message, so that a second
+ * publish can replace it and restart the delay. If that name were also the idempotency key, the node would
+ * treat the second publish as a duplicate.
  */
 export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): string | undefined {
   const { key, "idempotency-key": idempotencyKey } = given;

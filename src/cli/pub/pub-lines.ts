@@ -23,8 +23,8 @@ export interface LineKind {
   /** The maximum number of lines per request. */
   readonly linesMax: number;
   /**
-   * Publishes batches of input lines, and yields a result for each request sent or line skipped. `nextKey`
-   * returns the Idempotency-Key for the next request, which is based on the number of its first line.
+   * Publishes batches of input lines, and yields a result for each HTTP request sent or line skipped.
+   * `nextKey` returns the Idempotency-Key for the next request, such as `abc-101` if it starts at line 101.
    */
   readonly publish: (
     publisher: TopicPublisher,
@@ -98,7 +98,10 @@ export interface LinesRequest {
    * request that starts at input line 101 has the key `abc-101`.
    */
   readonly key: string;
-  /** Whether the user supplied the idempotency key, so that an earlier run may already have used it. */
+  /**
+   * Whether the user chose the idempotency key instead of letting `jangada pub` generate one. If so, this may
+   * be a rerun of a command that has already published some of the lines.
+   */
   readonly isAgain: boolean;
   /** Whether to print each complete response as JSON. */
   readonly json?: boolean;
@@ -106,13 +109,13 @@ export interface LinesRequest {
 }
 
 /**
- * Publishes each line of a file or standard input as a message. Throws `ClientFailure` on an error, or at the
- * end if any lines had to be skipped.
+ * Publishes each line of a file or standard input as a message, several per HTTP request. Throws
+ * `ClientFailure` on an error, or at the end if any lines had to be skipped.
  *
- * The node deduplicates whole requests, so a rerun with the same idempotency key must group the lines into
- * the same requests. A pause in the input therefore ends a request early only for a pipe, and only if the
- * user gave no key. With `--records`, it does so even with a key, because a rerun then tries request sizes
- * until one matches (see pub-records.ts).
+ * When a pipe goes idle, the lines read so far are normally sent at once. `--ndjson` does not do that if the
+ * user chose the idempotency key (`isAgain`). The node deduplicates only identical requests, so a rerun must
+ * group the lines in the same way, whatever the timing. `--records` needs no such rule, because it finds the
+ * earlier grouping by trial (see pub-records.ts).
  */
 export async function publishLines(
   publisher: TopicPublisher,
@@ -144,9 +147,9 @@ export async function publishLines(
   let wasRetained = false;
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of askedSkip === undefined ? unlessIndentedJson(batches, kind) : batches) {
-      // Remember how many input lines are being sent. If a single line is rejected, the error message tells
-      // the user how to skip it. With `--records`, count one line, because a rejected batch is split until
-      // the invalid line is found.
+      // Record how many input lines could be to blame if this batch is rejected. If it is just one, the error
+      // message tells the user how to skip that line. With `--records` it is always one, because that mode
+      // splits a rejected batch until it has isolated the invalid line.
       underWay = kind === RECORDS ? 1 : batch.lines;
       yield batch;
       underWay = 0;

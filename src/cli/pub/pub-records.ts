@@ -3,9 +3,10 @@
  * power of two. A rejected request is retried with half as many lines, which eventually isolates an invalid
  * line. A single line is sent as an ordinary publish, which older nodes also accept.
  *
- * Halving also lets the user rerun the command without creating duplicates. A request's Idempotency-Key
- * contains the number of its first line, and the node rejects a known key with a different body. The rerun
- * thus halves each request until it equals the earlier one, which the node then deduplicates.
+ * Halving also prevents duplicates when the user reruns the command with the same idempotency key. Suppose
+ * that the first run sent lines 1-4 with the key `abc-1`, and the rerun sends lines 1-8 with that key. The
+ * node rejects this, because the body differs. The rerun then sends lines 1-4, which the node recognizes as
+ * already published.
  */
 import { shaped } from "../../../clients/js/src/shape.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -47,9 +48,11 @@ export class RecordRequests {
   readonly #nextKey: () => string;
   readonly #waiting: Line[] = [];
   /**
-   * The number of upcoming publish requests that should try a single message first, instead of the largest
-   * batch. This avoids sending batches that would be rejected. That is expected if the node does not support
-   * batches, or if an earlier run with the same idempotency key sent these messages one by one.
+   * How many of the next publish requests start with one message instead of a full batch. It is set when the
+   * node is likely to reject batches, to save those failed attempts. There are two cases:
+   * - The node does not support batches. The value is then `Infinity`.
+   * - An earlier run sent these messages one by one. Each idempotency key is then valid only for that same
+   *   single message.
    */
   #singles = 0;
 
@@ -71,9 +74,9 @@ export class RecordRequests {
         while (this.#waiting[0] !== undefined) yield await this.#step(this.#waiting[0]);
       } catch (failure) {
         if (!(failure instanceof ClientFailure && failure.code === CONFLICT) || this.#isFull()) throw failure;
-        // The node has seen this idempotency key with a different body. An earlier run may have sent more
-        // lines in that request than this run has read so far. Read more input and retry, before reporting
-        // the conflict.
+        // An earlier run used this idempotency key for a different request body. It may simply have sent more
+        // lines at once, say 8 where this run has read only 4 so far. So read more input and try again. The
+        // error is thrown later if that does not help.
         conflict = failure;
       }
     }
@@ -98,9 +101,9 @@ export class RecordRequests {
   }
 
   /**
-   * Publishes as many of the waiting input lines as possible in one request, trying different batch sizes
-   * until the node accepts one. `first` is the request to send if the batch size is 1. Returns one result per
-   * published line.
+   * Publishes the next unsent input lines in one HTTP request, trying different numbers of lines until the
+   * node accepts the request. `first` is the prepared request for sending only the first line. Returns one
+   * result per published line.
    */
   async #postMost(first: Post): Promise<readonly object[]> {
     const unfit = this.#waiting.findIndex(({ post }) => !("body" in post));
@@ -112,9 +115,9 @@ export class RecordRequests {
       try {
         if (size > 1) return await this.#postMany(size);
         const response = await this.#publisher.post(first, this.#nextKey());
-        // The node accepted this idempotency key for a single message but not for a batch, so an earlier run
-        // must have sent that message alone. It probably did the same with the other waiting messages, so try
-        // those singly first.
+        // Detect a rerun of a command that sent its messages one by one. The node accepts a used idempotency
+        // key only with the original body, and it has just rejected a batch but accepted one message. The
+        // remaining messages were probably sent alone too, so try that first for them.
         if (refusal?.code === CONFLICT) this.#singles = this.#waiting.length;
         return [response];
       } catch (failure) {

@@ -16,9 +16,9 @@ import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 import type { Post, Unpublishable } from "./records.js";
 
 /**
- * The result of one step of `jangada pub` through its input: either a completed request, or a line that had
- * to be skipped. `lines` is the number of input lines that the request published. `wasRetained` is true if
- * any of them describes a message that originally had the retain flag.
+ * A progress report from `jangada pub` while it publishes input lines. It describes either a successful HTTP
+ * request with `lines` messages, or a skipped line that HTTP cannot carry (`Unpublishable`). `wasRetained` is
+ * true if the input is an export, and marks any of those messages as retained.
  */
 export type PublishStep =
   | { readonly lines: number; readonly responses: readonly object[]; readonly wasRetained?: boolean }
@@ -91,8 +91,8 @@ export class PublishRetries {
   #hasResponded = false;
 
   /**
-   * Creates the retry policy of `jangada pub`. `onAway` is called when a node that has accepted earlier
-   * requests fails twice in a row, so that the caller can tell the user about the wait.
+   * Creates the retry policy of `jangada pub`. `onAway` lets the caller tell the user that the node seems to
+   * be down. It is called when a request has failed twice, although earlier requests succeeded.
    */
   constructor(clock: Pick<Clock, "monotonicMs">, onAway: (failure: Error) => void) {
     this.#clock = clock;

@@ -69,8 +69,10 @@ const HEADER_BYTES_MAX = limits.headerBytesMax - 3 * limits.topicBytesMax - 1_02
 export const NDJSON = /^application\/x-ndjson\b/i;
 
 /**
- * Adds a record's `timestamp` as a user property, so that time series place the republished message at its
- * original time. Returns the line unchanged if it already has that property or cannot take another.
+ * Preserves the original time of an exported message (`line`, in JSON) that is about to be republished. It
+ * copies `timestamp` to the user property `jangada-time`, which time series queries use instead of the
+ * publish time. Returns `line` unchanged if it already has that property, or the maximum number of user
+ * properties.
  */
 export function withOwnTime(line: Uint8Array): Uint8Array {
   if (!isUtf8Text(line)) return line;

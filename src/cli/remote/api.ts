@@ -51,8 +51,9 @@ interface CallOptions {
   readonly query?: Query;
   readonly body?: object;
   /**
-   * How long to wait for the node's HTTP response, instead of the default timeout. Setting this also turns
-   * off retries, even for a response with `Retry-After`.
+   * How long to wait for the node's HTTP response, instead of the default timeout. If this is set, the
+   * request is sent only once, even if the response has `Retry-After`. Retries therefore cannot prolong the
+   * wait.
    */
   readonly responseMsMax?: number | undefined;
 }

@@ -16,8 +16,8 @@ export type CliCredentials =
   /** Adds no credentials, because the request's URL is already signed (see `jangada ticket`). */
   | { readonly by: "ticket" }
   /**
-   * Authenticates with the node's local secret from this data directory, or connects anonymously if there is
-   * none.
+   * Authenticates with the administrator secret that a running node writes to its data directory,
+   * `directory`. Connects anonymously if there is no such secret.
    */
   | { readonly by: "directory"; readonly directory: string };
 

@@ -34,8 +34,9 @@ export async function namedDirectory(flag?: string, configFlag?: string): Promis
   try {
     return layerOfFile(readUpTo(path, SETTINGS_FILE_BYTES_MAX), path).values.dataDir ?? DEFAULT_DIRECTORY;
   } catch (error) {
-    // Ignore an unusable settings file if it was named by `JANGADA_CONFIG` and not by `--config`. The
-    // variable may be set system-wide although only some accounts can read the file.
+    // Ignore an unreadable or invalid settings file, unless the user named it with `--config`.
+    // `JANGADA_CONFIG` may be set system-wide, and must not break the CLI for accounts that cannot read the
+    // file.
     if (configFlag === undefined) return undefined;
     throw new ConfigError(`flag --config: ${asError(error).message}`);
   }
@@ -62,12 +63,12 @@ export function localNodes(directory: string): readonly LocalSecret[] {
 }
 
 /**
- * Finds a running node among the addresses that nodes have recorded in the data directory `directory`. The
- * caller's default HTTP address, `usualAddress`, is preferred. Returns `undefined` if the caller should
- * simply keep that default, because no other address is recorded or no node is listening.
+ * Finds a running node on this machine, from the addresses that nodes write to the data directory
+ * `directory`. Each address is probed, because a killed node leaves its entry behind. Other machines'
+ * addresses are ignored, so that a forged entry cannot make the CLI send credentials there.
  *
- * Each port is probed, because a killed node leaves its address behind. Addresses of other machines are
- * ignored, so that a forged entry cannot make the CLI send credentials there.
+ * `usualAddress` is the caller's fallback HTTP address, and is tried first. Returns `undefined` if no node is
+ * listening, or if the directory lists nothing but that fallback.
  */
 export async function runningNode(directory: string, usualAddress: string): Promise<LocalSecret | undefined> {
   const nodes = localNodes(directory);

@@ -21,16 +21,18 @@ import { StartFailures, whyNotStarted } from "./start-failures.js";
 const SAME_SIGNAL_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /**
- * How long `jangada sub` waits before giving up on an `--exec` command that cannot be started, once a request
- * for more jobs has returned none. Another request may still be about to deliver a job for which the command
- * does start.
+ * How long `jangada sub` waits before it concludes that its `--exec` command is broken, and exits. The wait
+ * begins when the command has failed to start and the queue has no other job to try it on. A parallel request
+ * may have just fetched such a job, and this gives that job time to arrive.
  */
 const OTHER_PULLS_MS = 1_000;
 
 /**
- * A job for which the `--exec` command could not be started. It stays unacknowledged until other jobs show
- * whether the command is broken or only this job fails. `jobs` is the iterator that delivered the job.
- * Keeping it open keeps the job's lease alive, so that the job is not redelivered meanwhile.
+ * A queue job for which the `--exec` command of `jangada sub` could not be started. It is left unacknowledged
+ * while the command is tried on other jobs, to learn whether the job or the command is at fault.
+ *
+ * `jobs` is the iterator that fetched the job. It renews the job's lease, so it must stay open to prevent a
+ * redelivery.
  */
 interface DeferredJob {
   readonly job: HeldJob;
@@ -130,9 +132,9 @@ export class Worker {
   }
 
   /**
-   * Called when a request for jobs returns none. If the `--exec` command could not be started for earlier
-   * jobs, this worker was waiting to try it on another job. Since there is none, the worker concludes that
-   * the command is broken, and stops after a short delay.
+   * Called when the queue has no job for this worker. If the `--exec` command has failed to start for earlier
+   * jobs, there is now no other job on which it could prove to work. The worker then treats the command as
+   * broken, and stops after a short delay.
    */
   readonly #onEmpty = (): void => {
     if (!this.#notStarted.hasDeferredJobs) return;
@@ -177,9 +179,11 @@ export class Worker {
       note(`${describeJob(job)}: its lease was lost, so its command was ended`);
       return true;
     }
-    // If this worker's shutdown interrupted the `--exec` command, return the job to the queue without
-    // counting a failure. The worker itself terminates commands only on its second stop signal. But a service
-    // manager may have sent the first signal to the command too.
+    // If a shutdown interrupted the `--exec` command, return the job to the queue without counting a failure.
+    // There are two cases:
+    // - This worker got a second stop signal, on which it terminates its commands.
+    // - It got one stop signal, and the command seems to have died of a signal too. A service manager may
+    //   signal all processes at once.
     if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending)))
       return acknowledgeJob(job, RELEASE);
     const reason = reasonOf(ending);
@@ -188,7 +192,10 @@ export class Worker {
     return acknowledgeJob(job, { outcome: "retry", reason });
   }
 
-  /** Returns the reply sender for a job, or `null` if the job has no response topic or `--respond` is off. */
+  /**
+   * Returns the object that publishes the `--exec` command's output to a job's MQTT response topic. Returns
+   * `null` if the job has no response topic or `--respond` is off.
+   */
   #repliesTo({ record }: HeldJob): JobReplies | null {
     return record.responseTopic === undefined ? null : this.#replies;
   }

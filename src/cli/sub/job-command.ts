@@ -11,14 +11,14 @@ import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-
 
 const SIGNALS = "TERM INT HUP";
 /**
- * The shell script through which `jangada sub` runs its `--exec` command, which is passed as `$1`.
+ * The shell script through which `jangada sub` runs the user's `--exec` command, which is passed as `$1`.
  *
+ * - `read` waits for a go-ahead line from `jangada sub`. This gives `jangada sub` time to register the
+ *   command with a watchdog process, which kills the command if `jangada sub` dies.
+ * - `cat` passes the input on through a real pipe. Node gives a child a socket, which the command could not
+ *   open as /dev/stdin.
  * - `trap` makes this script and `cat` ignore stop signals, which a service manager sends to every process.
- *   They must survive to give the command all of its input and to wait for it.
- * - `read` delays the command until `jangada sub` sends an empty line. By then, the command is known to the
- *   watchdog process, which kills it if `jangada sub` dies.
- * - `cat` turns standard input into a real pipe. Node gives a child a socket, which cannot be opened as
- *   /dev/stdin.
+ *   Otherwise the command's input could be cut short, and nothing would wait for its exit.
  */
 const WRAPPER = `trap '' ${SIGNALS}; read -r _ || exit; command -p cat | { trap - ${SIGNALS}; exec ${SHELL} -c "$1"; }`;
 /**
@@ -43,10 +43,12 @@ const SIGNALLED = 128;
 const SIGNAL_LAG_MS = 250;
 
 /**
- * Prefixes the shell command `command` with a trap, so that on a stop signal the shell waits for the program
- * that it is running. If that program succeeds, the shell carries on, and otherwise it exits with 143. If
- * `command` has a pipeline or `$(...)`, the shell always exits with 143, because it cannot tell whether the
- * signal killed a program inside.
+ * Prefixes the shell command `command` with a trap for stop signals such as SIGTERM. Instead of dying at
+ * once, the shell then waits for the program that it is running. It continues if that program succeeds, and
+ * otherwise exits with 143, the usual status for SIGTERM.
+ *
+ * If `command` has a pipeline or `$(...)`, a stop signal always leads to 143. Success cannot be trusted
+ * there: `a | b` can exit with 0 even if the signal killed `a`.
  */
 function withSignalTrap(command: string): string {
   return `trap '${HIDES_A_STATUS.test(command) ? "" : "[ $? = 0 ] || "}exit 143' ${SIGNALS}; ${command}`;

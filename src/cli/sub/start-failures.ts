@@ -17,14 +17,14 @@ const CAUSES: ReadonlyMap<number, string> = new Map([
   [127, "it, or a program that it calls, was not found (exit status 127)"],
 ]);
 /**
- * How many jobs in a row are failed when an `--exec` command that used to work cannot be started for them. A
- * few such failures are probably caused by the jobs. More suggest that the command has been removed, so
- * further jobs are left unacknowledged instead.
+ * If a previously working `--exec` command fails to start, `jangada sub` assumes that the job is at fault,
+ * and reports the job as failed. It does so for at most this many jobs in a row. After that, the command
+ * itself is probably broken, so further jobs are left unacknowledged.
  */
 const BLAMED_MAX = 3;
 /**
- * The worker gives up once it has set aside this many jobs for which its `--exec` command could not be
- * started.
+ * `jangada sub` concludes that its `--exec` command is broken, and exits, once it holds this many
+ * unacknowledged jobs for which the command could not be started.
  */
 const DEFERRED_MAX = 100;
 
@@ -36,8 +36,9 @@ export function whyNotStarted(ending: Ending): string | undefined {
 
 export class StartFailures<Job> {
   /**
-   * The ids of the jobs that were failed because the `--exec` command could not be started for them, since it
-   * last started successfully. It is `undefined` if the command has never started.
+   * The ids of the jobs reported as failed because the `--exec` command did not start. The set is emptied
+   * whenever the command does start, so a growing set suggests that the command is broken, not the jobs. It
+   * is `undefined` until the command has started once.
    */
   #blamed: Set<string> | undefined;
   readonly #deferred: Job[] = [];
@@ -51,9 +52,10 @@ export class StartFailures<Job> {
   }
 
   /**
-   * Returns whether to fail the job `id`, for which the `--exec` command could not be started. That is so for
-   * the first few such jobs after the command has worked. Otherwise the command itself may be broken, and the
-   * caller must set the job aside with `keep()`.
+   * Decides whether the job `id` is at fault when the `--exec` command fails to start for it. Returns true if
+   * the command has worked before, and this is one of the first few jobs to fail since. The caller then
+   * reports the job as failed. Otherwise the command may be broken, and the caller passes the job to `keep()`
+   * to decide later.
    */
   blames(id: string): boolean {
     if (this.#blamed !== undefined && this.#blamed.size < BLAMED_MAX) this.#blamed.add(id);
@@ -65,8 +67,9 @@ export class StartFailures<Job> {
   }
 
   /**
-   * Records that the `--exec` command has started successfully. Returns the earlier jobs for which it could
-   * not be started. Since the command works, those jobs were at fault.
+   * Records that the `--exec` command has started successfully. Returns the jobs that were left
+   * unacknowledged because it did not start for them. The command evidently works, so the caller can now
+   * report those jobs as failed.
    */
   hasRun(): readonly Job[] {
     this.#blamed = new Set();

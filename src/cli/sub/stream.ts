@@ -164,8 +164,8 @@ export function noteGap(gap: Gap): void {
 
 /**
  * Returns the text that tells the user why a subscription has missed messages. Usually, retention has deleted
- * them. But if the stream resumes (`resumedAt`) before the last message received (`after`), the cluster must
- * have gone back to an older state, as after restoring a backup.
+ * them. But if the stream has jumped backwards, say from message 100 (`after`) to 80 (`resumedAt`), the
+ * cluster has been reset to an older state, such as a backup.
  */
 function gapCause({ after, resumedAt, nothingLeft }: Gap): string {
   if (nothingLeft) return NO_LONGER_KEPT;

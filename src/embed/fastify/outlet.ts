@@ -10,7 +10,10 @@ import type { JangadaError } from "jangada";
 import { NodeOutlet } from "../streams/node-outlet.js";
 import { type Head, STREAM_HEADERS } from "../streams/outlet.js";
 
-/** How long an HTTP/1 connection may take to flush its remaining bytes when the app closes. */
+/**
+ * When the Fastify app shuts down, how long an SSE stream's HTTP/1 connection gets to send its remaining
+ * bytes before it is destroyed.
+ */
 const HANG_UP_MS = 1_000;
 /**
  * How long an HTTP/2 connection may stay open when the app closes. It is longer than for HTTP/1, because the

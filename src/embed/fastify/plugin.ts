@@ -89,8 +89,9 @@ async function start(app: FastifyInstance, options: BrokerOptions): Promise<Brok
 }
 
 /**
- * Creates a client for a remote broker. Invalid credentials or an invalid URL fail the app's startup. An
- * unreachable broker does not, because it may start after the app.
+ * Connects a Fastify app to a remote broker, and returns the client. Throws if the URL or the credentials are
+ * invalid. If the broker is unreachable, only logs a warning, because the broker may start later than the
+ * app.
  */
 async function connect(
   app: FastifyInstance,
@@ -123,7 +124,10 @@ export const jangada: FastifyPluginAsync<JangadaOptions> = Object.assign(registe
 // biome-ignore lint/style/noDefaultExport: Fastify's plugins are default exports, and `register(import(...))` needs one.
 export default jangada;
 
-/** The minimal shape of a Fastify request, which is compatible with any server type and type provider. */
+/**
+ * The part of a Fastify request that `streamTopics` needs. Requiring only this lets it accept the request
+ * type of any app, whichever HTTP version or type provider the app uses.
+ */
 type AnyRequest = { readonly server: Pick<FastifyInstance, "jangada"> };
 type AnyReply = Pick<FastifyReply, "sent">;
 

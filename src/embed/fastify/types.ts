@@ -22,8 +22,9 @@ type PluginCredentials = Pick<ClientOptions, "token" | "user" | "password">;
 type Without<Options> = { readonly [Name in keyof Options]?: undefined };
 
 /**
- * The `startBroker` options without `logLevel`. The plugin declares that option separately, because Fastify's
- * `register` has its own `logLevel` option, which does not accept `undefined`.
+ * The `startBroker` options that the Fastify plugin accepts unchanged, which is all except `logLevel`.
+ * Fastify's `register` has an option of that name too, and forbids `undefined` for it. `StartOptions`
+ * therefore declares `logLevel` with a type that suits both.
  */
 type OwnOptions = Omit<BrokerOptions, "logLevel">;
 

@@ -24,8 +24,8 @@ const HEARTBEAT_MS = 15_000;
 
 export abstract class EventStreamOutlet {
   /**
-   * Whether `end()` has been called on this SSE response. A subclass can check it when sending the headers,
-   * to detect a stream that is ending without any events.
+   * Whether `end()` has been called on this SSE response. If it is already true when the headers are sent,
+   * the response will contain no events. `WebOutlet` then adds a `Connection: close` header.
    */
   protected isEnding = false;
   readonly #over = new AbortController();

@@ -15,9 +15,9 @@ import type { StreamOptions } from "./types.js";
  */
 export const ENDED = "end";
 /**
- * A suffix for the event id from which a subscription starts. It tells the broker that the subscriber still
- * needs the retained messages. The next suffix, `~open`, says that the subscriber has not yet received the
- * message that ends its stream.
+ * Suffixes that can be appended to an SSE event id, to record what the subscriber has yet to receive. A
+ * subscription that starts from `ID~retained` still needs the retained messages. One that starts from
+ * `ID~open` still needs the publisher's end-of-stream message.
  */
 const RETAINED_TO_COME = "~retained";
 const END_TO_COME = "~open";
@@ -30,8 +30,8 @@ export interface RelayParts {
   readonly filters: readonly string[];
   readonly options: StreamOptions;
   /**
-   * The id of the broker's newest message, read just before the app selected the topics for this SSE request.
-   * By default, the client receives the messages after it.
+   * The id of the broker's newest message at the start of this SSE request. By default, the client receives
+   * the messages after it.
    */
   readonly newest: string;
   readonly onAway: (reason: string) => void;
@@ -70,8 +70,10 @@ function positionOf(cursor: string): number {
 async function startOf({ client, outlet, filters, options, newest }: RelayParts): Promise<string> {
   const { from, last, since } = options;
   const wantsHistory = (last ?? since) !== undefined && filters.length > 0;
-  // Choose the first message of the SSE stream. The options have the same precedence as in the broker's own
-  // SSE API: first an event id in `from`, then `last` and `since`, and then `from: "earliest"`.
+  // Choose where the SSE stream starts, with the same precedence as the broker's own SSE API:
+  // 1. After the event id in `from`.
+  // 2. At the recent history requested with `last` (a message count) or `since` (a time).
+  // 3. At the oldest message, if `from` is "earliest".
   if (from !== undefined && !(wantsHistory && from === "earliest")) return from;
   if (!wantsHistory) return newest;
   const historyStart = await client.position(filters, { last, since, signal: outlet.signal });
@@ -90,13 +92,14 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
     if (topic !== SECRET_TOPIC)
       parts.note("warn", { err, topic }, "a stream leaves out a message that does not fit its schema");
   };
-  // Validate the event id at which the stream starts, because the app may have copied it from an untrusted
-  // request into its `from` option.
+  // Reject a malformed starting event id. It may be untrusted input, for example if the app passes a query
+  // parameter as the stream's `from` option.
   if (!/^[\w~-]+$/.test(start))
     throw new JangadaError("invalid_cursor", "from is neither earliest nor an event id", { status: 400 });
   let id = ids.idOf(start);
-  // Tell the browser the event id to resume from, even before any message arrives. The id goes in an empty
-  // `position` event, because Firefox and WebKit ignore an id without an event.
+  // Send the browser an event id at once, so that it can resume from here if it disconnects before the first
+  // message. Firefox and WebKit ignore an id that is not part of an event, so it goes in an empty event named
+  // `position`.
   let unsent = opening + eventText("position", "", id);
   const write = (text: string): void => {
     outlet.write(unsent + text);
@@ -120,9 +123,9 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
     write(await textOf(parts, message, id));
     await outlet.waitForDrain();
   }
-  // Throw if the messages ended only because the app closed its broker client. The next line would otherwise
-  // wrongly tell the browser that the stream is finished. Subscribing with an aborted signal is the test: it
-  // throws on a closed client, and otherwise does nothing.
+  // Check that the broker client is still open: this already-aborted subscription throws if the client is
+  // closed, and otherwise does nothing. Closing the client also ends the loop above. In that case, the
+  // browser must not be told that the stream is finished.
   await client.subscribe(filters, { signal: AbortSignal.abort() });
   write(until ? eventText("end", "{}", ids.idOf(ENDED)) : eventText("deleted", "{}", id));
 }
@@ -150,9 +153,9 @@ async function textOf({ options, note }: RelayParts, message: TopicMessage, id: 
 }
 
 /**
- * Converts an absolute time in an SSE stream's `since` option to Unix milliseconds, so that older messages
- * can be filtered out. Returns `NaN`, which filters out nothing, for a relative time such as `10m`. A
- * relative time is used only to choose the first message.
+ * Converts an SSE stream's `since` option to Unix milliseconds. The caller skips messages published before
+ * that time. A relative value such as `10m` only sets where the stream starts, so it gives `NaN`, with which
+ * no message is skipped.
  */
 function fixedTimeOf(since: StreamOptions["since"]): number {
   return typeof since === "string" && /^\d{4}-/.test(since) ? Date.parse(since) : Number(since);

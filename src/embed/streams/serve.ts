@@ -60,9 +60,9 @@ export async function serveStream(
     else if (!isJangadaError(failure, "client_closed")) onAway(failure.message);
     outlet.end();
   };
-  // Call `choose`, the app's callback that selects the topics to stream. It throws `invalid_topic` if it
-  // builds a topic name from bad user input. Turn that into an HTTP error response, so that a bad request
-  // cannot crash a server that has no error handler.
+  // Wrap `choose`, the app's callback that selects the topics to stream, so that an `invalid_topic` error
+  // becomes an HTTP error response. The app may build topic names from user input. If the error were
+  // rethrown, one bad request could crash a server that has no error handler.
   const chosen = (): Promise<unknown> =>
     Promise.resolve()
       .then(choose)

@@ -9,7 +9,10 @@ import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { BrokerError } from "../broker.js";
 import { BROKER_TIMEOUT_MS, isJangadaError } from "./failures.js";
 
-/** The topic whose retained message stores the signing secret for apps that do not configure their own. */
+/**
+ * The topic whose retained message holds the secret for signing SSE event ids. It is used by apps that do not
+ * configure a secret of their own.
+ */
 export const SECRET_TOPIC = "jangada/fastify/secret";
 const SECRET_LENGTH_MIN = 32;
 /**

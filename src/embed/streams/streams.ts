@@ -24,7 +24,8 @@ export interface StreamSettings extends SigningOptions {
  * Returns a `Response` that streams topics as Server-Sent Events, for Hono, Next.js and other servers based
  * on the Fetch API. `choose` selects the topics, or returns its own response to reject the request. The
  * stream includes every message published after `choose` was called. The promise rejects if `choose` throws,
- * the arguments are invalid, or the broker denies access to the stored signing secret.
+ * the arguments are invalid, or `client` may not access the secret that the broker stores for signing event
+ * ids.
  */
 export function streamResponse(
   client: Jangada,

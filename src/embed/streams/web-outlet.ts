@@ -20,9 +20,9 @@ export class WebOutlet extends EventStreamOutlet {
   constructor(request: Request, give: (response: Response) => void) {
     super();
     this.#give = give;
-    // Remove the listener for the client's disconnection once the SSE stream has ended. This closure must
-    // refer to `request` itself, to keep it alive until then. If a `Request` is garbage-collected, its signal
-    // no longer reports a disconnection.
+    // Stop listening for the client's disconnection once the SSE stream has ended. Write `request.signal`
+    // inside the callback, instead of saving the signal in a variable. That reference keeps `request` from
+    // being garbage-collected, after which its signal would no longer report a disconnection.
     this.signal.addEventListener("abort", () => request.signal.removeEventListener("abort", this.end));
     request.signal.addEventListener("abort", this.end);
     if (request.signal.aborted) this.leave();
@@ -55,11 +55,12 @@ export class WebOutlet extends EventStreamOutlet {
       },
       { highWaterMark: WAITING_BYTES_MAX, size: (chunk) => chunk.length },
     );
-    // Send `Connection: close` if the SSE stream ends without any events, as it does during shutdown.
-    // Otherwise the browser would keep retrying over this connection, and the server could never exit.
+    // Send `Connection: close` if this SSE response ends before its first event, as happens while the server
+    // shuts down. The browser would otherwise keep retrying over the same keep-alive connection, and the
+    // server would wait forever for that connection to close.
     //
-    // Other streams omit the header, because Node warns about it on HTTP/2, and this code cannot tell which
-    // HTTP version is in use.
+    // The header is not sent on every response, because Node prints a warning for it on HTTP/2, and a Fetch
+    // API `Request` does not reveal the HTTP version.
     const headers = { ...STREAM_HEADERS, ...(this.isEnding && { connection: "close" }) };
     this.give(new Response(body, { headers }));
     // Start the SSE heartbeats, and check at each one that the response body has a reader (`body.locked`). If

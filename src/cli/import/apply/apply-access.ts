@@ -60,9 +60,9 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan): Promise<void>
 }
 
 /**
- * Turns on the node's access control by adding its first user, an administrator without a password. A node on
- * loopback that has no users lets every client do everything, and does not authenticate clients by
- * certificate.
+ * Turns on the node's access control by adding its first user, an administrator without a password. The
+ * import does this if mosquitto restricted access but had no users to import. Without any user, a node on
+ * loopback would let every client do everything, and would not identify clients by their certificates.
  */
 async function close(run: ImportRun): Promise<void> {
   const body = { name: ADMINISTRATOR, password: null };

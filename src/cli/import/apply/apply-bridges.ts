@@ -16,9 +16,9 @@ const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** The bridge fields that a node masks as `***` in its responses. */
 const SECRETS = ["password", "key"];
 /**
- * The default values of the bridge settings that mosquitto.conf may omit. When the import is run again, an
- * omitted setting is compared with the existing bridge using this default. Removing a line from
- * mosquitto.conf thus counts as a change.
+ * The values that an imported bridge's settings have if mosquitto.conf omits them. A repeated import uses
+ * them to notice deleted lines. For example, if the existing bridge has `cleanSession: true` and the file no
+ * longer mentions it, the two differ.
  */
 const UNSET = {
   fallbacks: [],
@@ -37,9 +37,9 @@ export function findConsumer({ consumers }: ImportRun, name: string): Promise<Co
 }
 
 /**
- * Returns whether an MQTT bridge was created paused by a mosquitto import, and has not been started yet. That
- * is assumed for any paused bridge that has never transferred a message. A bridge that has transferred one
- * must have been paused by the user.
+ * Returns whether an MQTT bridge is paused and has never sent (`done`) or received a message. The mosquitto
+ * import may create bridges paused, and start them in a later run. It uses this test to recognize them, so
+ * that it does not start a previously working bridge that the user has paused.
  */
 export function isWaiting({ paused, done, received = 0, to }: Consumer): boolean {
   return paused && Boolean(to) && done + received === 0;
@@ -155,15 +155,15 @@ async function makePaused(run: ImportRun, { name, body }: PlannedBridge): Promis
  * already existed.
  */
 async function reportLink(run: ImportRun, name: string, isFresh: boolean): Promise<void> {
-  // If the bridge already existed, remember its last connection error, so that this error is not blamed on
-  // the new settings. It is read now, after the update, to include every error that the old settings caused.
+  // An existing bridge may still show a connection error caused by its old settings. Read its status now,
+  // just after the update, so that the loop below can tell that old error from a new one.
   const before = isFresh ? undefined : await findConsumer(run, name);
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
-    // Treat the bridge's connection error as new only if its timestamp has changed since the settings were
-    // updated. On the last poll, accept an unchanged error too. The new settings may be failing in the same
-    // way as the old ones, and a repeated error keeps its first timestamp.
+    // Ignore a connection error that the bridge already had before this loop, because its old settings may
+    // have caused it. On the last poll, report it anyway: a repeated error keeps its first timestamp (`at`),
+    // so the new settings may be failing with the same error.
     const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
     if (lastError && isNew)
       return noteWarning(

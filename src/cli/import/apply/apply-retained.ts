@@ -65,9 +65,12 @@ export async function applyRetained(
 }
 
 /**
- * Returns the bridges in `names` that can safely skip the imported retained `messages`, which mosquitto has
- * already forwarded. Skipping discards everything that a bridge has queued, so only bridges that were never
- * started and have nothing queued qualify. Prints a warning for each other bridge that will send duplicates.
+ * Returns which of the MQTT bridges in `names` can be kept from forwarding the imported retained `messages`.
+ * mosquitto has already forwarded those, so they would be duplicates.
+ *
+ * The caller prevents that by discarding the bridge's whole queue after the import. This is safe only for a
+ * bridge that was never started and has nothing else queued. For other bridges, a warning about the
+ * duplicates is printed.
  */
 async function idleBridges(
   run: ImportRun,

@@ -110,9 +110,9 @@ export class ImportConnection {
   }
 
   /**
-   * Waits for packets from the broker until `isDone()` is true, and then returns true. Gives up and returns
-   * false once no packet has arrived for `quietMs`. Throws if the connection fails, or if the silence, which
-   * may span several calls, has lasted `SILENCE_MS_MAX`.
+   * Waits until incoming MQTT packets have made `isDone()` true. Returns true in that case, or false if the
+   * broker sends nothing for `quietMs`. Throws if the connection fails. Also throws instead of returning
+   * false if the last packet is `SILENCE_MS_MAX` old, so that a caller cannot retry forever.
    */
   async until(isDone: () => boolean, quietMs: number = SILENCE_MS_MAX): Promise<boolean> {
     const sinceMs = performance.now();

@@ -25,8 +25,9 @@ const LISTINGS_MAX = 6;
  */
 const BATCHES = [500, 10, 1];
 /**
- * How long mosquitto may be silent while the import waits for a response from it. After this time, the import
- * assumes that the response was dropped, and sends a PINGREQ.
+ * How long the import waits for an UNSUBACK or PINGRESP while mosquitto sends nothing. mosquitto drops
+ * packets for slow readers, so the response may never come. After this time, the import sends a new PINGREQ
+ * to find out whether mosquitto has finished sending retained messages.
  */
 const QUIET_MS = 1_000;
 const FIRST_FAILURE_CODE = 0x80;

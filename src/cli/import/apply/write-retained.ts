@@ -83,9 +83,9 @@ export async function writeRetained(
   for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
     if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
     const present = await presentOf(base, unsure);
-    // Remember how many QoS 0 messages were unconfirmed before this poll, so that the loop ends when a poll
-    // confirms no more. The first poll may run before any message is committed. Adding 1 makes that poll
-    // count as progress regardless.
+    // Remember how many QoS 0 messages have not been found on the node yet. The loop gives up when a check
+    // does not lower that number. Adding 1 the first time allows a second check in any case, because the
+    // first may run before the node has committed anything.
     before = Number.isFinite(before) ? unsure.length : unsure.length + 1;
     unsure = unsure.filter(({ topic }) => present.get(topic) !== true);
   }

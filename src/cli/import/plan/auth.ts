@@ -65,9 +65,10 @@ export function planAuth(conf: Conf, listeners: readonly Listener[], draft: Draf
 }
 
 /**
- * Returns the mosquitto.conf line that gives a plugin the path of its password file or ACL file, depending on
- * `kind`. `loader` is the line that loads the plugin. Returns `undefined` unless the plugin is mosquitto
- * 2.1's own one for such files.
+ * Finds the mosquitto.conf line that names a plugin's password or ACL file, such as
+ * `plugin_opt_acl_file PATH`. `loader` is the line that loads the plugin, and `options` are the plugin's
+ * option lines. Only the password-file and acl-file plugins of mosquitto 2.1 are recognized. For others,
+ * returns `undefined`.
  */
 function fileOfPlugin(loader: ConfLine, options: Section, kind: "password" | "acl"): ConfLine | undefined {
   if (!new RegExp(`${kind}[-_]file[^/\\\\]*$`).test(loader.value)) return undefined;

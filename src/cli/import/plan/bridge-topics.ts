@@ -64,12 +64,12 @@ function cleanWaysOf(section: Section): Drops {
 }
 
 /**
- * Converts one `topic` line of a mosquitto bridge to Jangada's topic mappings. `drops` says, for each
- * direction, whether messages are discarded while the bridge is disconnected. A `both` line becomes two
- * mappings if only one direction discards them.
+ * Converts one `topic` line of a mosquitto bridge to Jangada's rules for which topics the bridge forwards. A
+ * two-way line becomes two rules if its directions behave differently while the bridge is disconnected.
  *
- * `isClean` says whether the bridge discards such messages by default. A mapping that deviates from this
- * default gets an `outage` field.
+ * - `drops` says, for each direction, whether this line's messages are discarded during a disconnection.
+ * - `isClean` says whether the bridge discards them by default. A rule overrides that with its `outage`
+ *   field.
  */
 function mappingsOf(
   { pattern, direction, localPrefix, prefix }: Written,

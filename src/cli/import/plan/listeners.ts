@@ -27,9 +27,11 @@ const isWildcard = (host: string): boolean => host === "0.0.0.0" || host === "::
 const reachOf = ({ host }: Listener): number => (isWildcard(host) ? 2 : Number(!isLoopback(host)));
 
 /**
- * Assigns mosquitto's listeners to the Jangada node's ports, and returns the listeners that got one. A node
- * has only one listen address and one certificate, which it takes from the first listener returned. TLS
- * listeners come first, and then the most widely reachable.
+ * Assigns mosquitto's listeners to the Jangada node's ports, and returns the listeners that got a port.
+ *
+ * mosquitto has an address and a certificate per listener, but a node has only one of each. They are taken
+ * from the first listener in the result, which is sorted with TLS before plain text, and then with 0.0.0.0
+ * before specific addresses and loopback.
  */
 export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
   const candidates = sectionsOf(conf, draft)
@@ -229,8 +231,8 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
     while (port !== 0 && !isFree(port)) port += 1;
     if (!draft.settings.has(name)) draft.set(name, port);
   };
-  // If mosquitto had no unencrypted MQTT listener, put the node's on any free port (0). No existing client
-  // depends on that port's number.
+  // A Jangada node always opens an unencrypted MQTT port. If mosquitto had none, no existing client expects a
+  // particular number, so let the operating system choose one (0).
   fill("mqtt-port", 0);
   fill("http-port", SETTINGS.httpPort.defaultValue);
   if (first?.isTls) {

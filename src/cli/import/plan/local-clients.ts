@@ -20,9 +20,9 @@ export function planLocalClients(conf: Conf, taken: readonly Listener[], auth: A
     const needsCredentials = !auth.isAnonymous && allowsAnonymous(conf, section);
     if (!needsCredentials && !isSocket) continue;
     const { address, before } = relayTargetOf(conf, line, taken, draft);
-    // Discard what the import report says about this mosquitto listener so far, to replace it with the advice
-    // below. The general advice, to use another port or a TCP proxy, does not help clients that use a Unix
-    // socket or have no credentials.
+    // Clear the import report's earlier notes on this mosquitto listener, to replace them with the advice
+    // below. They may suggest another port or a TCP proxy. Neither helps this listener's clients, which use a
+    // Unix socket or have no credentials.
     line.verdicts.length = 0;
     line.addVerdict(
       "dropped",
@@ -40,10 +40,10 @@ function allowsAnonymous(conf: Conf, section: Section): boolean {
 }
 
 /**
- * Returns two text fragments for the import report. The report advises replacing the mosquitto listener on
- * `line` with a program, such as socat, that forwards its clients to the Jangada node.
- * - `address` is the node's unencrypted MQTT address, to forward to.
- * - `before` names any node settings to change first, for example to free the listener's port.
+ * Helps to word the import report's advice for a mosquitto listener (`line`) that Jangada cannot replace,
+ * such as a Unix socket. The advice is to run a proxy such as socat in its place. Returns:
+ * - `address`: the node's unencrypted MQTT address, to which the proxy should connect.
+ * - `before`: text that tells the user which node settings to change first, if any.
  */
 function relayTargetOf(
   conf: Conf,

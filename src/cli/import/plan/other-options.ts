@@ -5,9 +5,11 @@
 import type { ConfLine, VerdictKind } from "../conf/line.js";
 
 /**
- * One row of the table that tells users what becomes of their mosquitto options. `options` lists option
- * names, separated by spaces. The import report shows the outcome `kind` and the text `detail` for them,
- * unless `when` returns false for the line. The first matching row is used.
+ * A rule for what the import report says about certain mosquitto.conf options. The first matching rule wins.
+ * - `options`: the option names, separated by spaces.
+ * - `kind`: the outcome, such as "dropped" or "unneeded".
+ * - `detail`: the explanation to print.
+ * - `when`: an optional further condition, for example that the option is set to false.
  */
 type Row = readonly [options: string, kind: VerdictKind, detail: string, when?: (line: ConfLine) => boolean];
 

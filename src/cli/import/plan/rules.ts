@@ -11,9 +11,9 @@ import {
 import type { AuthPlan, RulesFile } from "./auth.js";
 
 /**
- * The name of the administrator that the mosquitto import creates if there are no other users. The account
- * has no password, so nobody can use it until one is set. Even a client certificate with this name does not
- * give administrator permissions.
+ * The name of the administrator that the mosquitto import creates if there are no other users, because access
+ * control starts only with the first user. Nobody can log in as this administrator until a password is set,
+ * not even with a client certificate of the same name.
  */
 export const ADMINISTRATOR = "jangada-admin";
 
@@ -76,8 +76,9 @@ export function translated(files: MosquittoFiles, users: Iterable<string>): Impo
 }
 
 /**
- * Validates the password and ACL files, and returns the users and grants that an empty cluster would get. For
- * a malformed file, marks the line that names it as failed and returns `undefined`.
+ * Validates mosquitto's password and ACL files, and returns the users and permissions that importing them
+ * into an empty cluster would create. Returns `undefined` if mosquitto had no access control, or if a file is
+ * malformed. A malformed file also adds an error to the import report.
  */
 export function checkRules(auth: AuthPlan): Imported | undefined {
   const { passwords, acl } = auth;
