@@ -47,8 +47,9 @@ export class CatchUps {
   readonly #options: CatchUpsOptions;
   #states = new Map<NodeId, CatchUpState>();
   /**
-   * The leader's commit index at the previous measurement of its followers' lag. A follower counts as lagging
-   * only by the entries that it lacks up to this index. Newer entries may simply be on their way to it.
+   * The leader's commit index when it last measured its followers' lag. The next measurement counts only
+   * missing entries up to this index. Newer entries may still be in transit, and counting them would make a
+   * healthy follower appear to lag.
    */
   #due: LogIndex = 0;
 
@@ -81,9 +82,9 @@ export class CatchUps {
       Math.max(0, log.bytes(index + 1) - log.bytes(this.#due + 1));
     const snapshot = sender.unsent(id);
     if (snapshot !== null) return this.#advanced(id, "snapshot", snapshot.bytes + dueAfter(snapshot.index));
-    // The member seems to need entries that compaction has removed, so its lag in bytes cannot be measured.
-    // Keep the previous measurement. This happens briefly after an election, and just before and after a
-    // snapshot transfer.
+    // The entries after this member's match index have been compacted away, so their size is unknown. Keep
+    // the previous measurement of its lag. This is brief: it happens around a snapshot transfer, and after an
+    // election, when the new leader's match indexes start at 0.
     if (match + 1 < log.firstIndex()) return this.#states.get(id);
     const bytesLeft = dueAfter(match);
     return bytesLeft < BEHIND_BYTES_MIN ? undefined : this.#advanced(id, "log", bytesLeft);

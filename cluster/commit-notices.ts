@@ -8,17 +8,18 @@ import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
 
 const WAIT_MS = 1;
 /**
- * The most commit index updates in a row that the leader sends to a follower without delay.
+ * The maximum number of commit index updates that the leader sends to a follower immediately, before it tries
+ * delaying one again.
  *
- * The leader normally delays such an update, in case new entries follow that can carry it. Under light
- * traffic, that only adds latency. So after each useless delay, it sends twice as many updates immediately as
- * last time, up to this limit. Fewer than 1% are then delayed.
+ * Delaying an update saves a message if an append follows, since appends carry the commit index too. If none
+ * follows, the delay only added latency. Each time that happens, the leader doubles the number of updates
+ * that it sends immediately. At this limit, fewer than 1% are delayed.
  */
 const PROMPT_MAX = 128;
 /**
- * How many commit index updates the leader sends immediately to a follower that has just forwarded a
- * proposal. Updates are normally delayed to save messages, but this follower is waiting for its proposal to
- * commit. Several are needed, because other entries may commit first.
+ * After a follower forwards a proposal, the leader sends it this many commit index updates immediately.
+ * Updates are normally delayed to save messages, but this follower is waiting to hear that its proposal has
+ * committed. One is not enough, because the first updates may cover only earlier entries.
  */
 const PROMPT_AFTER_PROPOSAL = 16;
 
@@ -46,8 +47,9 @@ export class CommitNotices {
   }
 
   /**
-   * Sends a Raft message. An empty append that only announces a new commit index may be delayed briefly, and
-   * is dropped if another append follows. Every outgoing message must pass through here.
+   * Sends a Raft message. An empty append that only announces a new commit index may be delayed briefly. It
+   * is dropped if another append to that follower comes first, since that carries the commit index too. Send
+   * all messages through this method, so that it sees those appends.
    */
   send(message: PeerMessage): void {
     if (message.kind !== MSG_APPEND || !this.#delays(message)) this.#send(message);

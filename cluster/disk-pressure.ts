@@ -4,12 +4,14 @@
  * A member with no room for an append or a snapshot still votes, but drops append messages. This is safe
  * because Raft tolerates message loss.
  *
- * Deleting data through the log cannot help that member, since it would first have to store all the entries
- * before the deletion. It recovers by installing a newer snapshot instead.
+ * If a user then deletes data, the full member gains nothing: the delete command is a log entry, and the
+ * member has no room for the entries before it. It recovers by installing a snapshot taken after the deletion
+ * instead.
  *
- * To make room for that snapshot, the member may delete its own state. It does so only once a majority has
- * applied entries beyond the end of its log, and it appends nothing until the snapshot is installed. That
- * majority will not vote for its shorter log, so it cannot become leader without its state.
+ * To make room for that snapshot, the member may delete its state machine's data. It must not become leader
+ * without that data. So it first waits until a majority has applied entries beyond the end of its log, and
+ * then appends nothing until the snapshot is installed. That majority will not vote for a candidate whose log
+ * is behind their own.
  */
 import type { LogIndex, NodeId, PeerMessage } from "./base/types.js";
 import type { Calls } from "./calls.js";
@@ -18,8 +20,9 @@ import type { RaftCore } from "./raft-core.js";
 
 /**
  * How a lack of disk space affects a member:
- * - "full": it rejects publishes.
- * - "paused": it has also had to stop replicating, and serves no clients until it has caught up.
+ * - "full": space is low, so it rejects publishes, but it still replicates the Raft log.
+ * - "paused": it ran out of space for replication too. It serves no clients until it has space again and has
+ *   caught up with the leader.
  */
 export type DiskState = "ok" | "full" | "paused";
 
@@ -37,8 +40,8 @@ export interface MemberDisk {
 export interface MemberMemory {
   readonly limitBytes: number;
   /**
-   * The bytes of memory that the replicated state used when the member had applied the log up to
-   * `appliedIndex`.
+   * The bytes of memory that the member's copy of the replicated state uses. `appliedIndex` is the log index
+   * at which this was measured, which shows whose measurement is more recent.
    */
   readonly stateBytes: number;
   readonly clientBytes: number;
@@ -50,7 +53,7 @@ export interface MemberMemory {
  * lowest:
  * - "resume": a member that has stopped accepting entries starts again above this.
  * - "pause": a member normally stops accepting entries below this.
- * - "last": replaces both of those if the cluster needs this member for a quorum.
+ * - "last": a member that the cluster needs for a quorum keeps accepting entries down to this.
  */
 export type FreeSpaceThreshold = "resume" | "pause" | "last";
 
@@ -79,8 +82,9 @@ export interface Space {
    */
   sheddableBytes(): number;
   /**
-   * Frees disk space by deleting most of the state machine's data, after durably recording that the state
-   * must be restored from a snapshot. Never rejects.
+   * Deletes most of this member's state machine data, to make room on a full disk for a snapshot from the
+   * leader. It first records on disk that a snapshot is needed, so that a restart does not use the incomplete
+   * data. Never rejects.
    */
   shed(): Promise<void>;
   /**
@@ -109,7 +113,10 @@ export interface DiskPressureOptions {
   readonly isReceiving: () => boolean;
   /** Resolves once this member has applied every entry committed before the call. See `Reads.barrier`. */
   readonly barrier: () => Promise<void>;
-  /** Requests a new snapshot even if the state has not changed, followed by log compaction. */
+  /**
+   * Makes this member take a new snapshot, even if its state has not changed, and then compact its log.
+   * Called on the leader when a follower with a full disk asks to catch up from a snapshot.
+   */
   readonly refreshSnapshot: () => void;
 }
 
@@ -144,8 +151,9 @@ export const COPIES = 3;
  */
 const SMALL_BYTES = 4096;
 /**
- * An upper bound on the bytes that applying log entries writes between two checks of the free disk space. The
- * space is checked each time the state machine takes a break from applying (`StateMachine.rest`).
+ * The most disk space that applying one batch of committed entries is expected to use. Free space is checked
+ * only between batches. If a member needed for a quorum stops applying because its disk is full, it waits for
+ * this much room before it continues.
  */
 const STEP_BYTES = 32 * 1024 * 1024;
 /**
@@ -164,13 +172,17 @@ export class DiskPressure {
    */
   #admitted: { readonly index: LogIndex; readonly bytes: number }[] = [];
   /**
-   * If this member is dropping Raft appends because its disk is full, the number of bytes that it needs in
-   * order to continue. Otherwise `null`.
+   * While this member is dropping Raft appends because its disk is full, the bytes of disk space that it is
+   * waiting for. For example, this is the size of a snapshot that did not fit. It is `null` if the member is
+   * not waiting for space.
    */
   #lackedBytes: number | null = null;
   #isPaused = false;
   #holdsEntries = false;
-  /** Whether the other live voters that have free disk space form a majority without this member. */
+  /**
+   * Whether the cluster can commit without this member, because a majority of the voters are other members
+   * that are reachable and have free disk space.
+   */
   #isDispensable = false;
   #isGroupFull = false;
   #wantsSnapshot = false;
@@ -205,26 +217,30 @@ export class DiskPressure {
   }
 
   /**
-   * Whether this member has stopped replicating because its disk is full, and the cluster cannot commit
-   * without it. Not even a delete command can commit then, so the member may have to free space by removing
-   * old messages on its own.
+   * Whether this member has stopped replicating because its disk is full, and the cluster has no quorum
+   * without it. Nothing can commit then, not even a command that would delete data. To free space, the member
+   * must expire old messages by its own clock, without waiting for the Raft log.
    */
   get isPausedAndNeeded(): boolean {
     return this.#isPaused && !this.#isDispensable;
   }
 
   /**
-   * Whether so many voters have full disks that those with free space are not a majority. The little space
-   * that remains must then be saved for delete commands, so that the cluster can recover.
+   * Whether the cluster as a whole is out of disk space: a majority of the voters is reachable, but fewer
+   * than a majority have room for new messages. The last of the disk space must then be saved for log entries
+   * that delete data, so that the cluster can recover.
    */
   get isGroupFull(): boolean {
     return this.#isGroupFull;
   }
 
   /**
-   * Whether this member has stopped applying committed entries because its disk is nearly full. It resumes
-   * once space has been freed or it has installed a peer's snapshot. It also resumes if it becomes the
-   * leader, or if full disks leave too few voters with free space for a majority.
+   * Whether this member has stopped applying committed entries because its disk is nearly full. It resumes in
+   * any of these cases:
+   * - Space has been freed, or it has installed a peer's snapshot.
+   * - It becomes the leader.
+   * - So many disks are full that the voters with free space are not a majority. The cluster then needs full
+   *   members to process the commands that delete data.
    */
   get holdsEntries(): boolean {
     return this.#holdsEntries;
@@ -233,8 +249,8 @@ export class DiskPressure {
   /**
    * The memory limit and usage that each peer last reported. Peers on older releases do not report them.
    *
-   * A peer that is down stays listed, with `clientBytes` set to 0. Its limit still matters, because it must
-   * be able to load the replicated state when it returns.
+   * A peer that is down stays listed, because the replicated state must still fit in its memory when it
+   * returns. Its memory for client connections (`clientBytes`) is set to 0.
    */
   get memories(): ReadonlyMap<NodeId, MemberMemory> {
     return this.#memories;
@@ -281,17 +297,17 @@ export class DiskPressure {
     const { kind, index, entries, snapshot } = message;
     if (this.#dropsAppends) {
       if (snapshot !== null) return !this.#isShedding && this.#isDue("offer");
-      // The disk is full, so drop appends and leadership transfers. Let an append through only if it would
-      // leave a gap in the log. Raft rejects such an append without writing it, and the rejection tells the
-      // leader where this member's log ends.
+      // The disk is full, so drop appends and leadership transfers. The exception is an append whose previous
+      // index is beyond the end of this member's log. It needs no space, because Raft's consistency check
+      // rejects it. The leader learns from that rejection where this member's log ends.
       return kind === MSG.append ? index > this.#options.core.lastIndex : kind !== MSG.timeoutNow;
     }
     if (entries.length === 0 || index > this.#options.core.lastIndex) return true;
     const bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
     if (this.#reserve(index + entries.length, bytes, this.#floor("pause"), index)) return true;
-    // This append does not fit on disk, so drop it. Stop accepting further appends only if no space is
-    // reserved for unapplied entries. Those reservations are pessimistic, so once they are released, the
-    // leader's retry may fit.
+    // This append does not fit on disk, so drop it. If earlier entries are still waiting to be applied, the
+    // shortage may be temporary: they have worst-case space reserved, which is released when they are
+    // applied. Otherwise the disk really is full, so stop accepting appends.
     if (this.#admitted.length === 0) this.#pause(COPIES * bytes);
     return false;
   }
@@ -317,11 +333,11 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether an outgoing Raft message may be sent. A member that is dropping appends for lack of disk
-   * space suppresses two kinds, unless the cluster needs it for a quorum:
+   * Returns whether an outgoing Raft message may be sent. It always may, unless this member has a full disk
+   * and the others form a quorum without it. The member then withholds:
    * - Pre-votes, so that it cannot become leader.
-   * - Most heartbeat responses, because each makes the leader resend entries that this member cannot store.
-   *   These are not suppressed while the member is asking for a snapshot.
+   * - Most heartbeat responses, because each makes the leader resend entries that the member cannot store. A
+   *   member that wants a snapshot does respond, because a response also prompts the leader to send that.
    */
   maySend({ kind }: PeerMessage): boolean {
     if (!this.#dropsAppends || !this.#isDispensable) return true;
@@ -330,12 +346,12 @@ export class DiskPressure {
   }
 
   /**
-   * Checks the free disk space between batches of applied entries, and stops applying if it is too low.
-   * Checking when entries are appended is not enough, because applying one can write far more than its own
-   * size.
+   * Called after each batch of applied entries. Stops this member from applying more if its disk is nearly
+   * full. The earlier check, when entries are appended, is not enough: applying a small entry can write a lot
+   * of data.
    *
-   * The leader never stops, and no member stops if full disks leave too few voters with free space for a
-   * majority. Applying must go on then, because a later entry may be the delete command that frees the disks.
+   * The leader never stops. Nor does a follower if the voters with free space are too few to form a majority.
+   * Stopping would then block the whole cluster, including the delete commands that could free space.
    */
   stepEnded(): void {
     const { space, core } = this.#options;
@@ -377,12 +393,12 @@ export class DiskPressure {
   }
 
   /**
-   * Reserves disk space for a batch of log entries of total size `bytes`. Returns false if that would leave
-   * less free space than the threshold `floor`. At the lowest threshold, "last", a batch of up to
-   * `SMALL_BYTES` is always accepted.
+   * Reserves disk space for log entries `after + 1` to `index`, whose total size is `bytes`. Earlier
+   * reservations for entries beyond `after` are released, because the new entries overwrite those.
    *
-   * The batch follows the log index `after` and ends at `index`. It replaces any existing entries beyond
-   * `after`, so their reservations are released.
+   * Returns false if free space would fall below the threshold `floor`. If `floor` is "last", the lowest
+   * threshold, up to `SMALL_BYTES` are accepted regardless, so that commands that delete data can still
+   * commit.
    */
   #reserve(index: LogIndex, bytes: number, floor: FreeSpaceThreshold, after: LogIndex): boolean {
     const { space, core } = this.#options;
@@ -406,10 +422,10 @@ export class DiskPressure {
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
     const isSmall = !this.#isDispensable && lackedBytes <= COPIES * SMALL_BYTES;
-    // A member must resume despite its full disk in two cases:
+    // A member must resume replication despite its full disk in two cases:
     // - It is the leader.
-    // - It stopped applying entries, but the voters with free space are not a majority. Without this member,
-    //   the cluster could not commit a delete command to free the disks.
+    // - It had stopped applying entries to save space, and now too few voters have free space to form a
+    //   majority. Unless full members take part, no command that deletes data could commit.
     const isNeeded = core.isLeader || (this.#holdsEntries && this.#isGroupFull);
     if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || isNeeded)) {
       this.#lackedBytes = null;
@@ -429,8 +445,8 @@ export class DiskPressure {
 
   /**
    * Returns whether `peer` is still accepting appends and has applied entries beyond the end of this member's
-   * log. If that holds for a majority, this member can safely delete its own data to make room for a
-   * snapshot.
+   * log. Such a peer will not vote for this member. If a majority is ahead, this member cannot become leader,
+   * so it can safely delete its data to make room for a snapshot.
    */
   #isAhead(peer: NodeId): boolean {
     const report = this.#reports.get(peer);

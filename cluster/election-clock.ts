@@ -13,17 +13,18 @@ import type { Engine } from "./engine.js";
 
 const SPEEDUP = 4;
 /**
- * How long a follower uses a shortened election timeout after losing its connection to the leader, as a
- * multiple of the normal timeout. This allows for several split votes. The normal timeout then returns, in
- * case the short one is too short for an election to finish.
+ * After losing its connection to the leader, a follower shortens its election timeout for this many normal
+ * timeouts. That is long enough to retry the election after several split votes. The shortening must end,
+ * because on a slow network every election might time out before it finishes.
  */
 const SPEEDUP_TIMEOUTS = 2;
 
 export class ElectionClock {
   #fastTicks = 0;
   /**
-   * The Raft term in which this follower last lost its connection to the leader, and so shortened its
-   * election timeout. The timeout returns to normal once a later term has a leader.
+   * The Raft term in which this follower last lost its connection to the leader. The follower then shortens
+   * its election timeout, to replace that leader quickly. A leader in a later term shows that the election is
+   * over, and that the normal timeout can be restored.
    */
   #term: Term = 0;
 

@@ -89,9 +89,11 @@ engineLog.RaftLog.prototype.entries = function forOneAppend(this: EngineLog, fro
 };
 
 /**
- * The Raft library's own method for reading a range of log entries, saved so that the patch below can call
- * it. It passes the entries that are not yet on disk as function arguments, which overflows the stack if a
- * slow disk lets them pile up. The patch uses `concat` instead.
+ * The Raft library's original `slice`, which reads a range of log entries. The replacement below calls it.
+ *
+ * The original joins on-disk and in-memory entries by spreading the latter into a call (`...entries`). That
+ * overflows the stack when a slow disk leaves many entries in memory, so the replacement joins them with
+ * `concat`.
  */
 const portedSlice = engineLog.RaftLog.prototype.slice;
 engineLog.RaftLog.prototype.slice = function withoutSpread(this: EngineLog, lo, hi, bytesMax) {
@@ -348,8 +350,8 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
 
 /**
  * Patches the Raft library so that it hands over no committed entries while `isHeld` returns true. This lets
- * a busy state machine postpone applying them. The library's limit on bytes per batch cannot bound the work,
- * because even a small entry can be expensive to apply.
+ * the state machine take a break when applying entries has kept it busy. The library itself can only limit
+ * the bytes per batch, which is not enough: even a small entry can take long to apply.
  */
 export function holdCommitted({ raft: { raftLog } }: Engine, isHeld: () => boolean): void {
   const { hasNextEnts, nextEnts } = raftLog;

@@ -12,9 +12,10 @@ import {
 } from "./base/types.js";
 
 /**
- * The maximum number of heartbeats in a row that the leader skips for a follower that is acknowledging
- * appends. Those acknowledgements may be for old appends, while new ones are stuck in the send queue. Without
- * any heartbeats, the follower could then start an election.
+ * The maximum number of heartbeats in a row that the leader skips because a follower is acknowledging
+ * appends. A limit is needed because late acknowledgements do not prove that the follower still hears from
+ * the leader. Newer appends may be stuck in the send queue, and without heartbeats the follower would start
+ * an election.
  */
 const SKIPPED_MAX = 3;
 

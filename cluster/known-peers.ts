@@ -50,19 +50,19 @@ export class KnownPeers {
   }
 
   /**
-   * Remembers the address that a node presented in its handshake, and the random id (`tag`) of its data
-   * directory. This node's own details are recorded in the same way.
+   * Remembers a node's address and the random id (`tag`) of its data directory, usually from its connection
+   * handshake. The node may be a peer or this node itself.
    */
   meet({ id, tag, address }: PeerIdentity): void {
     this.#met.set(id, { peer: address, tag });
   }
 
   /**
-   * Returns the peers that this node should connect to, with the addresses to try for each. Besides the Raft
-   * `members`, it includes newly joined peers that have contacted this node, so that it can answer them.
+   * Returns the peers that this node should connect to, with the addresses to try for each. These are the
+   * Raft `members`, plus any peers that have connected but whose joining is not in this node's log yet.
    *
-   * The address from a peer's latest handshake is tried first. The address in `members` may be outdated, and
-   * updating it takes a Raft commit, which itself needs working connections.
+   * The address from a peer's latest handshake comes first, because the peer may have moved. `members` gets
+   * the new address only through a Raft commit, which may be impossible until that peer is reached.
    */
   reachable(members: ReadonlyMap<NodeId, string>): ReadonlyMap<NodeId, readonly string[]> {
     const { members: known, removed } = this.#roster();

@@ -14,8 +14,8 @@ export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax" 
   readonly storage: LogStorage;
   readonly log: LogStore;
   /**
-   * Runs `task`, which calls into the Raft library once a disk read has completed. It skips `task` if Raft
-   * was shut down during the read. An exception from `task` stops the node.
+   * Runs `task`, a call into the Raft library, unless Raft has been shut down. An exception from `task` stops
+   * the node. It is used after an asynchronous disk read, since Raft may have been shut down during the read.
    */
   readonly input: (task: () => void) => void;
 }
@@ -94,9 +94,9 @@ export class LogSender {
     this.#reading.delete(to);
     input(() => {
       if (read.status === "rejected") {
-        // Reading log entries for a lagging follower failed, which normally stops this node. Keep running if
-        // the cause is a corrupt log file that compaction has removed or is about to remove. The follower can
-        // catch up from a snapshot or from the next leader.
+        // Reading log entries for a lagging follower failed, which normally stops this node. A corrupt log
+        // file is tolerated if it has since been deleted, or is marked as damaged so that compaction will
+        // delete it. The follower can get the data from a snapshot or from a later leader instead.
         if (isDamage(read.reason) && (from < log.firstIndex() || log.repairs?.damaged().length)) return;
         throw read.reason;
       }

@@ -60,8 +60,9 @@ export interface RosterMember {
   /** The `host:port` that peers dial; "" for a node without a peer port. */
   readonly peer: string;
   /**
-   * A random value generated when the member's data directory was created, or "" before the first handshake.
-   * A node that presents the same id with a different tag has lost its disk.
+   * The random id of the member's data directory, or "" until the member first connects. It is generated when
+   * the directory is created. A member that returns with a different tag has therefore lost its data,
+   * including its Raft log and vote.
    */
   readonly tag: string;
   /** Whether the member should be a voter. If so, it is promoted from learner once it has caught up. */
@@ -162,7 +163,9 @@ export interface PeerMessage {
   readonly reject: boolean;
   readonly rejectHint: LogIndex;
   /**
-   * The Raft context that identifies a linearizable read or a leadership transfer, or "" if there is none.
+   * The `Context` field of etcd's Raft messages, or "" if unused. In a heartbeat and its response, it
+   * identifies the linearizable read for which leadership is being confirmed. In a vote request, it marks an
+   * election caused by a leadership transfer.
    */
   readonly context: string;
 }

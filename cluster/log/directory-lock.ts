@@ -55,9 +55,9 @@ const LOCK_FILE = "lock";
 const O_EXLOCK = 0x20;
 
 /**
- * The byte that means "this process is still trying to lock the data directory". Processes that compete for
- * the lock connect to each other's Unix sockets. Each sends `TRYING` on those connections, and `HELD` once it
- * has the lock.
+ * The byte that means "I am still trying to lock the data directory". Each process that wants the lock
+ * listens on a Unix socket in that directory. When a competitor connects, the process answers `TRYING`, or
+ * `HELD` once it has the lock.
  */
 const TRYING = "t";
 const HELD = "h";
@@ -105,9 +105,11 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 }
 
 /**
- * Returns whether a running process has locked the data directory, which it does by listening on a
- * `lock-*.sock` socket there. This check never takes the lock, so it cannot make a starting node fail. It
- * does not detect the flock that is used on file systems without Unix sockets.
+ * Returns whether a running process has locked the data directory. The lock's holder listens on a
+ * `lock-*.sock` socket there, so this tries to connect to it. It does not test by taking the lock, which
+ * could lock out a node that is just starting.
+ *
+ * On file systems without Unix sockets, nodes lock a file instead, which this does not detect.
  */
 export async function isLocked(directory: string): Promise<boolean> {
   const names = (await readdir(directory).catch(() => [])).filter((name) => VISIBLE.test(name));
@@ -123,11 +125,12 @@ export async function isLocked(directory: string): Promise<boolean> {
 }
 
 /**
- * Throws `directory_locked` if the data directory contains another node's lock socket (`lock-*.sock`).
+ * Throws `directory_locked` if the data directory contains a `lock-*.sock` file, the Unix socket with which
+ * another node locks it.
  *
- * Used when this process has the directory mounted without support for Unix sockets, although the other
- * node's mount supports them. This process cannot connect to check whether that node still runs, so it
- * assumes so.
+ * Used when this process cannot use sockets in that directory, while another node may reach it through a
+ * different mount that can. Normally, connecting to the socket shows whether its owner still runs. That is
+ * impossible here, so the owner is assumed to be running.
  */
 async function refuseSockets(directory: string): Promise<void> {
   const name = (await readdir(directory)).find((each) => VISIBLE.test(each));
@@ -186,8 +189,10 @@ async function flock(file: number): Promise<boolean> {
 
 /**
  * Returns whether `error`, from creating a Unix socket, may mean that the file system does not support
- * sockets. Drivers report that with many codes; exFAT over FUSE even uses EIO. A wrong guess hides nothing:
- * the caller tries a lock file next, which a real fault makes fail too.
+ * sockets. If so, the caller uses a lock file instead.
+ *
+ * Even EIO counts, because exFAT over FUSE reports missing support that way. A real disk or permission error
+ * is still noticed, because creating the lock file then fails too.
  */
 function lacksSockets(error: unknown): boolean {
   return isUnsupported(error) || ["EPERM", "EACCES", "EIO"].includes(systemCode(error));
@@ -287,9 +292,9 @@ class Contender {
     for (const name of await readdir(directory)) {
       if (!VISIBLE.test(name) || name === this.#name) continue;
       let outcome = await this.ask(name);
-      // If the other process closed the connection without a definite answer ("left"), ask again. A process
-      // that is out of file descriptors does that too, while it still holds the directory lock. Only a
-      // refused connection proves that it has exited.
+      // Ask again if the other process closed the connection without saying whether it has the directory lock
+      // ("left"). It may be exiting. But it may also hold the lock, and be dropping connections because it is
+      // out of file descriptors. Only a refused connection proves that it is gone.
       for (let again = 0; outcome === "left" && again < ASK_AGAIN_MAX; again += 1)
         outcome = await this.ask(name);
       if (outcome !== "dead") return false;
@@ -315,8 +320,9 @@ class Contender {
   /**
    * Asks the process that listens on the socket `name` whether it has locked the data directory.
    *
-   * If that process is still trying to, the lower socket name has priority. If `name` is lower, the result is
-   * "held". Otherwise this waits until that process either gives up or reports that it has the lock.
+   * If both processes are still trying to get the lock, the one whose socket name sorts first wins. If the
+   * other process wins, the result is "held" at once. Otherwise this waits until the other process gives up
+   * or reports that it got the lock.
    */
   ask(name: string): Promise<ProbeResult> {
     return new Promise((resolveOutcome) => {

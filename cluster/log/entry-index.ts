@@ -30,8 +30,9 @@ function newChunk(): Chunk {
 export class EntryIndex {
   #chunks: Chunk[] = [];
   /**
-   * The log index of the entry at the very start of `#chunks[0]`. It can be lower than `#first`, because
-   * compaction frees only whole chunks.
+   * The log index that the first slot of `#chunks[0]` stands for. Entries are tracked in fixed-size arrays
+   * (chunks), and an entry's slot is its log index minus this value. Compaction frees only whole chunks, so
+   * the first slots may belong to entries that are already removed.
    */
   #origin: LogIndex;
   #first: LogIndex;

@@ -40,9 +40,10 @@ export class ByteBudget {
 }
 
 /**
- * Reads the Raft log entries in `range` (`hi` is exclusive) from disk, and appends them to `out`. Returns
- * false if it stopped early because they exceeded the size limit `budget`. The caller may keep the entries
- * without copying their payloads. Throws `log_corrupt`.
+ * Reads the Raft log entries in `range` (`hi` is exclusive) from the log files `segments`, and appends them
+ * to `out`. Returns false if it stopped early at the size limit `budget`. Throws `log_corrupt`.
+ *
+ * The read buffers are not reused, so the entries' payloads stay valid after later reads.
  */
 export function readEntries(
   index: EntryIndex,
@@ -131,9 +132,11 @@ function recordAt(reader: FrameReader, segment: SegmentFile, offset: number): Re
 }
 
 /**
- * Returns the log index (exclusive, at most `hi`) at which to stop reading entries from `record`, the on-disk
- * batch that contains entry `from`. That can be before the end of the batch, because a new leader may have
- * replaced its last entries with ones stored elsewhere.
+ * Returns the log index just past the last entry to read from `record`, a batch of entries on disk. Reading
+ * starts at `from`, and stops before `hi` or at the first outdated entry.
+ *
+ * For example, if the batch holds entries 10 to 19 and a new leader has replaced those from 15 on, the result
+ * is at most 15.
  */
 function endOfFrame(index: EntryIndex, record: RecordView, from: LogIndex, hi: LogIndex): LogIndex {
   const limit = Math.min(hi, record.firstIndex + record.count);

@@ -255,9 +255,9 @@ class FileSnapshot implements SnapshotSource {
   async linkTo(name: string, path: string): Promise<boolean> {
     const known = this.files.find((file) => file.name === name);
     assertInvariant(known !== undefined, `the snapshot has no file ${name}`);
-    // Do not hard-link a file that is now larger than the snapshot recorded, because the link would expose
-    // data from after the snapshot. This happens when the snapshot shares the file with the running node,
-    // which keeps appending to it.
+    // Refuse to hard-link a snapshot file that has grown, because the link would include data from after the
+    // snapshot. A snapshot file can grow because it may itself be a hard link to a data file that the node
+    // still appends to.
     if ((await this.#with(known, (file) => file.size())) !== known.bytes) return false;
     try {
       return await tryLink(this.#disk, join(this.directory, name), path);
@@ -345,8 +345,9 @@ interface Growing {
 }
 
 /**
- * Returns the CRC-32 of a byte range of a file, with `range.crc` as the initial value. Passes each chunk read
- * to `onChunk`; the chunk is valid until that call resolves.
+ * Returns the CRC-32 of a byte range of a file. `range.crc` is the checksum of the preceding bytes to
+ * continue from, or 0. Each chunk read is also passed to `onChunk`, which must copy any bytes that it keeps,
+ * because the buffer is reused.
  */
 async function checksumOf(
   file: DiskFile,
@@ -489,9 +490,9 @@ class SnapshotWriter implements SnapshotSink {
   }
 
   /**
-   * If the file at `path` is also hard-linked into the previous snapshot, returns the size and checksum that
-   * it had there. Otherwise returns `undefined`. Such files are append-only, so the caller only needs to
-   * checksum the bytes added since.
+   * Returns the size and checksum that the previous snapshot recorded for its file `name`, if `path` is a
+   * hard link to that same file. Otherwise returns `undefined`. Hard-linked files are only appended to, so
+   * the caller can continue from that checksum and read just the new bytes.
    */
   async #knownPart(name: string, path: string, bytes: number): Promise<SnapshotFile | undefined> {
     const known = this.#previous?.files.find((file) => file.name === name);

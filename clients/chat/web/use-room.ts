@@ -90,8 +90,9 @@ async function trackPresence(room: string, name: string, people: People, signal:
       for await (const list of jangada.presences(hereTopic(room, "+"), { ...own, signal })) {
         people.keep(new Set(list.map(nameOf)));
         for (const one of list) {
-          // Handle each user's "I am here" announcement only once, although every update of the list repeats
-          // it. An announcement can have an expiry timer, which handling it again would restart.
+          // The list of online users arrives in full after every change, so skip the entries that were
+          // already handled. An entry such as `here 30` shows its user for 30 seconds, and handling it again
+          // would restart that countdown.
           if (!heard.has(one)) people.hear(nameOf(one), one.info || "here");
           heard.add(one);
         }

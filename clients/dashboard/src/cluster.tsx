@@ -151,8 +151,9 @@ function columnsOf(
   nodes: NodeStatistics,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
-  // Formats a table cell that is derived from a member's Raft match index. Shows a dash if that index is
-  // unknown: either the status did not come from the leader, or the member has been down since the election.
+  // Formats `entries`, a member's replication progress or lag, for a table cell. Shows a dash if the member's
+  // Raft match index is unknown. Only the leader knows that index, and only for members that have responded
+  // since its election.
   const known = ({ alive, matchIndex }: Member, entries: number): string =>
     knowsAll && (alive || matchIndex !== 0) ? formatNumber(entries) : "-";
   return [

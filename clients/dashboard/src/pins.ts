@@ -24,9 +24,11 @@ export interface ChartSpec {
 }
 
 /**
- * Matches the `#?kind=…&unit=…` suffix of the string that describes a chart, `topic#field#?kind=…&unit=…`. A
- * field name that contains `#?` is written as `["name"]`. It never matches, because the pattern allows no
- * quotes or brackets.
+ * Matches the options at the end of a chart's description, such as `#?kind=counter` in
+ * `meter#energy#?kind=counter`.
+ *
+ * Quotes and brackets are excluded, so that a quoted field name such as `["a#?b"]` is not mistaken for
+ * options.
  */
 const OPTIONS = /#\?([\w%&=+.*-]*)$/;
 

@@ -60,8 +60,8 @@ const BAR_STEPS = {
 };
 
 /**
- * Returns how much time each bar represents in a bar chart that spans `spanMs`, for example
- * `["1h", 3600000]`. The choices follow common billing periods, such as hours, days and months.
+ * Chooses the period that each bar covers, for a bar chart whose time axis is `spanMs` long. It is a familiar
+ * period, such as an hour, a day or a month. Returns its name and length, for example `["1h", 3600000]`.
  */
 export function barStepFor(spanMs: number): readonly [step: string, ms: number] {
   return Object.entries(BAR_STEPS).find(([, ms]) => spanMs / ms <= BARS_MAX) ?? ["1mo", 31 * DAY];
@@ -73,8 +73,8 @@ export interface Span {
 }
 
 /**
- * One chart's default time range, current time and first timestamp. The time axis that all charts share is
- * computed from these.
+ * The times that one chart needs to show. All charts on the screen have the same time axis, which is computed
+ * from every chart's `ChartExtent`.
  */
 export interface ChartExtent {
   /**
@@ -101,8 +101,8 @@ export function sharedTimeAxis(
   all: readonly ChartExtent[],
 ): Span & { readonly range: Range } {
   const range = chosen ?? all.map(({ opening }) => opening).reduce(shorter, "all");
-  // Take the latest server time that any chart has received. Add a second, because the node reports its time
-  // in whole seconds.
+  // The time axis ends at the server's current time. Each chart got that time with its last response, so use
+  // the latest. It was rounded down to whole seconds, so add a second to avoid cutting off the newest points.
   const nowMs = Math.max(0, ...all.map((reach) => reach.nowMs)) + SECOND;
   const firstMs = Math.min(nowMs - SPAN_MS_MIN, ...all.flatMap((reach) => reach.firstMs ?? []));
   const unitMs = Math.max(SECOND, stepFor(range === "all" ? nowMs - firstMs : RANGES[range].ms));

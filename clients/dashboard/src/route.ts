@@ -36,9 +36,10 @@ export interface Route {
   /** The payload field that the topic's chart plots. */
   readonly field: string;
   /**
-   * The kind of value that the selected topic's chart plots: "reading", "counter" or "state". The next two
-   * fields also configure that chart. `unit` is shown after each value, and `lines` is a topic filter that
-   * gives one line per matching topic.
+   * The settings of the selected topic's chart:
+   * - `kind`: "reading" (such as a temperature), "counter" (a running total) or "state" (such as on/off).
+   * - `unit`: the text shown after each value.
+   * - `lines`: a topic filter. The chart gets one line for each matching topic.
    */
   readonly kind: string;
   readonly unit: string;

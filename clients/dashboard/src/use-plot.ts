@@ -19,7 +19,10 @@ interface Plotted {
   readonly pointedAt: number;
 }
 
-/** Manages a uPlot instance. Recreates it when `kind` changes, and redraws it when `data` changes. */
+/**
+ * A hook that draws `data` as a uPlot chart, and redraws it when `data` changes. `kind` describes the chart's
+ * appearance, and `optionsOf` converts it to uPlot options. The chart is recreated when `kind` changes.
+ */
 export function usePlot<Kind>(
   kind: Kind,
   optionsOf: (element: HTMLElement, kind: Kind) => PlotOptions,

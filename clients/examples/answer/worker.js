@@ -29,9 +29,8 @@ and goes on with the next word. The last message is marked as the end, and there
 async function write(job) {
   const { topic, question } = JSON.parse(job.text());
   console.log(`Worker ${process.pid} begins attempt ${job.attempt}`);
-  // If this job is a retry, the page may be showing a partial answer, so publish "start" to make it clear
-  // that. The previous attempt's worker can publish no more words, because `job.publish` fails once a worker
-  // has lost the job's lease.
+  // Publish "start", which tells the web page to erase any partial answer from an earlier attempt. The worker
+  // of that attempt cannot add more words: it has lost the job's lease, so its `job.publish` calls fail.
   await job.publish(topic, job.attempt, { event: "start" });
   for await (const word of model(question, job.signal)) await job.publish(topic, word);
   // Publish the end marker and acknowledge the job in one transaction, so that a completed answer is never

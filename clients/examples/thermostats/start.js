@@ -32,7 +32,7 @@ for (const thermostat of thermostats) {
   await broker.client.publish(topicOf(thermostat.name, "target"), { celsius: 20 }, { retain: true });
   await thermostat.plugIn();
 }
-// Trigger the nightly job now, so that the page has a report from the start.
+// Run the nightly temperature report once now, so that the demo page need not wait until night to show one.
 await broker.client.publish(NIGHTLY, "");
 
 console.log(`Jangada runs at ${broker.url}`);

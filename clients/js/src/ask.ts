@@ -56,9 +56,9 @@ export function withFailover<Result>(
     return attemptAt(node);
   };
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
-    // Decide whether to obey the Retry-After header. It normally concerns only the node that sent it, so obey
-    // it only after each full round of the nodes. Always obey it if the user has exceeded a rate limit or
-    // quota.
+    // Decide whether to wait as long as the Retry-After header asks. The retry goes to the next node, which
+    // may not be busy, so normally wait only once every node has been tried. Always wait if the error is
+    // about the user's own rate limit or quota.
     const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
     const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
     const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);

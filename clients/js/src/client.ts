@@ -388,9 +388,9 @@ export class Jangada {
    * on a non-retryable error.
    */
   presences(filters: Subscribed, options: PresencesOptions = {}): PendingSubscription<readonly Presence[]> {
-    // `await presences()` must not resolve until this client is shown as online. That takes two `next()`
-    // calls on the generator. The first only reads who is online, and the second opens the connection that
-    // announces this client.
+    // `await presences()` must not resolve until this client is shown as online. The async generator behind
+    // it runs only when it is read, so read two results ahead. The first read fetches who is online. The
+    // second opens the connection that shows this client as online.
     const steps = 2;
     return subscription(
       (own) => this.#presences(filters, { ...options, ...own }),

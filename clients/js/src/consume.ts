@@ -174,8 +174,9 @@ function textOf(reason: unknown): string | undefined {
 }
 
 /**
- * Lets a client's `consume` loops for the same consumer share one `PullCoordinator`, which pauses them when a
- * job must run alone. The outer key is the client's `Nodes` object, and the inner key is the consumer's name.
+ * The `PullCoordinator` for each client (keyed by its `Nodes` object) and consumer name. Concurrent `consume`
+ * loops share it. When one loop gets a job that may crash the process, the coordinator pauses the others, so
+ * that a crash does not fail their jobs too.
  */
 const COORDINATORS = new WeakMap<Nodes, Map<string, PullCoordinator>>();
 
@@ -200,9 +201,9 @@ export function consume(
   options: ConsumeOptions & AnySchema & InvalidOptions,
 ): AsyncGenerator<Job, void, void> {
   const all = jobs(worker, name, options, worker.lifetime.isClosing);
-  // Abort the validation of a job's payload only if the job's lease is lost (`job.signal`). If the caller's
-  // `options.signal` could abort it, stopping the loop would leave that job neither processed nor
-  // acknowledged.
+  // Stop validating a job's payload only if the job's lease is lost (`job.signal`). Keep validating if the
+  // application stops the `consume` loop (`options.signal`). An interrupted validation skips the job, which
+  // would be left neither processed nor acknowledged.
   const checking = { ...options, signalOf: (job: Job) => job.signal };
   // Dead-letter a job whose payload is invalid, because it would fail again. Retry if the validator itself
   // failed, because it may work next time.

@@ -10,20 +10,22 @@ import { pause } from "./retry.js";
 const WINDOW_MS_MIN = 20;
 const WINDOW_MS_MAX = 10_000;
 /**
- * The factor by which the maximum backoff delay grows when a compare-and-swap conflicts. Each success
- * multiplies the delay by 0.9. Growth and shrinkage balance when about one attempt in three conflicts.
+ * The factor by which the maximum backoff delay grows after a compare-and-swap conflict. A success multiplies
+ * it by 0.9 instead. One conflict cancels out two successes (1.25 * 0.9 * 0.9 is about 1), so the delay
+ * settles where one attempt in three conflicts.
  */
 const AFTER_LOSS = 1.25;
 const AFTER_WIN = 0.9;
 /**
- * The half-life of a client's maximum backoff delay between compare-and-swap attempts. A client that waits
- * longer has its delay decay more, which evens out the delays of competing clients.
+ * A client's maximum backoff delay halves for every period of this length since its last compare-and-swap
+ * attempt. Long delays therefore shrink more between attempts than short ones, so that one unlucky client
+ * does not keep waiting far longer than its competitors.
  */
 const HALF_LIFE_MS = 3_000;
 /**
- * After a compare-and-swap succeeds on a contended topic, the maximum backoff delay is at least this multiple
- * of that attempt's duration. The winner then pauses for two such durations on average, which gives other
- * writers time to succeed.
+ * Makes a client that has won a contended compare-and-swap leave time for other writers. The upper limit of
+ * its next random delay is at least this many times the duration of the winning attempt. After a 10 ms
+ * attempt, for example, a delay of 0 to 40 ms leaves room for two other attempts on average.
  */
 const TRIES_IN_WINDOW_MIN = 4;
 /** How long a topic's backoff state is kept after its last conflict. */
@@ -44,12 +46,16 @@ interface TopicBackoff {
 }
 
 export class ContentionBackoff {
-  /** The backoff state of each contended topic, ordered by the time of its last conflict. */
+  /**
+   * The backoff state of each topic on which this client recently had a compare-and-swap conflict. The topic
+   * whose last conflict is oldest comes first, so that expired entries can be removed from the front.
+   */
   readonly #topics = new Map<string, TopicBackoff>();
 
   /**
-   * For each topic, the promise that the client's next `update` call waits for. It resolves when the previous
-   * call has finished or has run for `TURN_MS_MAX`.
+   * Makes this client's `update` calls on the same topic run one after another. It maps each topic to a
+   * promise that the next call awaits. That promise resolves when the previous call has finished, or has run
+   * for `TURN_MS_MAX`.
    */
   readonly #turns = new Map<string, Promise<void>>();
 
@@ -78,8 +84,8 @@ export class ContentionBackoff {
 
   /**
    * Returns a random delay in milliseconds before the next compare-and-swap attempt on `topic`. `losses` is
-   * how often this update has already conflicted. Unlike ordinary backoff, the delay is divided by
-   * `1 + losses`, so that an update that keeps losing gets ahead of newer ones.
+   * how often the update being attempted has already conflicted. More conflicts give a shorter delay, so that
+   * an old update tends to retry before newer ones and does not starve.
    */
   waitMs(topic: string, losses: number): number {
     for (const [name, { lostAtMs }] of this.#topics) {

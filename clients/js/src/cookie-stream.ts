@@ -27,7 +27,10 @@ class IdentityChanged extends Error {}
 
 export interface CookieStream extends StreamRequest {
   readonly nodes: Nodes;
-  /** The streams shared between browser tabs, or `undefined` to use a dedicated connection. */
+  /**
+   * The object through which browser tabs share one SSE connection. If it is `undefined`, this subscription
+   * opens its own connection.
+   */
   readonly tabs: Tabs | undefined;
   readonly signal: AbortSignal;
   readonly onConnection: (state: ConnectionState) => void;

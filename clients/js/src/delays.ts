@@ -121,9 +121,9 @@ const UNUSED_KEY_BYTES = 16;
  * Throws `delay_unsupported` if a node is too old for delayed messages. Such a node would ignore `?delay=`
  * and publish immediately.
  *
- * The test calls `cancel` for a delayed message that does not exist, and expects the error
- * `delayed_not_found`. A node returns that only if the whole cluster supports delays, so one test covers all
- * nodes. Unrelated errors are rethrown.
+ * To find out, this uses `cancel` to cancel a delayed message that does not exist. An old node does not know
+ * that route, and answers `not_found`. The answer `delayed_not_found` means that every node in the cluster
+ * supports delays. Other errors are rethrown.
  */
 export async function checkDelaySupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
   const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");

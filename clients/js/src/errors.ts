@@ -37,7 +37,10 @@ export type ClientErrorCode =
   | "responder_failed"
   /** A payload does not match the schema, or the validator threw or timed out. */
   | "invalid_payload"
-  /** A request names a response topic that `replyTopics` does not allow. */
+  /**
+   * A reply was not sent, because the requester asked for it on a topic that the responder's `replyTopics`
+   * option does not allow.
+   */
   | "reply_topic_refused"
   /** The call was made after `close`, or was still in flight when the client closed. */
   | "client_closed"

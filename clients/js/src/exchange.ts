@@ -145,9 +145,10 @@ export class Exchange {
       const fail = (cause: unknown): void => {
         clearTimeout(timer);
         const isTicket = this.#request.credentials?.isTicket;
-        // Errors in obtaining credentials are normally wrapped as `unreachable`, so that the request is
-        // retried. Do not wrap a `JangadaError` from obtaining a ticket (a signed URL). It may be permanent,
-        // such as a denied request or a malformed ticket.
+        // The application's function for fetching credentials has failed. Normally report that as
+        // `unreachable`, so that the request is retried. But if it was fetching a signed URL (ticket) and
+        // threw a `JangadaError`, keep that error. It may be one that retrying cannot fix, such as a missing
+        // permission.
         if (isTicket && cause instanceof JangadaError) reject(cause);
         else
           reject(

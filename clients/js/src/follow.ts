@@ -46,8 +46,8 @@ export function follow(
       failure = new JangadaError("unreachable", `the node at ${node.origin} ended the stream`),
     ) {
       // `unsupported` means that this node's release is too old for the subscription. During a rolling
-      // upgrade, another node may be newer. So retry until every node has refused. Keep retrying if the
-      // subscription has connected before, since that proves that a newer node exists.
+      // upgrade, another node may be newer. So try the next node if some have not refused yet, or if a node
+      // has accepted this subscription before.
       const isOneOld = failure.code === "unsupported" && (wasOpen || tooOld.add(node).size < nodes.count);
       if (!isOneOld && !isRetryable(failure)) throw failure;
       nodes.leave(node);
@@ -79,8 +79,9 @@ export interface StreamSource {
 }
 
 /**
- * Yields the events of an SSE connection, and reconnects when the node closes it to test that the client is
- * still alive. It reconnects at once, because a timer in a background tab can fire a minute late.
+ * Yields the events of an SSE connection, and hides the node's liveness checks from the caller. In such a
+ * check, the node closes the connection and expects the client to reconnect promptly. This reconnects without
+ * the usual backoff, because a browser can delay a background tab's timer by a minute.
  */
 async function* renewing(
   connect: () => Promise<AsyncIterable<StreamItem>>,

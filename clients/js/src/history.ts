@@ -51,9 +51,9 @@ export async function* historyRecords(
   // History is read oldest first. If the caller gave only an end (`before`), add `since: 0` to start at the
   // oldest message. The node would otherwise return only the last page before that end.
   const first = before === undefined || isReplay(options) ? replayQuery(options) : { since: 0 };
-  // Use the single-topic route, `/topics/NAME/messages`, only if `last` and `since` are not set. Older nodes
-  // silently ignore those options there. The general route, `/messages`, is safe because those nodes reject
-  // it with an error.
+  // Choose between the routes `/topics/NAME/messages` and `/messages`. With the `last` or `since` option, use
+  // `/messages` even for a single topic. A node that is too old for those options then returns an error. On
+  // the other route, it would ignore them and return the wrong messages.
   const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isReplay(options);
   // Yield at most `last` messages, even if more are published while the pages are being read.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;

@@ -71,8 +71,9 @@ export class JobCalls {
       return this.#held.acknowledge(ack);
     };
     if (this.#last === undefined) return send();
-    // Wait for the earlier `job.publish` that is still in flight. If it fails, do not mark the job as done,
-    // because its output would be missing. A "retry" or "dead" acknowledgement is sent either way.
+    // Send the acknowledgement only after the job's pending `job.publish` has finished. If that publish
+    // fails, do not acknowledge the job as "done", because its output is missing. The outcomes "retry" and
+    // "dead" report a failure anyway, so they are still sent.
     const onFailure = ack.outcome === "done" ? undefined : send;
     return this.#asLast(this.#last.then(send, onFailure)).catch(this.#falseIfLost);
   }
@@ -88,13 +89,13 @@ export class JobCalls {
   }
 
   /**
-   * Sends `request`, a transaction that requires this job's lease, once the job's earlier requests have
-   * finished. Marks the lease as lost if the node reports that it has ended or that the job's consumer was
-   * deleted.
+   * Sends `request`, a transaction that commits only if this worker still holds the job's lease. It first
+   * waits for the job's earlier requests. Two errors mark the lease as lost:
    *
-   * - `receiptPart` is where the transaction checks the lease, such as `if[0]` for its first condition.
-   * - `namesOthers` says that the transaction involves other consumers too. A `consumer_not_found` error then
-   *   does not prove that this job's consumer was deleted.
+   * - The lease check failed. Errors name the part of the transaction that failed, and `receiptPart` is the
+   *   name of that check, such as `if[0]`.
+   * - The consumer was not found. This does not count if the transaction also involves other consumers
+   *   (`namesOthers`), because the missing one could be any of them.
    */
   #fenced<Result>(
     request: Promise<Request>,

@@ -37,8 +37,8 @@ export interface Extension {
   readonly responseMsMax: number;
   /**
    * The maximum delay between retries of a request that extends job leases, in milliseconds. It must be
-   * shorter than a lease. Leases do not expire while the cluster is down, but after it recovers, the next
-   * retry has to arrive before they do.
+   * shorter than a lease. Otherwise the cluster could recover from an outage, and the leases expire, while
+   * the worker is still waiting to retry.
    */
   readonly pauseMsMax: number;
 }
@@ -91,8 +91,9 @@ const REASON_LENGTH_MAX = 500;
  */
 export const EXTENSIONS_PER_LEASE = 3;
 /**
- * The maximum interval between lease extensions. Even long leases are extended this often, so that the worker
- * soon notices if the consumer was deleted or its cursor was moved.
+ * The maximum interval between a worker's requests to extend its job leases, however long the leases are. The
+ * responses also tell the worker if a lease has ended early, for example because the consumer was deleted,
+ * and it should learn that soon.
  */
 const EXTEND_MS_MAX = 10_000;
 const RESPONSE_MS_MIN = 1_000;
@@ -202,8 +203,8 @@ export class Leases {
   }
 
   /**
-   * Releases all jobs, including the one being processed, and marks their leases as lost. Acknowledging them
-   * later resolves with false.
+   * Returns all of the worker's jobs to the queue, even the one that the application is still processing. If
+   * the application acknowledges one of them later, nothing is sent and the call resolves with false.
    */
   abandon(): Promise<void> {
     const leases = [...this.#held];

@@ -37,9 +37,11 @@ export function signalOf(
 const MAY_BE_INFINITE = /^(?:last|maxRate|bytes)$/;
 
 /**
- * Returns the headers and body of a JSON request. Throws `invalid_request` for a non-finite number, which
- * JSON would encode as `null` and so reset a setting. Settings that match `MAY_BE_INFINITE` may be
- * `Infinity`.
+ * Returns the headers and body of a JSON request.
+ *
+ * Throws `invalid_request` if `value` contains `NaN` or an infinite number. JSON would encode it as `null`,
+ * which tells the node to reset that setting. `Infinity` is allowed for the settings in `MAY_BE_INFINITE`,
+ * where `null` means "unlimited".
  */
 export function json(value: object): Pick<Request, "headers" | "body"> {
   const body = JSON.stringify(value, (name, field: unknown) => {

@@ -42,9 +42,10 @@ export type OptionChecks<Options> = {
 };
 
 /**
- * Classifies a client method: it writes data, removes data, or acts on many items at once ("takes many").
- * Each class rejects different unknown options. For example, only a write rejects `ttl`, since the caller
- * probably meant `expiresSeconds`.
+ * What a client method does: write data, remove data, or act in bulk ("takes many"), as `discardAll` does.
+ *
+ * This decides which unknown options are rejected as likely mistakes, instead of being ignored. For example,
+ * a method that writes rejects `ttl`, because the caller probably meant `expiresSeconds`.
  */
 export type OperationKind = "writes" | "removes" | "takes many";
 
@@ -59,8 +60,9 @@ interface Meaning {
    */
   readonly sure?: RegExp;
   /**
-   * Matches option names that are only possibly mistakes, such as `version` for `ifVersion`. The application
-   * may have its own use for such a name, so it normally causes only a warning.
+   * Matches unknown option names that may or may not be mistakes. For example, `version` could be meant as
+   * `ifVersion`, or be the application's own field in the options object. Such a name normally causes a
+   * warning instead of an error.
    */
   readonly maybe?: RegExp;
   /**
@@ -69,8 +71,8 @@ interface Meaning {
    */
   readonly options?: readonly string[];
   /**
-   * The kinds of client method in which these option names count as mistakes. For example, `ttl` is rejected
-   * only by methods that write. By default, the names are mistakes in every method.
+   * Limits this check for wrong option names to some kinds of client method. For example, the check that
+   * rejects `ttl` applies only to methods that write. If omitted, the check applies to every method.
    */
   readonly of?: readonly OperationKind[];
 }
@@ -168,9 +170,9 @@ function checkUnknown(
   );
   const intended = misspelt ?? meaning?.options?.find((option) => known.includes(option));
   if (meaning === undefined && intended === undefined) return;
-  // Ignore an unknown option whose value is `null`, unless it looks like a misspelt `ifVersion`
-  // (`MEANINGS[0]`). `ifVersion: null` means "write only if no value exists", so ignoring it could overwrite
-  // a value.
+  // An unknown option set to `null` normally means "not set", so ignore it. The exception is a wrong name for
+  // `ifVersion` (`MEANINGS[0]`), such as `ifMatch: null`. There, `null` means "write only if no value
+  // exists", and ignoring that could overwrite a value.
   if (given[name] === null && meaning !== MEANINGS[0]) return;
   const remedy = intended === undefined ? `it takes ${known.join(", ")}` : `use ${intended}`;
   if (meaning?.sure?.test(word) || isMeant(intended, given[name], given))
@@ -179,9 +181,9 @@ function checkUnknown(
 }
 
 /**
- * Returns whether an unknown option is certainly a mistake for the real option `intended`. `value` is the
- * unknown option's value, and `given` holds all options of the call. For example, `version` is certainly a
- * mistake for `ifVersion` if its value is an event id.
+ * Decides whether an unknown option that resembles the real option `intended` should cause an error, rather
+ * than a warning. Returns true if the caller clearly meant `intended`. For example, `version` clearly means
+ * `ifVersion` if its `value` looks like a message's id. `given` holds all options of the call.
  */
 function isMeant(
   intended: string | undefined,

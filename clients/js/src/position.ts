@@ -40,10 +40,10 @@ export function position(
     signal,
   };
   const attemptAt = async (node: URL): Promise<string> => {
-    // The event id comes in a response header, so use HEAD, which keeps the connection reusable. GET is
-    // needed in two cases:
+    // Only a response header is needed: the one with the stream's starting event id. Prefer HEAD, because GET
+    // starts an endless stream that can be stopped only by closing the connection. Use GET in two cases:
     // - The caller set `last` or `since`, which the node ignores in a HEAD request.
-    // - HEAD returned an error status, whose explanation is in the body.
+    // - HEAD returned an error status. Only GET returns the body that explains the error.
     if (isReplay(options)) return positionAt(node, get);
     return positionAt(node, { ...get, method: "HEAD", responseMsMax: NEWEST_MS_MAX }).catch(
       (failure: unknown) => {

@@ -35,9 +35,10 @@ export interface PresenceSource {
 }
 
 /**
- * Yields the full list of online clients, longest online first, at the start and after each change. The list
- * is reloaded after a disconnect, or if retention has removed unread messages. Otherwise a client whose "went
- * offline" message was missed would stay listed.
+ * Yields the full list of online clients, longest online first, at the start and after each change.
+ *
+ * Changes arrive as messages, and missing one could leave an offline client listed. The whole list is
+ * therefore reloaded after a disconnect, or if retention has removed unread messages.
  */
 export async function* presenceLists(
   source: PresenceSource,

@@ -2,33 +2,34 @@
  * Lets a worker run one job alone, by pausing its other `consume` loops.
  *
  * This is done for a job whose lease expired in an earlier attempt, which suggests that it crashed its
- * worker. If it crashes this worker too, no other jobs fail with it and lose one of their limited attempts.
+ * worker. Another crash would also fail every job running beside it, and each job has only a limited number
+ * of attempts.
  */
 import { Condition } from "./condition.js";
 import { pause } from "./retry.js";
 
 /**
- * Before a worker runs a job alone, it waits this long for its outstanding requests for other jobs, so that
- * it can hand those jobs back. A request that takes longer is assumed to be a long poll that has found no
- * jobs.
+ * How long a worker waits for its pending job fetches before it starts a job that may crash it. Jobs that
+ * arrive in this time are returned to the queue, so that a crash does not fail them too. A fetch that takes
+ * longer is assumed to be a long poll on an empty queue.
  */
 const PULL_MS_MAX = 500;
 
 /**
- * Controls when a batch of jobs that a worker has just fetched may run. Normally it runs at once. The
- * exception is when the worker has a job that may have crashed a worker before, because such a job must run
- * alone.
+ * Tells a worker when it may start a batch of jobs that it has just fetched, which is normally at once. The
+ * exception involves a job that is suspected of crashing workers. No other job may run at the same time as
+ * that one, because a crash would fail both.
  */
 export interface PullTurn {
   /**
    * Whether the worker must return the jobs that it just fetched to the queue, without running them. This is
-   * the case while it has another job that must run alone, because that job may crash the worker.
+   * true if it already has a job that is suspected of crashing workers. A crash would fail the new jobs too.
    */
   readonly mustRelease: boolean;
   /**
-   * Resolves when the jobs that the worker just fetched may start, which is normally at once. A job that may
-   * crash the worker must run alone, so it waits for the worker's other jobs to finish. Calling `end` or
-   * aborting `signal` also ends the wait.
+   * Resolves when the jobs that the worker just fetched may start, which is normally at once. A job that is
+   * suspected of crashing workers first waits for the worker's other jobs to finish, so that a crash cannot
+   * fail them too. Calling `end` or aborting `signal` cuts the wait short.
    */
   ready(signal?: AbortSignal): Promise<void>;
   end(): void;
@@ -41,8 +42,9 @@ export class PullCoordinator {
   #alone: PullTurn | undefined;
 
   /**
-   * Fetches more jobs for a worker by calling `request`. If the worker has a job that must run alone, waits
-   * for that job to finish first. Throws the error of `request`, or the signal's reason on abort.
+   * Fetches more jobs for a worker by calling `request`. If the worker has a job that is suspected of
+   * crashing workers, first waits for it to finish, so that a crash cannot fail the new jobs too. Throws the
+   * error of `request`, or the signal's reason on abort.
    */
   async pull(request: () => Promise<unknown>, signal?: AbortSignal): Promise<unknown> {
     await this.#until(() => this.#alone === undefined, signal);

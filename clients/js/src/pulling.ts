@@ -20,14 +20,14 @@ export interface JobSource {
   pull(waitSeconds: number): Promise<unknown>;
   readonly ack: SendAcks;
   /**
-   * Lets a job run alone if it may have crashed a worker before. All of a worker's concurrent job loops share
-   * this object, which pauses them while one of them runs such a job.
+   * Coordinates the loops in which one worker processes jobs concurrently. When one loop gets a job that is
+   * suspected of crashing workers, the others are paused, so that a crash does not fail their jobs too.
    */
   readonly coordinator?: PullCoordinator;
   onOpen(): void;
   /**
-   * Called when the worker has fetched some jobs. `held` resolves once it no longer holds any of them.
-   * Calling `abandon` returns the unfinished ones to the queue.
+   * Called each time the worker has fetched a batch of jobs. `held` resolves once all of them have been
+   * acknowledged or given up. Calling `abandon` returns the unfinished ones to the queue.
    */
   onHold?(held: Promise<void>, abandon: () => Promise<void>): void;
   /** Called when a pull returns no jobs. */
@@ -55,8 +55,10 @@ export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
    */
   lose(): void;
   /**
-   * Marks this job as idle, while keeping its lease. A job that must run alone normally waits for the
-   * worker's other jobs to finish, but it does not wait for idle ones.
+   * Declares that the worker is no longer running this job, but keeps its lease to acknowledge it later.
+   *
+   * A job that is suspected of crashing workers starts only when no other job is running. Without this call,
+   * it would keep waiting for this job's acknowledgement.
    */
   setAside(): void;
 }
@@ -134,10 +136,11 @@ interface Pull {
 }
 
 /**
- * Waits until the newly fetched jobs in `pulled` may start. They start at once, unless some job must run
- * alone because it may crash the worker:
- * - If that job was fetched earlier, all of `pulled` is returned to the queue.
- * - If it is in `pulled`, the rest is returned, and it waits for the worker's running jobs to finish.
+ * Waits until the newly fetched jobs in `pulled` may start, which is normally at once. A job that is
+ * suspected of crashing workers must run alone, so that a crash fails no other job:
+ * - If the worker already has such a job, all the new jobs go back to the queue.
+ * - If `pulled` contains such a job, the other new jobs go back to the queue. This function then waits for
+ *   the worker's running jobs to finish.
  */
 async function admit(
   pulled: readonly Lease[],
@@ -197,10 +200,11 @@ async function* pulls(
 }
 
 /**
- * Returns how long a request for jobs may long-poll. It is shorter than a job's lease (`ackWaitSeconds`).
+ * Returns how many seconds a request for jobs may long-poll. This is kept below the duration of a job's lease
+ * (`ackWaitSeconds`).
  *
- * When a worker freezes, its leases expire and its jobs are redelivered. Its long polls must have ended by
- * then, or the jobs could go to the frozen worker again and waste their attempts.
+ * If a worker freezes, its leases expire and the node hands its jobs to any waiting long poll. If the frozen
+ * worker still had one open, it could get the same jobs again, and each would use up another attempt.
  */
 function waitSecondsFor({ ackWaitSeconds }: Pull): number {
   const leftAtExtension = ackWaitSeconds - ackWaitSeconds / EXTENSIONS_PER_LEASE;

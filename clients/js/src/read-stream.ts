@@ -32,17 +32,17 @@ export interface StreamRequest {
 }
 
 /**
- * The `Accept` header of SSE requests. `application/problem+json` tells the node that this client can handle
- * an error response. Without it, the node avoids error responses for temporary failures, because a browser's
- * `EventSource` never reconnects after one.
+ * The `Accept` header of SSE requests. Listing `application/problem+json` asks the node to report temporary
+ * failures as ordinary HTTP errors. By default the node avoids that, because the client might be a browser's
+ * `EventSource`, which never reconnects after an HTTP error.
  */
 export const STREAM_TYPES = "text/event-stream, application/problem+json";
 /**
  * The `Accept` header of SSE requests from browsers.
  *
- * `renew=true` applies to subscriptions that show their client as online. It lets the node check that the
- * client is alive, by periodically closing the stream and expecting a prompt reconnect. It is not sent
- * outside browsers, where a program may be too busy with a message to reconnect in time.
+ * `renew=true` lets the node check that a client which it lists as online is still alive. The node
+ * periodically closes the stream, and expects a prompt reconnect. Programs outside browsers do not opt in,
+ * because they may be too busy processing a message to reconnect in time.
  */
 const RENEWED_STREAM_TYPES = "text/event-stream;renew=true, application/problem+json";
 /**
@@ -96,8 +96,9 @@ export async function* readStream(
 }
 
 /**
- * Converts the error of a node that is too old for tickets to `unsupported`. That node ignores the ticket and
- * reports a missing `topic` parameter. Other errors are returned unchanged.
+ * Returns an `unsupported` error if `failure` shows that the node is too old for signed subscription URLs
+ * (tickets). A ticket takes the place of the `topic` parameter, so such a node complains that `topic` is
+ * missing. Other errors are returned unchanged.
  */
 export function ticketFailure(failure: unknown): unknown {
   const isOld = failure instanceof JangadaError && failure.message.includes("?topic= is missing");
@@ -168,9 +169,12 @@ function httpRequest(
 }
 
 /**
- * Returns the event id after which a newly opened subscription starts, so that it can resume even if it is
- * disconnected before its first event. If `cursor` is "live" (new messages only), this is based on `newest`,
- * the node's newest event id at the time of connecting.
+ * Returns the event id from which to resume a newly opened subscription if it is disconnected before its
+ * first event:
+ * - If `cursor` is an event id, that id.
+ * - For "live" (new messages only), `newest`, the node's newest id at the time of connecting. With
+ *   `retained`, a suffix is added that requests the retained messages again.
+ * - For "earliest", `undefined`.
  */
 export function startOf(
   { retained }: Pick<StreamRequest, "retained">,

@@ -48,9 +48,9 @@ export class ReplyTopics {
   }
 
   /**
-   * Returns whether access control is off in the cluster. Any response topic is then safe, because the
-   * requester could publish to it directly. A result of false is cached, because access control cannot be
-   * turned off once it is on.
+   * Returns whether access control is off in the cluster. If so, a responder may reply on any topic that a
+   * requester names, since everyone may publish anywhere. Once access control is found to be on, the node is
+   * not asked again, because it can never be turned off.
    */
   async #isOpen(): Promise<boolean> {
     if (this.#isClosed) return false;

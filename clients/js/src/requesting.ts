@@ -51,8 +51,9 @@ export interface RequestSchemas<
 const { expiresSeconds: _, ...OF_MESSAGES } = MESSAGE_OPTIONS;
 
 /**
- * The expected type of each option of `Jangada.request`, for validation at run time. It also lists publish
- * options that a request cannot use, such as `retain`. Rejecting those is left to the node.
+ * The expected type of each option of `Jangada.request`, for validation at run time. It reuses the options of
+ * an ordinary publish. Some of those, such as `retain`, are invalid for a request: they pass this check, and
+ * the node rejects them.
  */
 export const REQUEST_OPTIONS: OptionChecks<
   RequestOptions & RequestSchemas & Pick<CallOptions, "idempotencyKey">
@@ -115,9 +116,9 @@ export class Reply {
 }
 
 /**
- * Returns whether a request message may have been published although the HTTP call failed. Any 5xx status
- * from a proxy leaves that open. Even 503 does, because some proxies return it when the connection to the
- * node breaks after the request was forwarded.
+ * Returns whether a request message may have been published even though the HTTP call failed. That is assumed
+ * for every 5xx status from a proxy. Even 503 counts, because some proxies return it when they have forwarded
+ * the call and then lost their connection to the node.
  */
 export function mayBePublished({ code, mayBeDone }: JangadaError): boolean {
   return mayBeDone || /^(no_reply|internal|http_5\d\d)$/.test(code);
@@ -151,9 +152,9 @@ export async function request(
       return await replyAt(node, { ...publish, path: "topic/requests", query, responseMsMax, credentials });
     } catch (failure) {
       if (!(failure instanceof JangadaError && mayBePublished(failure))) throw failure;
-      // Give up, because the request message may have been published and a retry could run it twice. Also use
-      // another node for later calls, unless the error came from the replying client, which timed out or
-      // failed.
+      // The request may have been published, so do not retry: the responder could run it twice. Switch to
+      // another node for future calls, in case this one is faulty. That is unnecessary if the responder timed
+      // out or failed, which is not the node's fault.
       if (!hasCode(failure, "no_reply", "responder_failed")) nodes.leave(node);
       throw withUnknownOutcome(failure);
     }

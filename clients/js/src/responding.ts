@@ -78,9 +78,9 @@ export function respond(
   checkSchema(options.replySchema);
   const ended = lifetime.run(undefined, () => replyToAll(requests, handler, replier, options, lifetime));
   const ready = async (): Promise<void> => {
-    // If subscribing fails, the caller gets the error from the `ready` promise. The `ended` promise rejects
-    // with the same error, so mark it as handled. Do that only in this case, so that a later failure still
-    // surfaces as an unhandled rejection.
+    // A failure to subscribe rejects two promises: `ready`, and `ended`, which settles when the responder
+    // stops. The caller sees the error through `ready`, so keep `ended` from causing an unhandled rejection.
+    // Errors after a successful subscribe are not suppressed, because only `ended` reports them.
     const opening = Promise.resolve(requests);
     opening.catch(() => ended.catch(() => undefined));
     await opening;

@@ -10,9 +10,9 @@ export interface RetryPolicy {
    */
   readonly waitMs: (failure: JangadaError, attempt: number) => number | undefined;
   /**
-   * Builds the error to throw when all attempts of a request have failed, but one may still have taken
-   * effect, for example because only its response was lost. `earlier` is that attempt's error, and `last` is
-   * the final attempt's.
+   * Builds the error to throw when the retries end and it is unknown whether the request took effect. For
+   * example, one attempt lost its response (`earlier`), and the final attempt was refused (`last`). Throwing
+   * only `last` would wrongly suggest that nothing happened.
    */
   readonly unknownOutcome?: (last: JangadaError, earlier: JangadaError) => JangadaError;
 }

@@ -38,10 +38,11 @@ export type Written<Of, Otherwise> = [Of] extends [Schema] ? InputOf<Of> : Other
 export type Read<Message, Of> = [Of] extends [Schema] ? Checked<Message, OutputOf<Of>> : Message;
 
 /**
- * A deeply read-only version of `Input`, used as the return type of `update` callbacks.
+ * A deeply read-only version of `Input`, used as the return type of the callback passed to `update`.
  *
- * Their results are inferred as if written `as const`, so that a literal such as "on" is not widened to
- * `string`. That also makes their arrays read-only, which plain `Input` would reject.
+ * TypeScript infers that callback's result as if it were written `as const`, so that "on" is not widened to
+ * `string`. As a side effect, arrays in the result are read-only, and would not be assignable to the mutable
+ * arrays in `Input`.
  */
 export type Returned<Input> = Input extends string | number | boolean | Date
   ? Input
@@ -154,9 +155,9 @@ export async function checked<Message extends { text(): string; id?: string; top
 interface Checking<Message> extends AnySchema, InvalidOptions, Cancellable {
   readonly signalOf?: (message: Message) => AbortSignal;
   /**
-   * Whether to throw if `signal` is aborted during a message's validation. By default, that message is
-   * skipped. Reading history sets this option, so that an aborted read cannot end normally with messages
-   * missing.
+   * Whether to throw if `signal` is aborted while a message is being validated. By default, that message is
+   * silently skipped. `history()` sets this option, because its caller could otherwise mistake an incomplete
+   * result for a complete one.
    */
   readonly throwsOnAbort?: boolean;
 }

@@ -35,8 +35,8 @@ type TabMessage =
   | { readonly kind: "state"; readonly state: ConnectionState }
   /**
    * An SSE heartbeat, which the browser tab with the connection relays to the other tabs every 15 s while
-   * there are no events. `after` is the id of the last event. The node has checked up to the id `upTo` and
-   * found no newer one.
+   * there are no events. For example, `after` 40 and `upTo` 90 mean that the last event had id 40, and that
+   * none of the node's messages 41 to 90 matched the subscription.
    */
   | { readonly kind: "idle"; readonly after: Mark; readonly upTo: Mark };
 
@@ -75,8 +75,8 @@ const SILENCE_CHECK_MS = 5_000;
 /** One subscription in this browser tab that reads from a stream shared by all tabs. */
 interface Reader {
   /**
-   * Where this subscriber continues reading, usually the id of its last event. A subscription to new messages
-   * only starts as "live", which is replaced by an event id as soon as one is known.
+   * Where this subscriber continues reading, usually after the id of its last event. If the subscriber wants
+   * no past messages, the value is "live" until the event id of its starting point is known.
    */
   cursor: Cursor;
   /**
@@ -119,7 +119,7 @@ export class SharedStream {
   /**
    * Connects this browser tab to the other tabs that share the SSE subscription called `name`. `readFrom`
    * opens a connection to a node. `onEnd` is called when this tab has no subscribers left or the subscription
-   * has ended. Do not use this object afterwards.
+   * has ended. After `onEnd`, a new subscriber needs a new instance.
    */
   constructor(name: string, { locks, channel }: TabPorts, readFrom: ReadFrom, onEnd: () => void) {
     this.#readFrom = readFrom;
@@ -166,9 +166,10 @@ export class SharedStream {
   }
 
   /**
-   * Waits until this browser tab starts receiving from the SSE connection that all tabs share. First it
-   * queues for the Web Lock whose holder opens that connection. If another tab has the lock and does not
-   * respond within `HELLO_MS_MAX`, it stops waiting.
+   * Waits until this browser tab can read from the SSE connection that all tabs share. The tab requests a Web
+   * Lock, which decides who opens that connection:
+   * - If this tab gets the lock, the wait ends when it has connected or failed permanently.
+   * - Otherwise the wait ends when the lock's holder sends its events, or after `HELLO_MS_MAX`.
    */
   async #awaitTail(reader: Reader, signal: AbortSignal): Promise<void> {
     this.#turn ??= this.#election.take(this.#over.signal);
@@ -185,9 +186,9 @@ export class SharedStream {
   }
 
   /**
-   * Returns the index of `reader`'s next event in the buffer of recent events, which is filled from the
-   * connection that browser tabs share. Returns `undefined` if the buffer cannot supply that event, so that
-   * `reader` needs its own connection.
+   * Finds where the subscriber `reader` should continue in this browser tab's buffer of recent SSE events,
+   * and returns that index. Returns `undefined` if the buffer lacks what the subscriber needs, such as older
+   * or retained messages. The subscriber must then fetch those from a node.
    */
   #placeOf(reader: Reader): number | undefined {
     if (this.#tail === undefined || reader.retained) return undefined;
@@ -223,20 +224,23 @@ export class SharedStream {
   }
 
   /**
-   * Returns whether a subscriber can switch from its temporary connection to the one that browser tabs share.
-   * It can once its last event, `id`, is also in the shared connection's buffer.
+   * Returns whether a subscriber that is catching up over its own connection can switch to the connection
+   * that browser tabs share. It can if its last event, `id`, is among the shared connection's buffered
+   * events, because it then misses nothing.
    *
-   * It also can if this tab has not started sharing yet. In that case, the temporary connection was only for
-   * fetching retained messages.
+   * Also returns true if this tab has not tried the shared connection yet. The subscriber then connected on
+   * its own only to fetch retained messages, not because it was behind.
    */
   #canJoinAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
   }
 
   /**
-   * Switches the subscriber `reader` from its temporary connection to the one that browser tabs share, unless
-   * that would skip or repeat an event. Returns whether it switched. Called for each heartbeat on the
-   * temporary connection, which confirms that `reader` has all events up to the id `upTo`.
+   * Tries to switch the subscriber `reader` from its own connection to the one that browser tabs share, while
+   * no messages are arriving. Returns false if switching could skip or repeat an event.
+   *
+   * Called when the subscriber's own connection gets a heartbeat, which says that all events up to the id
+   * `upTo` have been sent.
    */
   #joinWhenIdle(reader: Reader, upTo: Mark): boolean {
     if (this.#turn === undefined) {
@@ -270,8 +274,10 @@ export class SharedStream {
 
   /**
    * Opens the SSE connection on behalf of all browser tabs, and broadcasts its events to them. Runs only in
-   * the tab that holds the Web Lock. The connection resumes after the last event that was broadcast. If this
-   * tab knows of none, it starts where one of this tab's subscribers asked to start.
+   * the tab that holds the Web Lock.
+   *
+   * When taking over from another tab, it resumes after the last event received from that tab. Otherwise it
+   * starts where this tab's first subscriber asked to start.
    */
   async #lead(signal: AbortSignal): Promise<void> {
     for (const first of this.#readers) {
@@ -279,18 +285,19 @@ export class SharedStream {
         await this.#leadFrom(this.#tail === undefined ? first.cursor : cursorAt(this.#tail.ends), signal);
         return;
       } catch (refusal) {
-        // The connection for all browser tabs failed with a non-retryable error. If it never opened, the
-        // subscriber `first` may have supplied an invalid event id to start from. So fail only that
-        // subscriber, and try the next. Otherwise fail all subscribers in this tab.
+        // The connection that browser tabs share has failed permanently. If it had been working, fail all
+        // subscribers in this tab. If it never opened, the cause may be an invalid starting event id, which
+        // came from the subscriber `first`. Then fail only `first`, and try again with the next subscriber's
+        // id.
         this.#refuse(refusal, this.#tail === undefined ? [first] : [...this.#readers]);
       }
     }
   }
 
   async #leadFrom(start: Cursor, signal: AbortSignal): Promise<void> {
-    // The id of the last event received on this connection. The newest id in this tab's event buffer cannot
-    // be used instead, because other tabs broadcast into that buffer too. A tab that wakes up after being
-    // frozen may add outdated events.
+    // The id of the last event received on this connection. It is broadcast with the next event, so that tabs
+    // can tell whether they missed one. It is not read from this tab's event buffer, because a previously
+    // frozen tab may wake up and broadcast outdated events into that buffer.
     let after = markOf(start);
     const items = this.#readFrom(start, signal, (state) => this.#broadcast({ kind: "state", state }));
     for await (const item of items) {
@@ -335,8 +342,9 @@ export class SharedStream {
         this.#sendTail();
         break;
       case "content":
-        // Another browser tab reports whether the shared connection is open. Use that if this tab has only
-        // just joined, or has so far received only events, which do not include the connection's state.
+        // The browser tab that holds the shared connection reports whether it is open or lost. This report is
+        // meant for a newly joined tab, but every tab receives it. So use it only if this tab is new or does
+        // not know the connection's state yet.
         if (message.state !== undefined && (this.#tail === undefined || this.#state === undefined))
           this.#show(message.state);
         if (this.#tail !== undefined) break;
@@ -358,9 +366,10 @@ export class SharedStream {
   #show(state: ConnectionState): void {
     this.#state = state;
     for (const { onConnection, reads } of this.#readers) {
-      // Tell the subscribers that use the tabs' shared connection that it has opened or was lost. A
-      // subscriber that is still starting is told only of a loss. It may yet need a connection of its own, so
-      // it must not be told that it is connected.
+      // Tell the subscribers that read from the browser tabs' shared connection ("tail") that it has opened
+      // or was lost. Subscribers that have not started reading ("nothing yet") hear only of a loss. Telling
+      // them "open" would be premature, because they may still have to open their own connection for older
+      // messages.
       if (reads === "tail" || (reads === "nothing yet" && state.state === "lost")) onConnection(state);
     }
   }
@@ -393,9 +402,11 @@ export class SharedStream {
 }
 
 /**
- * Returns whether the cursor's event id was fetched from a node moments ago. Such an id may be slightly ahead
- * of the connection that browser tabs share. The subscriber can use that connection anyway, by skipping its
- * events up to that id.
+ * Returns whether the cursor's event id was fetched from a node moments ago.
+ *
+ * The connection that browser tabs share may not have reached such an id yet, but soon will. A subscriber
+ * that starts there needs no connection of its own: it reads the shared one, and skips the events up to that
+ * id.
  */
 function isFresh(cursor: Cursor): boolean {
   return typeof cursor === "object" && cursor.isFresh === true;

@@ -8,9 +8,9 @@ import type * as Wire from "./wire.js";
  */
 export interface Gap extends Wire.Gap {
   /**
-   * Whether retention has left the topic with no messages to read. It is reported only to a subscription with
-   * `until: "end"`. The final message that would end that subscription may have been removed, so it could
-   * wait forever.
+   * Whether retention has removed all of the topic's remaining messages. It is reported only to subscriptions
+   * with `until: "end"`, which run until a message marked as the last one arrives. If that message was among
+   * those removed, the subscription may never end.
    */
   readonly nothingLeft?: boolean;
 }
@@ -31,8 +31,8 @@ export type StreamItem =
    */
   | { readonly kind: "idle"; readonly id?: undefined; readonly upTo: string }
   /**
-   * An SSE `id:` line without a message. It gives the event id from which the client can resume. This event
-   * is yielded only on request (`tellsPlaces`), and never on a connection that browser tabs share.
+   * An SSE `id:` line without a message. It gives the event id from which the client can resume. It is
+   * yielded only if the stream was opened with the `tellsPlaces` option.
    */
   | { readonly kind: "place"; readonly id: string }
   /**
@@ -47,16 +47,16 @@ export type StreamItem =
   | { readonly kind: "deleted" | "end"; readonly id?: undefined };
 
 /**
- * Appended to the event id from which a subscription resumes, to say that the client has not received the
- * retained messages yet. The node then sends those first. It omits any that were published after that id,
- * because the resumed stream delivers them anyway.
+ * A suffix for the event id from which a subscription resumes. `ID~retained` asks the node for the retained
+ * messages first, and then for all messages after `ID`. A retained message newer than `ID` would be in both
+ * parts, so it is sent only in the second.
  */
 export const RETAINED_PENDING = "~retained";
 
 /**
- * Returns whether this event shows that all the retained messages at the start of a subscription have
- * arrived. They are sent first and have no SSE id, so a heartbeat or a message with an id means that they are
- * complete.
+ * Returns whether this event shows that a subscription has received all of its initial retained messages. The
+ * node sends those before anything else, and without SSE ids. So the first heartbeat, or the first message
+ * that has an id, comes after the last of them.
  */
 export function endsRetained({ kind, id }: StreamItem): boolean {
   if (kind === "place") return !id.includes(RETAINED_PENDING);
@@ -68,8 +68,8 @@ export function isLast({ kind }: StreamItem): boolean {
 }
 
 /**
- * Returns the sequence number with which an event id starts, or 0 for "earliest". For anything else, such as
- * "live", it returns `NaN`, which is neither before nor after any id.
+ * Returns the sequence number at the start of an event id, so that ids can be ordered. The special value
+ * "earliest" gives 0. Other text, such as "live", gives `NaN`, which makes every `<` or `>` comparison false.
  */
 export function positionIn(id: string): number {
   return id === "earliest" ? 0 : Number.parseInt(id, 10);
@@ -77,8 +77,10 @@ export function positionIn(id: string): number {
 
 /**
  * Where a subscription starts: at the next published message ("live"), at the oldest stored message
- * ("earliest"), or `after` an event id. `isFresh` means that the client library fetched that id from a node
- * moments ago.
+ * ("earliest"), or `after` an event id.
+ *
+ * `isFresh` marks an id that a node supplied moments ago. A browser tab may then start from it on another
+ * tab's connection, even if that connection has not reached the id yet.
  */
 export type Cursor = "live" | "earliest" | { readonly after: string; readonly isFresh?: true };
 

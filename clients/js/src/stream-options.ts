@@ -104,9 +104,9 @@ export const NO_LONGER_KEPT =
   "retention has removed the topic's messages, and its end may have been among them; waiting for new ones";
 
 /**
- * The default handler for when retention has removed unread messages. It warns if a subscription with
- * `until: "end"` may have lost its final message, and so may never end. It does not throw, because more
- * messages may still be published to the topic.
+ * Logs a warning if a subscription with `until: "end"` may wait forever, because retention may have removed
+ * the final message that it waits for. It does not throw, because that message may also be yet to come. This
+ * is the default `onGap` handler.
  */
 export function warnOfEndlessWait({ nothingLeft }: Gap): void {
   // biome-ignore lint/suspicious/noConsole: a loop without `onGap` would otherwise wait in silence.

@@ -64,9 +64,9 @@ export type PresencesOptions = Omit<
 >;
 
 /**
- * After this many connection failures in a row, a subscription requests a new signed URL (ticket), unless the
- * client was given node URLs of its own. Each ticket points to one node, which may be gone for good. A new
- * ticket can point to a working node.
+ * After this many connection failures in a row, a subscription fetches a new signed URL (ticket). The old URL
+ * points to a node that may be gone for good, and a new one can point to a working node. A client that was
+ * configured with node addresses fails over among those instead.
  */
 const TICKET_FAILURES_MAX = 3;
 
@@ -104,8 +104,9 @@ export class Subscriber {
       this.#nodes = hasAddresses ? nodes : new Nodes([nodes.current]);
       this.#filters = [];
       const onNode = (node: URL): void => {
-        // A new signed URL (ticket) has arrived, so connect to the node that it points to. The pending
-        // request already has a reference to the current node's `URL` object, so change that object in place.
+        // Connect to the node named in the new signed URL (ticket). The ticket may have been fetched for a
+        // request that is about to be sent, and that request already holds this `URL` object. Changing the
+        // object in place redirects that request too.
         if (!hasAddresses) this.#nodes.current.href = node.href;
       };
       const isOutdated = (): boolean => !hasAddresses && this.#failuresInRow >= TICKET_FAILURES_MAX;
@@ -116,9 +117,10 @@ export class Subscriber {
     this.#nodes = nodes;
     this.#filters = [subscribed].flat();
     this.#credentials = token === undefined ? credentials : { token, withCredentials, fetch };
-    // Browser tabs may share a connection only if they have the same user. The user is therefore part of the
-    // name of the Web Lock that they share, which works for a cookie or a fixed token. A password would be
-    // exposed in that name, and a token function may switch users at any time.
+    // Check whether these credentials allow browser tabs to share a connection. Tabs find each other through
+    // a Web Lock whose name identifies the user, so that different users never share. A session cookie's user
+    // or a fixed token can go in that name. A password cannot, because it would be exposed. Nor can a token
+    // function, which may return another user's token at any time.
     const isNamed = usesCookie(this.#credentials) || typeof this.#credentials.token === "string";
     this.#tabs = isShared && isNamed && until === undefined ? tabs : undefined;
   }
@@ -132,9 +134,9 @@ export class Subscriber {
       this.#read(cursor, { retained, signal: this.#signal, more }, this.#onConnection);
     if (!wantsReplay) return yield* read(cursorOf(from));
     if (this.#tabs === undefined) return yield* read("live", { last, since });
-    // The connection that browser tabs share cannot apply one subscriber's request for past messages (`last`
-    // or `since`). So connect briefly to learn the event id at which those messages start, and subscribe from
-    // that id.
+    // This subscriber wants past messages (`last` or `since`). Those options cannot be set on the connection
+    // that browser tabs share, because they would affect every tab. So ask a node for the event id at which
+    // those messages start, and subscribe from that id.
     const start = await this.#place({ retained: false, more: { last, since } });
     if (typeof start !== "object") return;
     // If the caller wants both retained and past messages, one message may belong to both groups. Adding
@@ -143,9 +145,10 @@ export class Subscriber {
   }
 
   presences(): AsyncGenerator<readonly Presence[], void, void> {
-    // The first connection only reads who is online, so it normally needs no options for showing this client
-    // as online. With a signed URL (ticket), however, any connection may show the client as online. The first
-    // one sets the `info` that others see, so it must have those options too.
+    // Two connections are opened: one reads who is online, and the next follows changes. Normally only the
+    // second announces this client as online, so only it gets the presence options. But a signed URL (ticket)
+    // can make the first connection announce the client already. That one then needs the options too, or
+    // other clients would not see this client's `info`.
     const more = this.#credentials.isTicket ? presenceFields(this.#options) : {};
     return presenceLists(
       {
@@ -159,9 +162,9 @@ export class Subscriber {
   }
 
   /**
-   * Opens a short-lived subscription with the options `asked`, and returns the event id at which it starts.
-   * If `asked.retained` is set, first passes each retained message to `onRetained`. Returns `undefined` if
-   * aborted.
+   * Asks a node for the event id at which a subscription with the options `asked` starts. It does so by
+   * subscribing, and disconnecting as soon as the id arrives. Any retained messages arrive before the id, and
+   * are passed to `onRetained`. Returns `undefined` if aborted.
    */
   async #place(
     asked: Pick<StreamRequest, "retained" | "more">,

@@ -51,9 +51,9 @@ class Loop<Item> {
   readonly #isTooLate: boolean;
   readonly #over = new AbortController();
   /**
-   * Items requested from the subscription's generator before the application asked for them. The generator
-   * connects only when it is read, so awaiting the subscription has to read ahead. `next()` returns these
-   * items first.
+   * Results that were read from the underlying async generator, but not yet given to the application.
+   * `await subscribe()` has to start reading, because a generator does not run, and so does not connect,
+   * until it is read. The results are kept here for the application's first `next()` calls.
    */
   readonly #ahead: Step<Item>[] = [];
   #items: AsyncGenerator<Item, void, void> | undefined;

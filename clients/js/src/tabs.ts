@@ -18,8 +18,9 @@ export function streamName(
   filters: readonly string[],
   { presence, info, grace }: PresenceOptions = {},
 ): string {
-  // Include the options that show the user as online in the subscription's name. Tabs with the same name
-  // share one connection, and a connection can have only one set of these options.
+  // Add the presence options, which control how the user is shown as online, to the name. A connection can
+  // have only one set of them. Tabs with different options must therefore get different names, so that they
+  // do not share a connection.
   const held = (presence ?? info ?? grace) === undefined ? [] : [presence, info, grace];
   return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held]);
 }

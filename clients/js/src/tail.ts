@@ -15,9 +15,10 @@ const ITEMS_MAX = 1_000;
 const CHARACTERS_MAX = 1_000_000;
 
 /**
- * A point in a subscription's sequence of events, normally an SSE event id. There are two special values.
- * "earliest" is before the first stored message. "live" is after the newest message, and is used until that
- * point's id is known.
+ * A point in a subscription's sequence of events:
+ * - An SSE event id: just after that event.
+ * - "earliest": before the oldest stored message.
+ * - "live": where a subscription to new messages starts, until the node reports an id for that point.
  */
 export type Mark = string;
 
@@ -32,8 +33,9 @@ export class Tail {
   #begins: Mark;
   #ends: Mark;
   /**
-   * The event id up to which the subscription is known to have no events newer than those in the buffer. It
-   * is the id of the newest buffered event, or a later id that the node reported in a heartbeat.
+   * The event id up to which this buffer is known to be up to date. For example, the newest buffered event
+   * has id 40, and a heartbeat then reports that no message up to 90 matched the subscription. This is then
+   * 90.
    */
   #quietUpTo: Mark;
   #isPresent: boolean;
@@ -69,7 +71,10 @@ export class Tail {
     return this.#first + this.#items.length;
   }
 
-  /** The event id that immediately precedes the oldest event in the buffer. */
+  /**
+   * The event id after which this buffer's contents start. A subscriber that has read up to this id can
+   * continue with the oldest buffered event, and miss nothing.
+   */
   get begins(): Mark {
     return this.#begins;
   }
@@ -79,8 +84,8 @@ export class Tail {
   }
 
   /**
-   * Returns the buffer index at which to continue reading after the event id `mark`, or `undefined` if the
-   * buffer does not cover that id.
+   * Returns the buffer index of the next event for a subscriber whose last event had the id `mark`. Returns
+   * `undefined` unless `mark` is the id of a buffered event, or the id just before the oldest one.
    */
   placeAfter(mark: Mark): number | undefined {
     const index = this.#items.findLastIndex(({ id }) => id === mark);
@@ -89,18 +94,22 @@ export class Tail {
   }
 
   /**
-   * Returns the index of the oldest buffered event, provided that the buffer reaches back to the event id
-   * `mark`. Otherwise returns `undefined`. This lets a subscriber resume from an id that no buffered event
-   * has, by reading from that index and skipping events up to `mark`.
+   * Returns the index of the oldest buffered event, or `undefined` if the buffer starts later than the event
+   * id `mark`.
+   *
+   * Used to resume from an id that no buffered event has. For example, with the events 10, 20 and 30
+   * buffered, a subscriber that resumes after 25 reads from the oldest and skips 10 and 20.
    */
   placeBefore(mark: Mark): number | undefined {
     return isAtOrBefore(this.#begins, mark) ? this.#first : undefined;
   }
 
   /**
-   * Adds the event `item` to the buffer, unless it is already there. `mark` is the id of the preceding event,
-   * which should be the newest one in the buffer. If it is not, events were missed. The buffer is then
-   * cleared first, so that subscribers refetch those events instead of skipping them.
+   * Adds the event `item` to the buffer, unless it is already there.
+   *
+   * `mark` is the id of the event that came before `item` on the connection. If the buffer ends with a
+   * different id, this browser tab has missed events. The buffer is then emptied first, which makes its
+   * subscribers fetch the missing events from a node.
    */
   append(mark: Mark, item: StreamItem): void {
     if (item.id !== undefined && this.placeAfter(item.id) !== undefined) return;
@@ -114,8 +123,9 @@ export class Tail {
   }
 
   /**
-   * Records an SSE heartbeat. `mark` is the id of the connection's last event, and the node has checked up to
-   * the id `upTo` without finding another. If the buffer also ends at `mark`, it is therefore up to date.
+   * Records an SSE heartbeat, which says that the subscription has no events after the id `mark`, up to the
+   * id `upTo`. The buffer then counts as up to date as far as `upTo`. The heartbeat is ignored if the
+   * buffer's newest event is not `mark`, because the buffer may have missed events.
    */
   recordIdle(mark: Mark, upTo: Mark): void {
     if (mark !== this.#ends) return;
@@ -128,8 +138,9 @@ export class Tail {
   }
 
   /**
-   * Returns whether the connection that fills this event buffer has progressed at least to the event id
-   * `mark`. If `mark` is "live", returns whether it has caught up with newly published messages.
+   * Returns whether this buffer is up to date at least as far as the event id `mark`, as shown by its newest
+   * event or a later heartbeat. For the special value "live", returns whether the buffer is receiving new
+   * messages rather than replaying past ones.
    */
   isQuietAfter(mark: Mark): boolean {
     return mark === "live" ? this.#isPresent : positionIn(mark) <= positionIn(this.#quietUpTo);
@@ -151,8 +162,9 @@ export class Tail {
   }
 
   #restart(begins: Mark): void {
-    // This buffer missed some events, so its subscribers must refetch them from a node. A subscriber does so
-    // when its next index is below `#first`. That index can be as high as `end`, hence the + 1.
+    // This buffer missed some events, so every subscriber must refetch from a node. Subscribers do that when
+    // their next event has been evicted, so mark all their indexes as evicted. The + 1 includes up-to-date
+    // subscribers, which are waiting at index `end`.
     this.#first = this.end + 1;
     this.#items = [];
     this.#characters = 0;

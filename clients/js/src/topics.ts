@@ -77,8 +77,9 @@ export class Topics {
       return shaped(await this.#ask({ method: "POST", path: "topics", ...body, signal }), TOPIC);
     } catch (failure) {
       if (!mayFollowOwnAttempt(failure, "topic_exists")) throw failure;
-      // The topic exists, but this call may have created it, in an attempt whose response was lost. Assume
-      // so, and succeed, if the topic has the retention limits that were requested.
+      // A retry failed with `topic_exists`. An earlier attempt of this same call may have created the topic,
+      // and lost its response. Treat the call as successful if the existing topic has the requested retention
+      // limits.
       const topic = await this.get(name, { signal });
       if (topic.retention.ageMs === retention.ageMs && topic.retention.bytes === retention.bytes)
         return topic;

@@ -1,8 +1,9 @@
 /**
  * Builds and sends transactions.
  *
- * A single publish with a precondition or a recurring schedule is also sent as a transaction. An older node
- * would silently ignore those options in a plain publish, but it rejects a transaction with an error.
+ * A single publish with a precondition or a recurring schedule is also sent as a transaction. A node that is
+ * too old for those options does not support transactions either, so it returns an error. Given a plain
+ * publish, it would ignore the options and publish anyway.
  */
 import {
   DELAY_OPTIONS,
@@ -121,9 +122,9 @@ export async function transactionRequest(
     );
   for (const [nth, message] of publish.entries()) {
     checkOptions<TransactionMessage & CallOptions>(`publish[${nth}]`, message, MESSAGE_FIELDS);
-    // An idempotency key on one message of a transaction has no effect, so reject it rather than let the
-    // caller rely on it. Allow it if duplicates are prevented anyway: the transaction has its own key, or it
-    // acknowledges a job, which can succeed only once.
+    // An idempotency key works only on a whole transaction. Reject a key on one of its messages, because the
+    // caller would wrongly expect protection from duplicates. Tolerate it if the transaction cannot commit
+    // twice anyway, because it has its own key or acknowledges a job.
     if ((message as CallOptions).idempotencyKey && !options.idempotencyKey && done.length === 0)
       refuse(`publish[${nth}] has no option idempotencyKey: give it in the options of the transaction`);
   }

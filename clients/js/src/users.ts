@@ -39,8 +39,8 @@ export class Users {
    * user out. The first user joins `@admins` and permanently turns on access control.
    */
   async set(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<User> {
-    // Setting a user takes several requests. Register them as one operation, so that closing the client waits
-    // for all of them.
+    // `set` looks the user up, and then creates or updates it. Track these requests as one operation, so that
+    // the client's `close()` does not finish between them.
     return this.#lifetime.run(signalOf("users.set", options), (signal) =>
       this.#set(name, settings, { signal }),
     );
@@ -56,9 +56,9 @@ export class Users {
       user = await this.get(name, options);
     }
     const { password, groups: given = user.groups, ...others } = settings;
-    // Do not let administrators remove themselves from `@admins` by omitting it from `settings.groups`. A
-    // setup script need not list that group for the first user, who joins it automatically. Running that
-    // script again must not take away its admin rights.
+    // Keep administrators in `@admins` when they update their own user, even if `settings.groups` omits that
+    // group. For example, a setup script creates the first user, who joins `@admins` automatically. Running
+    // the same script again must not remove that user from the group.
     const keepsAdmin = name === this.#own.user && user.groups.includes(ADMINS);
     const groups = [...new Set(keepsAdmin ? [...given, ADMINS] : given)].sort();
     const changes = {

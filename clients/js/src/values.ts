@@ -158,10 +158,11 @@ export function update<Value>(
 
 /**
  * Reads a topic's retained value, applies `change`, and writes the result with compare-and-swap. Repeats
- * after a conflict, until the time is up.
+ * after a conflict, until `leftMs()` reaches 0.
  *
- * All attempts share one idempotency key, so at most one takes effect. Without the key, a "create if absent"
- * attempt that was delayed in the network could still succeed later, once someone has deleted the value.
+ * All attempts share one idempotency key, so at most one takes effect. The version check alone does not
+ * ensure that. An attempt that expects "no value" could be delayed in the network, and succeed later when
+ * someone has deleted the value.
  */
 async function compareAndSwapLoop<Value>(
   {

@@ -77,8 +77,9 @@ interface RuleFormProps {
 }
 
 /**
- * Returns a string made of a new alarm rule and the existing rule that it would replace. The form compares
- * these strings to make sure that it saves exactly the change that the user previewed.
+ * Serializes the result of an alarm rule's dry run: the new rule, and the existing rule that it would
+ * replace. The form repeats the dry run just before saving. It saves only if this string is the same as for
+ * the preview that the user saw.
  */
 const termsOf = ({ rule, previous }: AlarmChange): string => JSON.stringify([rule, previous]);
 

@@ -18,17 +18,19 @@ import { SUGGESTIONS_MAX, suggestionsOf } from "./suggestions.js";
 import { Tile } from "./tile.js";
 
 /**
- * Stored in `history.state` when the dashboard writes the user's own pinned charts into the URL. A URL that
- * lists any other charts is normally treated as a link shared by someone else. This marker prevents that when
- * the Back button returns to an older list of the user's own.
+ * Marks a browser history entry whose URL lists the user's own pinned charts. It is stored in
+ * `history.state`.
+ *
+ * If the user pins another chart and then presses Back, the URL may list the earlier charts. Without this
+ * marker, the dashboard would mistake that URL for a link to someone else's charts.
  */
 const OWN = "own pins";
 
 /**
- * Returns whether the page was opened from someone else's link, meaning that the URL lists charts other than
- * those the user has pinned (`own`).
+ * Returns whether the user opened a link to someone else's charts. That is assumed if the charts listed in
+ * the URL differ from `own`, the user's pinned charts.
  *
- * For any other URL, this hook also keeps the URL's list of charts equal to `own`.
+ * If the user did not open such a link, this hook writes `own` into the URL, so that the URL can be shared.
  */
 function useIsShared(route: Route, own: readonly string[]): boolean {
   const isSame = JSON.stringify(route.pins) === JSON.stringify(own);

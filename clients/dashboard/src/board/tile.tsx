@@ -54,8 +54,8 @@ export function Tile(props: TileProps): VNode {
 }
 
 /**
- * What a chart on the home page polls about its topic, such as the newest message. `key` is the chart's
- * component key. It changes whenever the topic is deleted, which resets the chart.
+ * The latest polled data for one chart on the home page, such as its topic's newest message. `key` counts how
+ * often the topic was deleted. It is used as the chart's Preact `key`, so that a deletion clears the chart.
  */
 interface TileState {
   readonly newest: Stored | undefined;

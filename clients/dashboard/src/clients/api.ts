@@ -35,9 +35,11 @@ export function writeSearch({ text, state }: Search): string {
 }
 
 /**
- * Returns the value of the URL parameter `client`, which selects a client in the dashboard. For MQTT it is
- * just the client id, which is unique in the cluster. SSE and HTTP ids are unique only on one node, so their
- * form is `ID\nPROTOCOL\nNODE`. No id contains a newline.
+ * Encodes which broker client the dashboard shows, for the `client` parameter of the page's URL.
+ *
+ * An MQTT client id is unique in the cluster, so it is used as it is. An SSE or HTTP client's id is unique
+ * only on its node, so the protocol (`edge`) and the node are appended. The separator is a newline, which no
+ * id contains.
  */
 export function writeName({ id, edge, node }: ClientName): string {
   return edge === "mqtt" ? id : [id, edge, node].join("\n");

@@ -13,7 +13,10 @@ const OPEN_MAX = 5;
 
 export const countOfProblems = (count: number): string => (count === 1 ? "1 problem" : `${count} problems`);
 
-/** Patterns for the problem kinds that concern a consumer or a client, and so can link to its detail page. */
+/**
+ * Matches the kinds of cluster health problem that concern one consumer. The dashboard links such a problem
+ * to that consumer's page. `OF_CLIENT` does the same for clients.
+ */
 const OF_CONSUMER = /^(?:bridge_down|endpoint_down|dead_letters|slow_consumer|consumer_.*)$/;
 const OF_CLIENT = /^(?:flooding|slow)_client$/;
 
@@ -56,8 +59,10 @@ export function Sentence({ text }: { readonly text: string }): VNode {
 }
 
 /**
- * Matches text that must not wrap: a CLI flag, or a name with a run of letters and digits too long for one
- * line on a phone.
+ * Matches the words in a problem description that must not be split across lines:
+ * - CLI flags, such as `--url`.
+ * - Names with 28 or more letters and digits in a row. These do not fit a phone's screen, and are shortened
+ *   instead.
  */
 const UNBROKEN = /(?<!\S)(--[a-z-]+|(?=\S*[\p{L}\p{N}]{28})\S+)/u;
 

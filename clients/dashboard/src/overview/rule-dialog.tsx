@@ -80,8 +80,9 @@ interface RuleFormProps {
 
 function RuleForm({ rule, removes, close }: RuleFormProps): VNode {
   const runAction = useRunAction();
-  // `doubted` is the last retention change that the user was asked to confirm, as JSON. If the user edits the
-  // form afterwards, the new change no longer matches it and is not treated as confirmed.
+  // A risky retention change is saved only after the user ticks a confirmation checkbox. `doubted` is the
+  // change that the checkbox confirms, as JSON. It is compared with the submitted form, so that the tick does
+  // not also confirm a later edit.
   const [doubted, setDoubted] = useState<string | null>(null);
   const save = async (value: Values): Promise<void> => {
     const filter = rule?.filter ?? value("filter").trim();

@@ -25,8 +25,9 @@ interface ActionsProps {
 export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VNode {
   const runAction = useRunAction();
   const { name, messages, retention } = info;
-  // `doubted` holds the last retention limits that the user was asked to confirm, as JSON. If the user edits
-  // the form afterwards, the new limits no longer match it and are not treated as confirmed.
+  // Retention limits that would remove many messages are saved only after the user ticks a confirmation
+  // checkbox. `doubted` holds the limits that the checkbox confirms, as JSON. It is compared with the
+  // submitted form, so that the tick does not also confirm a later edit.
   const [doubted, setDoubted] = useState<string | null>(null);
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
     if (await runAction(task, done)) onDone();
@@ -111,7 +112,10 @@ interface AmountProps {
   readonly label: string;
   readonly name: string;
   readonly value: number | undefined;
-  /** The size of the displayed unit. For example, 3,600,000 shows a `value` in milliseconds as hours. */
+  /**
+   * The number by which `value` is divided for display in the input field. For example, 3,600,000 shows
+   * milliseconds as hours.
+   */
   readonly unit: number;
 }
 

@@ -33,7 +33,10 @@ const RENEW_MS = 60_000;
 interface ChartProps {
   readonly subject: ChartSpec;
   readonly axis: TimeAxis;
-  /** The chart's default time range, or `undefined` if the user has selected a range. */
+  /**
+   * The longest time range that the chart loads by default, such as "24h". It is `undefined` once the user
+   * has selected a range, because that choice then applies.
+   */
   readonly opening: Range | undefined;
   readonly newest: Stored;
   /** The current time on the node's clock, in milliseconds since the Unix epoch. */
@@ -43,9 +46,9 @@ interface ChartProps {
 
 export function Chart(props: ChartProps): VNode {
   const { subject, axis, opening } = props;
-  // Unless the user has selected a time range, limit it to this chart's default (`opening`), to avoid loading
-  // too much data. `axis.range` is shared by all charts, and does not take this chart's default into account
-  // until after the first render.
+  // Use the shorter of two time ranges: the one shared by all charts (`axis.range`), and this chart's default
+  // (`opening`). The shared range shrinks to a new chart's default only after that chart has rendered once.
+  // Until then, it could make this chart load far too much data.
   const range = shorter(axis.range, opening ?? "all");
   return (
     <Charting

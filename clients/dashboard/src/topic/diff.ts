@@ -2,9 +2,9 @@
 import { ANALYSED_CHARACTERS_MAX, flattenJsonFields } from "../../../../common/fields.js";
 
 /**
- * Limits the work of comparing two payloads line by line. It applies to the region from the first difference
- * to the last. If that region's old line count times its new line count exceeds this, the whole region is
- * shown as replaced.
+ * The size limit for a line-by-line diff of two payloads, as old lines times new lines: for example, 500 by
+ * 500. Identical lines at the start and end do not count. Above the limit, the diff would be too slow, so all
+ * the lines in between are shown as replaced.
  */
 const CELLS_MAX = 250_000;
 const PLAIN_DECIMAL = /^-?\d+(?:\.(\d+))?$/;
@@ -85,7 +85,8 @@ function changedLines(before: string, after: string): Change[] {
   for (const [oldEnd, nowEnd] of [...unchangedLines(old, now), [old.length, now.length] as const]) {
     while (x < oldEnd || y < nowEnd) {
       changes.push({
-        // Use the new line number, or the old one if the line was removed.
+        // Label the change with its line number in the new payload. A removed line has none, so use its
+        // number in the old payload.
         place: `line ${start + 1 + (y < nowEnd ? y : x)}`,
         before: x < oldEnd ? old[x++] : undefined,
         after: y < nowEnd ? now[y++] : undefined,

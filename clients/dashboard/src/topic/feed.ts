@@ -18,8 +18,8 @@ const PAGE_MESSAGES = 50;
 const POLL_MESSAGES = 100;
 const PAGE_BYTES = 512 * 1024;
 /**
- * The maximum number of messages in the displayed list. `following` applies at first, and `paging` once the
- * user has loaded another page.
+ * The maximum number of rows in the dashboard's message list. `following` applies while the list only shows
+ * messages as they arrive. `paging` applies once the user browses further pages, such as older messages.
  */
 const LINES = { following: 200, paging: 1_000 } as const;
 const HELD_BYTES_MAX = 32 * 1024 * 1024;
@@ -178,9 +178,9 @@ export class MessageList {
     const newest = await newestPage(this.#read, this.#count(POLL_MESSAGES));
     const isNew = ({ id }: Stored): boolean => positionOf(id) > positionOf(cursor);
     const fresh = newest.messages.filter(isNew);
-    // Only the newest messages were fetched, so some unread ones may have been skipped. To check, find the
-    // first message after `cursor`. No extra request is needed if the fetched messages reach back to
-    // `cursor`.
+    // Find the oldest unread message. If it is not the oldest of those just fetched (`fresh`), the list has
+    // skipped messages and must show a gap. If the fetch returned fewer unread messages than were asked for,
+    // it got them all, and no extra request is needed.
     const first =
       fresh.length < newest.asked
         ? fresh
@@ -200,9 +200,9 @@ export class MessageList {
 
   #prepend(page: Page, missing?: Line["missing"]): void {
     const end = page.next ?? page.position;
-    // Save the event id from which the next poll continues. Ignore an id older than the saved one, because it
-    // may come from a lagging node behind a load balancer. Always accept it if the node reports that unread
-    // messages were removed (`gap`).
+    // Save the event id from which the next poll continues. Do not move it backwards, which would list
+    // messages twice. An older id can come from a lagging node behind a load balancer. The exception is a
+    // response with `gap`: the node could not continue from the saved id, so its id is always taken.
     if (this.#cursor === null || positionOf(end) > positionOf(this.#cursor) || page.gap) this.#cursor = end;
     if (page.messages.length === 0) return;
     this.#measure(page.messages);
@@ -217,13 +217,14 @@ export class MessageList {
   }
 
   /**
-   * Appends older messages to the list. If the list overflows, drops its newest messages and stops live
-   * updates.
+   * Adds a page of older messages to the bottom of the displayed list. If the list gets too long, its newest
+   * messages are dropped. Live updates then stop, because adding new messages would leave a hole where the
+   * dropped ones were.
    */
   #append(older: readonly Line[]): void {
     this.#linesMax = LINES.paging;
-    // The oldest row may be flagged as having messages missing before it. Clear that flag, because the page
-    // being appended supplies those messages.
+    // The list may end with a notice that messages were skipped before its oldest row. Remove that notice,
+    // because `older` continues the list from exactly that row.
     const held = this.#state.lines.map((line, at, { length }) =>
       at === length - 1 && older.length > 0 ? { message: line.message } : line,
     );

@@ -88,9 +88,9 @@ function drawnLines(
   return lines.map((line, nth) => {
     const { points } = line;
     const { time = 0, last = 0 } = points.findLast(({ count }) => count > 0) ?? points[0] ?? {};
-    // The chart's caption shows when the latest value was measured. Use the newest message's publish time for
-    // that, unless it is later than the chart's last interval. That happens if a device timestamps its own
-    // readings and publishes them late.
+    // Decide which time the caption shows for the latest value. Normally it is the newest message's publish
+    // time. But a device may timestamp a reading at 10:00 and publish it at 12:00. The publish time is then
+    // beyond the chart's last point, so that point's time is shown instead.
     const isOfLastStep = current !== undefined && current.atMs < time + stepMs;
     const newest = isOfLastStep ? current : { text: current?.text ?? formatValue(last), atMs: time };
     const dueMs = overdueAtMs(points, isOfLastStep ? current.atMs : time + stepMs, isState);
@@ -112,8 +112,9 @@ function Drawn({
   current,
 }: FigureProps & { readonly charted: ChartData }): VNode {
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
-  // `current`, the topic's newest message, is deliberately not a dependency. It can arrive before the chart's
-  // data is reloaded, and the lines would then be computed from inputs that do not match.
+  // Do not recompute the lines when only `current`, the topic's newest message, changes. That message can
+  // arrive before the chart's points (`charted`) are reloaded, and must not be combined with points that do
+  // not include it yet.
   const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
   const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn);
   const unit = unitOf(subject);

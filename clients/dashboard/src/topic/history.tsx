@@ -172,8 +172,8 @@ interface StartProps {
   readonly route: Route;
   readonly topic: string;
   /**
-   * Restarts the message list when the user submits the form without changing it. A changed form does not
-   * need this callback, because it navigates to a new URL, which restarts the list.
+   * Reloads the message list. Called when the user submits the form with the topic and starting point that
+   * are already shown. The URL does not change in that case, so nothing else would trigger a reload.
    */
   readonly onAgain: () => void;
 }

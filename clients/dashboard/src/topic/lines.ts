@@ -34,11 +34,11 @@ const usualOf = (pauses: readonly number[]): number =>
   pauses.toSorted((one, other) => one - other)[Math.floor(0.9 * pauses.length)] ?? 0;
 
 /**
- * Returns when a chart should warn that its topic has gone silent, given that the last message came at
- * `lastMs`. The deadline is based on the usual interval between the chart's `points`.
+ * Returns the time at which a chart should warn that its topic has gone silent. That is several times the
+ * usual interval between messages after `lastMs`, the time of the last message.
  *
- * `isState` means that the value is published only when it changes, so long pauses are normal. The warning
- * then waits at least twice the longest pause so far.
+ * Set `isState` for a value such as on/off, which is published only when it changes. Long pauses are then
+ * normal, so the silence must also last twice as long as the longest pause in `points`.
  */
 export function overdueAtMs(points: readonly Point[], lastMs: number, isState: boolean): number {
   const own = points.filter(({ count }) => count > 0);
@@ -49,8 +49,9 @@ export function overdueAtMs(points: readonly Point[], lastMs: number, isState: b
 }
 
 /**
- * Returns the vertices of a line of readings. Breaks the line at long gaps, where it would suggest readings
- * that were never taken.
+ * Returns the vertices of a chart line through measurements, such as temperatures. The line is interrupted
+ * where data is missing for a long time, because connecting those points would suggest measurements that were
+ * never taken.
  */
 export function readingLine(points: readonly Point[], { sinceMs, endMs }: Span): Vertex[] {
   const pauses = points.map(({ time }, at) => time - (points[at - 1]?.time ?? time));
@@ -63,7 +64,10 @@ export function readingLine(points: readonly Point[], { sinceMs, endMs }: Span):
 
 /**
  * Returns the vertices of a step chart's line. Each value is drawn flat until the next one, and the final
- * value until `endMs`. An interval in which a switch was both on and off is drawn half on and half off.
+ * value until `endMs`.
+ *
+ * Each point summarizes `stepMs` of time. If an on/off value changed within that time, both values are drawn,
+ * for half of it each, so that a short pulse stays visible.
  */
 export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch): Vertex[] {
   const hasPulses = isSwitch(points);

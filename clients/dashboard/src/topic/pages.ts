@@ -40,9 +40,10 @@ export function countWithin(bytes: number, messageBytes: number, most: number): 
 }
 
 /**
- * Fetches the newest `count` messages, or fewer if they do not fit in one response. The node fills a response
- * oldest first, so a truncated one would lack the latest message. In that case, this asks again for fewer.
- * The result's `asked` is the count in the final request.
+ * Fetches the newest `count` messages, or fewer if they do not fit in one response.
+ *
+ * The node cuts an oversized response off at the end, where the newest messages are. So this repeats the
+ * request with smaller counts until nothing is cut off. The result's `asked` is the last count tried.
  */
 export async function newestPage(read: ReadPage, count: number): Promise<Page & { readonly asked: number }> {
   for (let asked = count; ; ) {

@@ -30,7 +30,10 @@ const LABEL = { character: 7, margin: 16, charactersMin: 4 } as const;
 export interface PlotStyle {
   readonly shape: "line" | "switch" | "steps" | "bars";
   readonly lines: number;
-  /** The horizontal lines for alarm thresholds. They come after the data lines in uPlot's list of series. */
+  /**
+   * The alarm thresholds to draw as horizontal lines. `raises` is true for a threshold that raises an alarm,
+   * and false for one that clears it.
+   */
   readonly levels: readonly { readonly value: number; readonly raises: boolean }[];
 }
 
@@ -157,7 +160,8 @@ function optionsOf(element: HTMLElement, { shape, lines, levels }: PlotStyle): P
       {
         ...axis,
         size: 30,
-        // Space the labels at least one second apart, so that a short time range does not repeat a label.
+        // The minimum distance between time labels, in pixels. It is at least the width of one second,
+        // because labels show whole seconds and closer ones would read the same.
         space: (_, __, first, last, width) =>
           Math.max(last - first < 600 ? 75 : 55, (0.99 * width) / (last - first)),
         values: (_, moments, __, ___, step) => timeLabels(moments, step),

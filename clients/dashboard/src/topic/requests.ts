@@ -1,6 +1,6 @@
 /**
- * The HTTP requests for a topic's statistics and messages. Callers run them one at a time through `inTurn`,
- * so that they use only one of the browser's connections, and only briefly.
+ * The dashboard's HTTP requests for a topic's statistics and messages. A browser allows only a few
+ * connections per server, so callers run these requests one at a time, through the `inTurn` queue.
  */
 import { JangadaError } from "@jangada/client";
 import { type RatedTopic, request } from "../api.js";

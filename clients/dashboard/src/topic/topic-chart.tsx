@@ -39,7 +39,7 @@ function useSample({ name, bytes, messages }: RatedTopic): readonly FieldsByPath
     inTurn(() => newestPage(pagesOf(name), count)).then(
       (page) => setSample(page.messages.map(numbersOf).reverse()),
       // Ignore a failure to load the topic's recent messages. They only help to choose which payload field to
-      // chart, and the two messages that the page already has are enough for that.
+      // chart. The choice then relies on the topic's two newest messages, which the page loads separately.
       () => setSample([]),
     );
   }, [name]);
@@ -47,9 +47,11 @@ function useSample({ name, bytes, messages }: RatedTopic): readonly FieldsByPath
 }
 
 /**
- * Returns the numeric payload fields that the user can chart, with those whose values change first. Fields
- * from earlier messages stay listed, because a device may not send every field each time. Once a changing
- * field heads the list, the order is frozen so that it does not keep shifting.
+ * Returns the numeric payload fields that the user can choose to chart. A field stays listed once it has been
+ * seen, because a device may not send every field in every message.
+ *
+ * Fields whose values vary, such as a temperature, come before constant ones. Sorting stops once a varying
+ * field is at the top, so that new messages do not keep reordering the choices.
  */
 function usePaths(
   sample: readonly FieldsByPath[] | null,

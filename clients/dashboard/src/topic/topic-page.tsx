@@ -256,8 +256,9 @@ function SinglePage(shown: Shown): VNode {
 }
 
 /**
- * Shows the messages of a single topic. `info` holds the topic's statistics, which the parent page polls. The
- * list fetches messages only when `info` shows a new one, so it pauses whenever the parent page does.
+ * Shows the message list of a single topic. The parent page polls the topic's statistics and passes them as
+ * `info`. The list fetches new messages only when `info.newestId` advances. Pausing the parent's polling
+ * therefore pauses the list too.
  */
 function OwnHistory({
   shown,

@@ -3,7 +3,10 @@
  * uses this state to select the rows.
  */
 
-/** The names of the expanded (`open`) and collapsed (`closed`) branches, each with the most recent last. */
+/**
+ * The branches of the topic tree that the user has expanded (`open`) and collapsed (`closed`). Each list is
+ * in the order of the user's actions, oldest first.
+ */
 export interface Folding {
   readonly open: readonly string[];
   readonly closed: readonly string[];
@@ -12,8 +15,8 @@ export interface Folding {
 export const UNTOUCHED: Folding = { open: [], closed: [] };
 
 /**
- * The maximum encoded length of each list of branch names. The lists are sent in the query string, and
- * proxies reject request lines over 8 KB.
+ * The maximum URL-encoded length of the list of expanded topic tree branches, and likewise of the collapsed
+ * ones. Both lists are sent to the node in a query string, and proxies reject request lines over 8 KB.
  */
 const QUERY_LENGTH_MAX = 2_000;
 const PARAMETER_LENGTH = "&closed=".length;
@@ -42,8 +45,10 @@ export function unfolded({ open, closed }: Folding, branch: string): Folding {
 }
 
 /**
- * Returns the topic tree's state after the user collapses `branch`. The branch is added to `closed`, but is
- * not removed from `open`. An entry in `open` also expands the branch's ancestors, which must stay expanded.
+ * Returns the topic tree's state after the user collapses `branch`.
+ *
+ * The branch is added to `closed`, which overrides `open`. It stays in `open` to keep its parents expanded:
+ * for example, `a` may be expanded only because `open` contains `a/b`.
  */
 export function folded({ open, closed }: Folding, branch: string): Folding {
   return { open, closed: withLatest(closed, branch) };

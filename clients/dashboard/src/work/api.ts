@@ -58,8 +58,9 @@ export const work = {
     return { rows: jobs, next };
   },
   /**
-   * Retries ("redrive") or discards a failed job of the consumer `name`. A job in the dead-letter queue also
-   * has an id there (`letterId`). That id is preferred, because the node can look it up without searching.
+   * Retries ("redrive") or discards a failed job of the consumer `name`. `id` identifies the job's original
+   * message, and `letterId` its copy in the dead-letter queue, if any. `letterId` is sent when available, so
+   * that the node need not search that queue.
    */
   steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> =>
     request("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),
