@@ -47,10 +47,11 @@ interface OwnProcess {
 }
 
 /**
- * Makes the node's main process answer its worker processes' requests to check a client's credentials, and
- * keep the node-wide totals of each user's quota usage. Call this before any worker connects.
+ * Sets up the node's main process to do two jobs for its worker processes: check their clients' credentials,
+ * and add up each user's quota usage across the node. Call this before any worker connects.
  *
- * The totals include the main process's own clients, which it serves while no worker is available.
+ * The main process serves clients itself while no worker is available, so the totals include those clients
+ * too.
  */
 export function serveSharedLimits({
   nodeId,

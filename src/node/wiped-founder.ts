@@ -37,9 +37,11 @@ export class WipedFounderGuard {
   }
 
   /**
-   * Called when a connecting peer knows this node as a member of its cluster, but with a different data
-   * directory. That shows that this node has lost its data. If this node has since bootstrapped a new
-   * one-member cluster, it is stopped, so that there are not two clusters.
+   * Stops this node if it has lost its data and then bootstrapped a new one-member cluster, which would
+   * otherwise run alongside the old cluster.
+   *
+   * This is called when a peer connects that knows this node as a member, but with a different data
+   * directory. That mismatch is what reveals the loss.
    */
   readonly onOtherDirectoryExpected = ({ id, address }: PeerIdentity): void => {
     if (!this.#isLoneFounder()) return;
@@ -84,8 +86,9 @@ export class WipedFounderGuard {
   }
 
   /**
-   * Returns whether this node is its cluster's only member and was not restored from a backup. A restored
-   * node starts a new cluster on purpose, so a surviving member of the old cluster must not stop it.
+   * Returns whether this node is its cluster's only member and was not restored from a backup. Such a node
+   * may have lost its data and started a second cluster by accident. A restored node is excluded because it
+   * starts a new cluster on purpose.
    */
   #isLoneFounder(): boolean {
     const { config, directory } = this.#parts;

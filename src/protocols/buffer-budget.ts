@@ -9,12 +9,13 @@ import type { Clock } from "../base/runtime/clock.js";
 
 /**
  * Once connections use more than this fraction of the buffer memory limit, output is written to sockets in
- * small chunks (see `SendQueue`).
+ * small chunks (see `SendQueue`). Small writes complete often, which tells a slow client apart from a stalled
+ * one in case connections must be closed to free memory.
  */
 const TIGHT_RATIO = 0.25;
 /**
- * The fraction of the buffer limit at which eviction of connections stops. It is below 1 so that the search
- * for connections to close runs rarely.
+ * When connections exceed the buffer memory limit, some are closed until usage falls to this fraction of the
+ * limit. Freeing a little extra avoids having to search for more connections to close right away.
  */
 const TARGET_RATIO = 0.9;
 /** A connection is stalled if it takes longer than this to transfer `PROGRESS_BYTES`. */
@@ -57,8 +58,8 @@ interface Usage {
   /** The number of buffered bytes that are not shared with another connection. */
   ownBytes: number;
   /**
-   * The `ArrayBuffer`s that this connection's buffered data points into, each with the connection's number of
-   * references to it. Other connections may share them.
+   * The `ArrayBuffer`s that this connection keeps in memory, each with a reference count. For example, two
+   * queued slices of the same buffer give it a count of 2. Other connections may refer to the same buffers.
    */
   blocks: Map<ArrayBufferLike, number> | null;
   progressMs: number;
@@ -171,11 +172,12 @@ export class BufferBudget {
   }
 
   /**
-   * Returns the order in which to close connections when buffer memory runs out: stalled connections first,
-   * then those whose user buffers the most on older connections, then those that started buffering last.
+   * Returns the order in which to close connections when buffer memory runs out:
    *
-   * Closing the newest first lets older transfers finish, because a client that reconnects cannot displace
-   * them.
+   * 1. Stalled connections come first.
+   * 2. Then those whose user already occupies the most memory with other, earlier connections.
+   * 3. Then those that started buffering most recently. A client that reconnects thus cannot push out
+   *    transfers that are already under way.
    */
   #evictionOrder(): readonly BufferAccount[] {
     // Skip connections that buffer less than half the average, because closing them would free very little.
@@ -184,8 +186,9 @@ export class BufferBudget {
     const ranked: (Candidate & { readonly olderBytes: number })[] = [];
     for (const candidate of this.#candidates()) {
       const { account, bytes } = candidate;
-      // The more a user's older connections have buffered, the sooner this connection is closed. Its own
-      // bytes do not count, or a large upload would be closed just as it nears completion.
+      // Rank this connection by the memory that its user's other connections occupy, counting those that
+      // started buffering earlier. The more they occupy, the sooner this one is closed. Its own bytes are
+      // left out, or a large upload would be closed just as it nears completion.
       const olderBytes = bytesByUser.get(account.user) ?? 0;
       bytesByUser.set(account.user, olderBytes + bytes);
       if (bytes >= leastBytes) ranked.push({ ...candidate, olderBytes });

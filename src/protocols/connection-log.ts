@@ -73,8 +73,9 @@ export class ConnectionLog {
   }
 
   /**
-   * Logs how many lines the rate limit has suppressed, if any. A timer calls this at the end of the period,
-   * and a protocol server calls it when it stops.
+   * Logs how many client connects and disconnects went unlogged because too many happened at once. Does
+   * nothing if there were none. It runs at the end of the log's rate limit period, and when the MQTT or HTTP
+   * server stops.
    */
   report(): void {
     if (this.#cancelReport === null) return;

@@ -47,7 +47,8 @@ export function scheduleOf(
 ): Schedule | undefined {
   const every = option("every");
   const cron = option("cron");
-  // Accept a `zone` without `every` or `cron`, because earlier releases ignored that option.
+  // Without `every` or `cron`, the publish does not repeat. A time zone option is then meaningless, but is
+  // not an error, because earlier releases accepted and ignored it.
   if (every === undefined && cron === undefined) return undefined;
   if (every !== undefined && cron !== undefined)
     throw invalid(`give either ${label("every")} or ${label("cron")}, not both`);
@@ -78,8 +79,9 @@ export function scheduleOf(
  */
 export function timingAt({ delayMs, atMs, schedule }: DelayTiming, nowMs: number): DelayTiming {
   if (schedule === undefined) return { delayMs, atMs };
-  // Do not compute the first cron occurrence if `atMs` is far beyond the maximum delay. Return it unchanged,
-  // so that the state machine rejects it as too far in the future, which is the more accurate error.
+  // Only a cron schedule needs its first occurrence computed. Skip that too if the requested start, `atMs`,
+  // is far beyond the maximum delay. The state machine will then reject the publish as too far in the future,
+  // which names the real mistake.
   if (!("cron" in schedule) || atMs - nowMs > 2 * limits.delayDaysMax * DAY_MS)
     return { delayMs, atMs, schedule };
   return { delayMs: 0, atMs: nextOccurrence(schedule, Math.max(nowMs + delayMs, atMs - 1)), schedule };

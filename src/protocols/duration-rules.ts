@@ -7,9 +7,10 @@ import { invalid } from "../base/errors.js";
 import type { Warn } from "../config/units.js";
 
 /**
- * Returns a callback for the duration parser that throws `invalid_request` instead of warning about an
- * ambiguous value such as `1M`. `label` names the field in the error. Do not add it to a field that already
- * accepts such values, because existing clients would break.
+ * Returns a warning callback for the duration parser that throws `invalid_request`. An ambiguous duration
+ * such as `1M` (a minute or a month) is thus rejected. `label` names the request field in the error.
+ *
+ * Do not start using this for a field that already accepts such values, because existing clients would break.
  */
 export function refuseAmbiguous(label: string): Warn {
   return (warning) => {

@@ -12,8 +12,9 @@ import type { FromWorker } from "./messages.js";
 export type Tell = (message: FromWorker, then?: () => void, server?: Server) => void;
 
 /**
- * How long a worker waits before sending its changed connection counts to the main process, so that one
- * message covers many changes. `FLOOD_REPORT_MS` applies instead during a burst of new connections.
+ * How long a worker process waits after a client connects or disconnects, before it sends its connection
+ * counts to the main process. The wait lets one message cover many changes. During a burst of new
+ * connections, `FLOOD_REPORT_MS` is used instead.
  */
 const REPORT_MS = 20;
 const FLOOD_REPORT_MS = 100;

@@ -35,9 +35,11 @@ export class Child implements DispatchTarget, Borrower {
   #given = 0;
   #accepted: Readonly<Record<number, number>> = {};
   /**
-   * The number of connections that the worker has accepted itself, minus the number of all its connections
-   * that have closed. Adding `#given`, the number that the main process passed to it, yields the worker's
-   * open connections.
+   * Used to count the worker process's open connections, which are `#given + #balance`. `#given` counts those
+   * that the main process passed to the worker. This field is those that the worker accepted itself, minus
+   * all that have closed.
+   *
+   * For example, with 10 passed, 2 accepted and 5 closed, this is -3 and 7 are open.
    */
   #balance = 0;
   #onTaken: ((isTaken: boolean) => void) | null = null;

@@ -79,8 +79,9 @@ export class Dispatcher implements ConnectionDispatcher {
   }
 
   /**
-   * Passes waiting client connections to the workers that are now available, and takes listening sockets back
-   * if a worker that borrowed them has stopped. Call this whenever a worker starts or stops serving.
+   * Call this whenever a worker process starts or stops serving clients. It passes waiting connections to the
+   * workers that are now available. If a stopped worker was accepting connections directly on a port, the
+   * main process resumes accepting them there.
    */
   workersChanged(): void {
     for (const loan of this.#loans) loan.check();

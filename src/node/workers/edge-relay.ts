@@ -26,8 +26,9 @@ export class EdgeRelay implements EdgeGate {
     const fields = rawHeaders.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join("");
     const relay = (toNode: Socket): void => {
       toNode.write(`GET ${url} HTTP/1.1\r\n${fields}\r\n`, "latin1");
-      // Copy the edge node's bytes to the main process with `pipe`. Using `pipeline` in both directions would
-      // trigger Node's warning about too many listeners, and one `pipeline` is enough to close both sockets.
+      // Relay bytes both ways between the edge node and the main process. Only one direction uses `pipeline`,
+      // which is enough to close both sockets. Using it for both would trigger Node's warning about too many
+      // listeners.
       socket.pipe(toNode);
       pipeline(toNode, socket, () => socket.destroy());
     };

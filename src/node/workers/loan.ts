@@ -49,11 +49,11 @@ const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
  */
 const FLOOD = 50;
 /**
- * The tolerated difference in connection count between the busiest and the least busy worker. It grows to
- * `DRIFT_RATIO` times the busiest worker's count, if that is more.
+ * How many more connections the busiest worker process may have than the least busy one. The tolerance is
+ * this number, or `DRIFT_RATIO` times the busiest worker's count if that is larger.
  *
- * Beyond the tolerance, workers stop accepting connections directly, and the main process distributes them
- * evenly. Workers may accept again once the difference is below half the tolerance.
+ * Above the tolerance, workers stop accepting connections themselves, so that the main process can distribute
+ * new ones evenly. They may accept again once the difference is below half the tolerance.
  */
 const DRIFT = 200;
 const DRIFT_RATIO = 0.15;
@@ -92,7 +92,8 @@ export class Loan {
    * Each worker returns a duplicate of that socket. The first to arrive is used, and later ones are closed.
    */
   returned(received: Server): void {
-    // Listen again with our own backlog, because Node.js reset it to the default when it received the socket.
+    // A worker has sent the listening socket back to this process, and Node.js has reset its accept backlog
+    // to the default on arrival. Call `listen` on it again to restore our own backlog size.
     const { create, onError } = this.#options.use;
     const server = create().on("error", onError).listen(received, limits.acceptBacklog);
     if (this.#phase === "asked back") this.#keep(server);
@@ -164,9 +165,10 @@ export class Loan {
   }
 
   /**
-   * Binds the port again in the main process, when the workers fail to return the listening socket that was
-   * lent to them. That happens if they have exited or never received it. Binding fails while any worker still
-   * has the socket open, and is then retried periodically.
+   * Opens a new listening socket for this port in the main process. The original socket was handed to the
+   * worker processes, which have not returned it because they exited or never received it.
+   *
+   * Binding fails while any worker still has the original open, and is then retried periodically.
    */
   #listenAgain(): void {
     if (this.#isOpening) return;

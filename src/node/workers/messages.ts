@@ -44,7 +44,10 @@ export type ToWorker =
   | { readonly kind: "tls"; readonly tls: Serialized<SentTls> }
   /** Passes a client connection to the worker. The socket is attached to the message. */
   | { readonly kind: "connection"; readonly port: PortName; readonly waitedMs: number }
-  /** Lets the worker accept connections directly. The listening server is attached to the message. */
+  /**
+   * Shares a listening socket with the worker process, so that it accepts client connections itself instead
+   * of getting them from the main process. The socket is attached to this IPC message.
+   */
   | { readonly kind: "borrow"; readonly listener: number; readonly port: PortName }
   | { readonly kind: "give-back"; readonly listener: number }
   | { readonly kind: "stop" };
@@ -54,8 +57,9 @@ export type FromWorker =
   | { readonly kind: "loaded" }
   | { readonly kind: "serving" }
   /**
-   * Reports totals since the worker started: the connections that it accepted directly, per listener, and all
-   * connections that have closed.
+   * Tells the main process how many client connections this worker has accepted and closed since it started.
+   * `accepted` has one count per listening socket, and excludes connections that the main process passed to
+   * the worker. `closed` counts connections of both kinds.
    */
   | { readonly kind: "counts"; readonly accepted: Readonly<Record<number, number>>; readonly closed: number }
   /** Gives a borrowed listening server back to the main process. The server is attached to the message. */

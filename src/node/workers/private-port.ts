@@ -16,8 +16,11 @@ export interface PrivateAddress {
 }
 
 /**
- * What a worker uses a connection to its main process for. "edge" means that an edge node has connected to
- * the worker, which relays that connection to the main process.
+ * Why a worker process opens a connection to its main process:
+ *
+ * - "feed": to receive the replicated state and log.
+ * - "request": to forward one management request.
+ * - "edge": to relay the connection of an edge node that has connected to the worker.
  */
 export type PrivatePurpose = Purpose | "edge";
 

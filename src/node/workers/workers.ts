@@ -48,9 +48,9 @@ export interface WorkersNode {
 const START_POLL_MS = 5;
 const WATCH_MS = 1_000;
 /**
- * A worker is killed as frozen once more than this many consecutive checks, a second apart, find it
- * disconnected from the main process. A frozen worker ends up disconnected because its connection is closed
- * after a few seconds of silence.
+ * How many checks in a row may find a worker process disconnected from the main process, before the worker is
+ * killed. The checks are a second apart. This detects a frozen worker, because its connection is closed after
+ * a few seconds of silence.
  */
 const DISCONNECTED_CHECKS_MAX = 5;
 /**

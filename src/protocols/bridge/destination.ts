@@ -22,8 +22,9 @@ import { checkedAuthorities, checkedPair } from "./pem.js";
 type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 
 /**
- * The defaults of the MQTT bridge settings that were added in cluster version 7. `NO_RATE` is the default
- * rate limit, a setting that webhooks have too. `LATER_FIELDS` holds those that only bridges have.
+ * The defaults of the MQTT bridge settings that were added in cluster version 7. The rate limit's default,
+ * `NO_RATE`, is split off because webhooks have that setting too. The rest, `LATER_FIELDS`, apply only to
+ * bridges.
  */
 const { maxRate: NO_RATE, ...LATER_FIELDS } = VERSION_7_DEFAULTS;
 
@@ -53,9 +54,9 @@ const UNSET: Fields = {
 const LATER_SETTINGS_SINCE = 7;
 
 /**
- * How many topic filters a bridge remembers after they are removed from its settings, in order to unsubscribe
- * from them on the remote broker. The bridge unsubscribes again whenever it resumes its MQTT session, so the
- * list is kept short by dropping the oldest.
+ * The maximum number of removed topic filters that an MQTT bridge remembers. Its persistent session on the
+ * remote broker may still be subscribed to them, so the bridge unsubscribes from each whenever it resumes
+ * that session. To bound that work, the oldest filters are forgotten.
  */
 const FORMER_MAX = 128;
 

@@ -7,9 +7,9 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { LinkMessage } from "../../services/consumers/bridge/link.js";
 
 /**
- * How long a bridge expects the remote broker to send back a copy of a message that the bridge published. The
- * bridge discards an identical message that arrives in this time. The time is short, because that message
- * could also come from another client.
+ * For this long after a bridge publishes a message to the remote broker, it treats an identical incoming
+ * message as its own coming back, and discards it. The time is short because another client could publish the
+ * same topic and payload, and that message would be discarded by mistake.
  */
 const ECHO_TIMEOUT_MS = 30_000;
 const EXPECTED_MAX = 65_536;
@@ -34,7 +34,9 @@ export class Echoes {
   }
 
   /**
-   * Records that a sent message was not echoed in time, which shows that the remote broker honours No Local.
+   * Concludes that the remote broker honours MQTT 5's No Local option, unless it was already seen to ignore
+   * it. Call this when a message that the bridge published to a topic that it also subscribes to has not come
+   * back in time.
    */
   echoMissed(): void {
     if (this.noLocal !== "unknown") return;
@@ -57,8 +59,9 @@ export class Echoes {
   }
 
   /**
-   * Stops expecting the remote broker to send back one copy of a message that the bridge published.
-   * `fingerprint` is the hash of the message's topic and payload. Returns false if no copy was expected.
+   * Removes one message from the list of the bridge's own publishes that the remote broker is expected to
+   * send back. Returns false if the message is not listed. `fingerprint` is the hash of its topic and
+   * payload.
    */
   take(fingerprint: string): boolean {
     const expected = this.#live(fingerprint);

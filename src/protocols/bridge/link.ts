@@ -58,9 +58,11 @@ interface PendingAck {
   /** Called with the reason code of the PUBACK, SUBACK or UNSUBACK. */
   readonly onResponse: (code: number) => void;
   /**
-   * The hash of the published message. It is set if the bridge expects the remote broker to send a copy back,
-   * which must be discarded. If the publish is never acknowledged, it may not have arrived, so this hash is
-   * removed from the expected copies.
+   * The hash of a published message that the remote broker may send back to the bridge. The bridge uses it to
+   * recognize and discard that copy.
+   *
+   * If the connection closes before the PUBACK, the message may never have arrived. The bridge then stops
+   * discarding messages with this hash.
    */
   readonly fingerprint?: string | undefined;
 }
@@ -221,11 +223,12 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Tests whether the remote broker honours No Local. It sends a PINGREQ after one of the bridge's messages
-   * was acknowledged. If that message has not come back by shortly after the PINGRESP, the option works.
+   * Tests whether the remote broker honours No Local, that is, does not send the bridge's own messages back.
+   * After a publish is acknowledged, this sends a PINGREQ. The test passes if the message has still not come
+   * back shortly after the PINGRESP.
    *
-   * Until that is known, the bridge discards incoming messages that equal its own, even if another client
-   * sent them. The test keeps that period short.
+   * Until then, the bridge discards incoming messages that look like its own. That can drop an identical
+   * message from another client, so it is worth finding out early.
    */
   #testNoLocal(): void {
     const echoes = this.#echoes;
@@ -301,8 +304,9 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Opens a connection with one protocol variant and waits for CONNACK. If `isToBeUsed` is false, the
-   * connection is only a probe: it closes after CONNACK and acknowledges no messages.
+   * Connects to the remote broker with the MQTT version in `dialect`, and waits for CONNACK. Pass false for
+   * `isToBeUsed` to test only whether the broker accepts that version. The connection then closes after
+   * CONNACK, without acknowledging any message.
    */
   async #handshake(
     dialect: Dialect,
@@ -436,11 +440,11 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Publishes a message that tells the remote broker that the bridge is online, if that is configured.
-   * Resolves with an error description, or "" for none.
+   * Publishes the bridge's "online" notification to the remote broker, if one is configured. Resolves with an
+   * error description, or "" for none.
    *
-   * With MQTT 5.0 it waits for the PUBACK, because until then the message uses up part of the broker's
-   * Receive Maximum.
+   * With MQTT 5.0, it resolves only after the PUBACK. The bridge starts forwarding messages afterwards, and
+   * an unacknowledged notification could push it over the broker's Receive Maximum.
    */
   #notify({ dialect }: Peer): Promise<string> {
     return new Promise((resolve) => {
@@ -460,8 +464,9 @@ class MqttLink implements BridgeLink {
     const codes = await Promise.all(
       filters.map((topic) => {
         const qos = topics.dropsIncoming(topic) ? 0 : 1;
-        // Ask for the retained messages on every subscribe (`rh: 0`). The remote broker does not queue QoS 0
-        // messages while the bridge is disconnected, so the bridge may have missed updates to them.
+        // Ask for the retained messages on every subscribe (`rh: 0`), even in a resumed session. A retained
+        // message may have been replaced at QoS 0 while the bridge was disconnected, and the remote broker
+        // does not queue such an update.
         const options = peer.dialect === "5.0" && { nl: !isShared(topic), rap: true, rh: 0 };
         const subscriptions = [{ topic, qos, ...options } as const];
         return this.#request(peer, (messageId) => ({ cmd: "subscribe", messageId, subscriptions }));

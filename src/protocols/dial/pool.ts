@@ -16,8 +16,8 @@ const IDLE_MAX = 256;
 const IDLE_MS_MAX = 30_000;
 
 /**
- * Request options with the extra fields that `ConnectionPool` needs. Node passes a request's options to its
- * agent.
+ * Node's HTTP request options, plus two fields for `ConnectionPool`. The pool is an `http.Agent`, and Node
+ * hands each request's options to its agent, so this is how per-request data reaches the pool.
  */
 interface Options extends ClientRequestArgs {
   readonly origin: string;

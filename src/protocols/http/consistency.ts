@@ -33,9 +33,9 @@ export const consistency = z
   );
 
 /**
- * The linearizable read requests for which this node has already caught up with the leader, identified by
- * their parsed query object. This keeps a request from waiting twice, once before it is queued and again in
- * its handler.
+ * The parsed queries of the read requests that have already waited for this node to catch up with the leader.
+ * `awaitConsistency` can be called twice for one request, before it is queued and again in its handler. This
+ * set lets the second call return immediately.
  */
 const AWAITED = new WeakSet<object>();
 
@@ -83,9 +83,11 @@ export function positionHeader({ broker }: Pick<HttpContext, "broker">): Readonl
 }
 
 /**
- * Returns whether the message that `eventId` names was lost when the cluster was restored from a backup or
- * recovered. `position` is the result of looking up that id. For a lost message, it is lower than the
- * sequence number with which the id begins.
+ * Returns whether the message with this event id was lost when the cluster was restored from a backup or
+ * recovered. Pass `broker.positionOf(eventId)` as `position`.
+ *
+ * An event id begins with its message's sequence number. `positionOf` normally returns that same number, but
+ * returns a lower one for a lost message.
  */
 export function isLost(eventId: string, position: number): boolean {
   return Number.parseInt(eventId, 10) > position;

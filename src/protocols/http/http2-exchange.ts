@@ -213,9 +213,9 @@ export class Http2Response extends EventEmitter {
   write(bytes: Uint8Array | string, done?: (error?: Error | null) => void): boolean {
     this.flushHeaders();
     if (this.stream.writable) return this.stream.write(bytes, done);
-    // The HTTP/2 stream is no longer writable, so discard the bytes. Report an error only if the stream has
-    // closed. Otherwise Node has just ended a response that cannot have a body, such as one to a HEAD
-    // request.
+    // The HTTP/2 stream is no longer writable, so discard the bytes. That is an error if the stream has
+    // closed. It is not an error if the stream is still open: Node ends the writable side itself when a
+    // response cannot have a body, as for a HEAD request.
     if (done !== undefined) process.nextTick(done, this.#isOpen() ? null : BROKEN_OFF);
     return false;
   }

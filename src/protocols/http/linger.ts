@@ -70,9 +70,9 @@ export function refuseUnread(
   if (response.headersSent || response.destroyed) return;
   const extra = refusalHeaders(cors, request, problem);
   if (shouldReconnect(request, problem)) {
-    // Unless the client is only rate-limited (429), this node is unavailable, so close the connection. The
-    // retry then needs a new connection, which a load balancer can route to another node. An HTTP/2 client
-    // would otherwise reuse this one.
+    // Any temporary error other than a rate limit (429) means that this node is unavailable. Close the
+    // connection in that case, so that the client opens a new one, which a load balancer can route to another
+    // node. An HTTP/2 client would otherwise retry on this connection.
     if (problem.status !== 429) response.shouldKeepAlive = false;
     makeReconnect(request, response, extra);
     return;

@@ -34,7 +34,10 @@ function tooBusy(): JangadaError {
 }
 
 interface QueueOptions {
-  /** The pause after each request, as a fraction of the request's duration. */
+  /**
+   * How long to pause after a request before starting the next queued one, as a fraction of the time that the
+   * request took. The pause leaves the event loop free for other work, such as Raft.
+   */
   readonly pauseRatio?: number;
   /**
    * The maximum number of concurrent requests per user. Set it for long-running work, so that one user cannot

@@ -13,11 +13,13 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
  */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
 /**
- * When the memory for responses is full, a new request waits this long before it fails. A response that its
- * client has not read may be dropped after the same time.
+ * The timeout for two things that happen when the memory for HTTP responses is full:
  *
- * The two are equal in case a client sends many requests and reads nothing. Its waiting requests then time
- * out before its unread response is dropped, so they cannot fill the freed memory again.
+ * - A request that has waited this long for memory fails.
+ * - A response that its client has left unread for longer may be dropped.
+ *
+ * Using one value protects against a client that sends many requests at once and reads nothing. By the time
+ * its response is dropped, its other requests have failed, so they cannot refill the memory.
  */
 const TIMEOUT_MS = 10_000;
 
@@ -46,8 +48,8 @@ export class ResponseBudget {
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
   /**
-   * Cancels the timer that retries the requests that are waiting for memory. The timer fires when a client
-   * has left a response unread for so long that it may be dropped to free memory.
+   * Cancels the timer that wakes the requests waiting for response memory. The timer is set for when the
+   * oldest unread response times out, because dropping that response frees memory for them.
    */
   #cancelRetry: Cancel = () => undefined;
 

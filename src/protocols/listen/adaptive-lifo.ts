@@ -8,8 +8,9 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 type Turn = () => void;
 
 /**
- * Once the oldest queued connection has waited this long, the newest are served first. The time is well below
- * the 10 to 30 seconds after which clients typically give up connecting.
+ * Queued connections are normally served oldest first. Once the oldest has waited this long, the newest are
+ * served first instead, because their clients are the least likely to give up. The time is well below typical
+ * connect timeouts of 10 to 30 seconds.
  */
 const SHORT_WAIT_MS = 3_000;
 

@@ -8,12 +8,15 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { AdaptiveLifo } from "./adaptive-lifo.js";
 
 /**
- * The capacity of the token bucket that limits new connections, as milliseconds' worth of tokens. If a timer
- * fires late, the tokens saved meanwhile let more connections through, so that the configured rate is still
- * reached.
+ * The burst size of the token bucket that limits new connections, as a duration. At 1,000 connections per
+ * second, 100 ms means 100 tokens. The burst lets the limiter catch up after its timer fires late, so that
+ * the configured rate is still reached.
  */
 const BURST_MS = 100;
-/** The expected queue wait above which a warning is logged, because some clients time out by then. */
+/**
+ * A warning is logged if new connections are expected to wait longer than this for the connection rate limit,
+ * because some clients time out by then.
+ */
 const LONG_WAIT_SECONDS = 10;
 const LONG_WAIT = "many MQTT clients wait to connect: raise --admission-rate, or leave it out for no limit";
 

@@ -149,13 +149,14 @@ export class Arrival implements HandshakeListener {
   }
 
   /**
-   * Returns whether to stop reading from a new connection that is waiting to be served.
+   * Returns whether to stop reading from a new connection that is queued to be served.
    *
-   * The socket is read in order to notice a client that gives up and reconnects. The abandoned CONNECT must
-   * be dropped, or it would displace the client's new connection and trigger the will message.
+   * A queued socket is read only to notice if its client gives up, so that it can be dropped. If the client
+   * has reconnected, processing its old CONNECT would displace the new connection and trigger the will
+   * message.
    *
-   * Reading stops after too many bytes, or after a packet such as PUBLISH, which must be processed even if
-   * the client has left.
+   * Reading stops after too many bytes. It also stops if a packet such as PUBLISH follows the CONNECT,
+   * because the connection must then be served even if the client has left.
    */
   #hasReadEnough(): boolean {
     const bytes = this.#bytes;
@@ -250,9 +251,9 @@ export class Arrival implements HandshakeListener {
 }
 
 /**
- * The MQTT packet type number of PINGREQ (MQTT 5.0, 2.1.2), used as a threshold. Lower types, such as
- * PUBLISH, must be processed even if their client has already disconnected. This and the higher types
- * (PINGRESP, DISCONNECT, AUTH) can then be dropped.
+ * The MQTT packet type number of PINGREQ (MQTT 5.0, 2.1.2). Packets of this type or a higher one (PINGRESP,
+ * DISCONNECT, AUTH) can be dropped if their client has already disconnected. Packets of a lower type, such as
+ * PUBLISH, must still be processed.
  */
 const PINGREQ = 12;
 const LENGTH_BYTES_MAX = 4;

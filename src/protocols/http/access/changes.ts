@@ -5,9 +5,10 @@ import { type AccessChange, adminGroupOf, LIMIT_NAMES, type User } from "../../.
 import { invalid } from "../../../base/errors.js";
 
 /**
- * Quotes a name if it is empty, or contains whitespace, a quote, a comma or an unprintable character. The
- * regular expression looks for one such character. One that matched the whole name would overflow the stack
- * on a name of several megabytes.
+ * Quotes a name if it is empty, or contains whitespace, a quote, a comma or an unprintable character.
+ *
+ * The regular expression deliberately searches for a single bad character. A pattern that had to match the
+ * entire name would overflow the stack on a name of several megabytes.
  */
 function quoteIfNeeded(text: string): string {
   return text === "" || /[\s",\p{C}]/u.test(text) ? JSON.stringify(text) : text;

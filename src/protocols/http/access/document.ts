@@ -147,8 +147,11 @@ export function withLimits(
 }
 
 /**
- * Returns the change that applies the given settings to a token issuer, or no change if they are already
- * stored. An export omits secret keys, so the stored keys are kept if `keys` is given exactly as exported.
+ * Returns the change to the access rules that gives the JWT issuer `name` the settings in `given`. The list
+ * is empty if the issuer already has them.
+ *
+ * Exported settings omit secret keys, and importing them again must not erase those secrets. So if
+ * `given.keys` equals the exported form of the stored keys, the stored keys are kept.
  */
 export function issuerChanges(
   rules: AccessRules,

@@ -26,8 +26,8 @@ export interface Question {
   readonly topic: string;
   readonly clientId: string;
   /**
-   * Additional groups to assume for the user, as if a token had listed them. They apply only to a named user
-   * who has no password.
+   * The groups that the user's login token would list, to be assumed when checking the permission. They are
+   * ignored for an anonymous client, and for a user who logs in with a password.
    */
   readonly groups: readonly string[];
 }

@@ -80,9 +80,10 @@ export class Guard {
     const header = this.#headerOf(request);
     if (header === "") return ANONYMOUS_IDENTITY;
     const cached = this.#cached.get(request.socket);
-    // Reuse the connection's cached identity only if the credentials are equal and came in the same header.
-    // Otherwise a client could resend its verified cookie in `Authorization`, where it would count as a
-    // password or token. It could then log in again, and get a second cookie that stays valid after logout.
+    // Reuse the identity cached for this connection only if the request has the same credentials in the same
+    // header. The header matters because `Authorization` lets a client obtain a new login cookie, whereas a
+    // cookie must not. By copying its cookie into `Authorization`, a client could otherwise get a second
+    // cookie that stays valid after logout.
     const isSame =
       cached?.header === header && cached.isAuthorization === Boolean(request.headers.authorization);
     if (isSame && cached.untilMs === null) return cached.identity;
@@ -220,8 +221,8 @@ export class Guard {
     const { gate } = this.#context;
     const given = this.#given.get(request);
     if (given !== undefined) {
-      // This identity may come from a JWT that another node verified. Refresh the token issuer's signing
-      // keys, because a new key that this node has not fetched yet would look as if it were revoked.
+      // The user may have logged in with a JWT at another node. If the issuer signed it with a new key, this
+      // node may not know that key yet, and would treat it as revoked. So refresh the issuer's keys first.
       await gate.authenticator.withdrawals?.lookUpKey(given);
       return given;
     }
@@ -230,9 +231,9 @@ export class Guard {
     const { headers, socket } = request;
     const header = this.#headerOf(request);
     const address = socket.remoteAddress ?? "";
-    // Forget the connection's cached credentials before verifying different ones. Behind a proxy, an attacker
-    // may share this connection with the cached user. A correct password guess would then match the cache and
-    // succeed, even after too many failed attempts.
+    // Forget the credentials cached for this connection, because a request that matches them skips the limit
+    // on password guesses. Behind a proxy, an attacker can share a connection with a logged-in user. If wrong
+    // guesses left the cache intact, the attacker could keep guessing until one matched.
     this.#cached.delete(socket);
     const isAuthorization = Boolean(headers.authorization);
     const identity = await (isAuthorization

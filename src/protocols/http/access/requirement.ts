@@ -8,8 +8,9 @@ import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { Gate } from "../../../services/security/gate.js";
 
 /**
- * The access requirements of routes. Each description completes "When authentication is enabled, this
- * requires ..." in /openapi.json, and some also appear in error messages.
+ * The access levels that an HTTP route can require, each with a description of what the client needs. The
+ * descriptions appear in /openapi.json, after "When authentication is enabled, this requires". Some also
+ * appear in error messages.
  */
 export const REQUIREMENTS = {
   nothing: "no credentials",

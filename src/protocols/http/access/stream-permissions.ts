@@ -48,18 +48,20 @@ export function readableFilters(gate: Gate, identity: Identity, asked: FilterSet
 export function reauthorizeFilters(gate: Gate, identity: Identity, before: FilterSet): FilterSet | null {
   const permissions = gate.permissionsOf(identity);
   if (!permissions.mayReadAll(before.filters.map(({ filter }) => filter))) return null;
-  // Calling `usage.of` stores the user's new limits in the quota tracker. Without this call, the tracker
-  // would keep reporting the old limits as long as the user is idle.
+  // The user's quota limits may have changed along with the access rules. `usage.of` is called for its side
+  // effect of storing the new limits. Usage reports would otherwise show the old ones for as long as the user
+  // is idle.
   gate.usage.of(identity.user, permissions.limits);
   const readable = narrowed(permissions, before);
   return isTooLarge(readable) ? null : readable;
 }
 
 /**
- * Obtains quota for one event stream, then calls `open`. A user's quota is shared by all of the node's
- * processes, so this process may have to ask for it: one connection, plus one subscription per topic filter.
+ * Asks for the quota that one event stream needs, then calls `open`. A stream needs one connection, plus one
+ * subscription per topic filter. Asking may be asynchronous, because all of the node's processes share the
+ * user's quota.
  *
- * `open` is called even if no quota is left, so it must call `checkStreamQuota`.
+ * `open` is called whether or not the quota was granted, and must find out with `checkStreamQuota`.
  */
 export function withStreamQuota<Result>(
   gate: Gate,

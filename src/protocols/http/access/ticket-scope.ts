@@ -45,7 +45,7 @@ function queryWithin({ topics, presence, info, grace }: TicketScope, asked: Quer
  * token contains.
  *
  * The token is removed from the URL, so that it cannot appear in logs or errors. An empty `ticket` parameter
- * remains, because CORS handling checks for it.
+ * is left behind, which tells the CORS code that any origin may read the response.
  */
 export async function redeemTicket(
   { audit, guard }: { readonly audit: Audit; readonly guard: Guard },

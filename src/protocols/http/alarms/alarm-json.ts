@@ -121,9 +121,10 @@ type Clocks = Pick<NodeBroker, "state" | "nowMs">;
 export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<typeof alarmSchema> {
   const { name, settings, criteria, counts, mutedUntilMs, watches } = rule;
   const { raised, unreadable } = counts;
-  // Count the topics that meet the alarm's condition, but have not met it for long enough to raise the alarm.
-  // Report 0 if the alarm detects silence. Every healthy topic is silent between two messages, so all of them
-  // would be counted.
+  // Count the topics that meet the alarm's condition, but not yet for long enough to raise the alarm.
+  //
+  // An alarm without `when` detects topics that have stopped publishing. Report 0 for it, because every
+  // healthy topic is silent between two messages and would be counted.
   const waiting = criteria.when === null ? 0 : counts.waiting;
   const listed = new Set<Watch>();
   const list = (total: number, isWanted: (watch: Watch) => boolean): void => {

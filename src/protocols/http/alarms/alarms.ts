@@ -34,8 +34,9 @@ import {
 import { collectLastReadings, type LastReadings } from "./last-readings.js";
 
 /**
- * The number of existing topics that one Raft log entry registers with an alarm rule. Each topic may raise an
- * alarm at once, so this limits the alarm messages that one entry publishes.
+ * When an alarm rule is set, it is applied to the existing topics in batches of this size, one per Raft log
+ * entry. Each topic may raise an alarm immediately, so the size limits how many alarm messages one entry
+ * publishes.
  */
 const PAGE_TOPICS = 250;
 const NAMED_MAX = 100;

@@ -19,8 +19,9 @@ export interface LastReadings {
    */
   readonly readings: readonly LastReading[];
   /**
-   * The number of topics that match the alarm rule's topic filter, but are not monitored yet. The rule
-   * considers only messages that meet its `where` conditions, and the last message of these topics does not.
+   * The number of topics that match the alarm rule's topic filter, but were skipped because they have no last
+   * message that meets its `where` conditions. Such a topic is not monitored until it gets a message that
+   * does.
    */
   readonly passedOver: number;
 }

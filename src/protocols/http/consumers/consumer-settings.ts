@@ -39,8 +39,9 @@ const RATE_MAX = 1_000_000;
 const PULLED = { order: "none", maxOpen: 1_000 } as const;
 const PUSHED = { order: "topic", maxOpen: 16 } as const;
 /**
- * The default settings of a consumer that forwards messages to another MQTT broker. `order` is "none" because
- * all messages travel over one connection, which already keeps them in order.
+ * The default settings of a consumer that forwards messages to another MQTT broker. The consumer need not
+ * enforce an order itself, hence `order: "none"`. All its messages travel over one connection, so they arrive
+ * in order anyway.
  */
 const BRIDGED = { order: "none", maxOpen: 2_000 } as const;
 const DEFAULTS: ConsumerSettings = {
@@ -251,9 +252,9 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Routing
   const earlier = isBridgeDestination(before.destination) ? readBridge(before.destination) : null;
   const bridge = makeBridge(name, given, earlier);
   const mapped = mappedFilters(bridge.mappings, "out");
-  // A bridge's `filters` hold both the user's own topic filters and those generated from its topic mappings.
-  // Remove the generated ones here, because the current ones are appended below. Do so for a list in the
-  // request too, since clients may send back the settings that they have read.
+  // Work out which of the bridge's topic filters the user wrote. The stored list also contains filters
+  // generated from the bridge's topic mappings, and so may a list that a client has read and sent back.
+  // Remove those here, because they are added afresh from the current mappings below.
   const ofMappings = given.filters === undefined ? mappedFilters(earlier?.mappings ?? [], "out") : mapped;
   const own = (given.filters ?? before.filters).filter((filter) => !ofMappings.includes(filter));
   checkTopics(own, bridge);
@@ -314,9 +315,11 @@ export function assertSettingsSupported(clusterVersion: number, given: Given): v
 }
 
 /**
- * Returns a consumer's settings in a form that every cluster member can decode. While some run an older
- * release, it omits `hasOwnRetries`, the flag which says that the user set the retry options explicitly.
- * Options that differ from their defaults still count as explicit without the flag.
+ * Returns a consumer's settings in a form that every cluster member can decode. Older releases do not know
+ * the `hasOwnRetries` flag, so it is omitted until all members are upgraded.
+ *
+ * The flag says that the user chose the retry options. Without it, options count as user-chosen only if they
+ * differ from the defaults.
  */
 export function storable(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
   const { hasOwnRetries: _flag, ...older } = settings;
@@ -362,7 +365,9 @@ export function addressesOf(destination: string): readonly string[] {
 }
 
 /**
- * Converts a `from` or `seek` value to the position after which the consumer reads. Throws `invalid_cursor`.
+ * Converts a consumer's requested starting point, `given`, to the message position after which it reads.
+ * `given` is "earliest", "latest" or an event id. Throws `invalid_cursor`, naming the request's `field`, for
+ * an invalid one.
  */
 export function positionOf(broker: NodeBroker, field: "from" | "seek", given: string): number {
   if (given === "earliest") return 0;

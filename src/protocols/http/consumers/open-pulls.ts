@@ -34,9 +34,9 @@ export class OpenPulls {
     context.gate.onChange((isTouched) => {
       for (const { name, identity, pull } of this.#open) {
         if (!isTouched(identity)) continue;
-        // Tell the quota tracker about the user's changed limits. If the user has just been given a
-        // connection limit, the pull requests that are already waiting here must count towards it across the
-        // whole node.
+        // The access rules have changed, so store the user's current quota limits, which `usage.of` does as a
+        // side effect. Each waiting pull request counts as a connection, and must also count towards a
+        // connection limit that was set only just now.
         context.gate.usage.of(identity.user, context.gate.permissionsOf(identity).limits);
         const consumer = context.consumers.byName(name);
         if (consumer !== undefined && !isAuthorizedWorker(context, identity, consumer)) pull.cancel();
@@ -143,7 +143,10 @@ export class OpenPulls {
     };
   }
 
-  /** Releases the leases of undelivered messages. A failure is ignored, because the leases expire anyway. */
+  /**
+   * Gives pulled messages back to the consumer for redelivery, because they could not be sent to the client.
+   * A failure to do so is ignored: they are redelivered anyway once their acknowledgement times out.
+   */
   #release(consumer: Consumer, deliveries: readonly JobDelivery[]): void {
     const answers = deliveries.map(({ receipt }) => ({ receipt, outcome: "release" as const }));
     this.#context.consumers.ack(consumer, answers).catch(() => undefined);

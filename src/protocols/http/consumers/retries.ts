@@ -93,8 +93,11 @@ export function retriesOf(
 
 /**
  * Returns whether an update only repeats a consumer's current `maxAttempts` and `backoffSeconds`, as when a
- * client writes back the settings that it has read. Such values must not be recorded as explicitly set,
- * because webhooks count failed attempts differently with explicit retry settings.
+ * client writes back the settings that it has read.
+ *
+ * Such values must not be recorded as chosen by the user, because that changes how a webhook retries. With
+ * user-chosen values, every HTTP 500 uses up one of a message's attempts, even during an outage of the
+ * endpoint.
  */
 export function isEcho(
   before: RetrySettings | undefined,

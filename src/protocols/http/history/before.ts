@@ -47,8 +47,9 @@ export function parseRangeEnd(
   if (text === "now") return open;
   if (EVENT_ID.test(text)) {
     const position = broker.positionOf(text);
-    // `?before=` excludes the message that it names, so subtract one. The exception is a message that was
-    // lost in a restore from backup: `position` then already refers to an earlier message.
+    // The range must end just before the message that `?before=` names, so subtract one from its position. Do
+    // not subtract if that message was lost in a restore from backup. `positionOf` has then returned the
+    // position of an earlier message, which belongs in the range.
     return { ...open, through: isLost(text, position) ? position : Math.max(0, position - 1) };
   }
   const nowMs = broker.dateMs();

@@ -32,8 +32,8 @@ export interface FoundPage extends ReadPage {
   readonly through: number;
   readonly isLast: boolean;
   /**
-   * Whether there are messages older than this page. It is true only if the page was selected backwards from
-   * the end of the requested history.
+   * Whether the response should link to a page of older messages. That is the case if such messages exist,
+   * and the client asked for the last messages before some point, as with `?last=10&before=now`.
    */
   readonly hasOlder: boolean;
 }
@@ -54,8 +54,9 @@ export function findPage(
     source,
     end: query.end,
     read: (from) => pageOf(context, response, from, query),
-    // Retry the read if the page is empty, because retention may have deleted its messages during the read. A
-    // request with `?after=` needs no retry, because its response reports deleted messages explicitly.
+    // Decide whether an empty page is worth reading again, because retention may have deleted its messages
+    // during the read. With `?after=`, it is not: that response tells the client about deleted messages, so
+    // an empty page does not mislead it.
     isEmpty: ({ messages, isLast }) =>
       messages.length === 0 && isLast && query.after === 0 && query.history?.last !== 0,
   });

@@ -11,8 +11,8 @@ import { bodyBytes } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 
 /**
- * The minimum number of requested messages for which the start position is estimated. For fewer messages, an
- * exact search is just as fast.
+ * When a client asks for a topic's last N messages and N is at least this, the server estimates where they
+ * begin instead of searching backwards for the oldest. For a smaller N, the search is just as fast.
  */
 export const GUESSED_MIN = 100;
 const SAMPLE_MESSAGES = 16;
@@ -39,9 +39,9 @@ export async function guessLast(
   const distance = (through - (await search(SAMPLE_MESSAGES, through))) / (SAMPLE_MESSAGES - 1);
   const guess = Math.max(0, Math.floor(through - last * distance));
   const newer = await read(guess, 2 * last, through).catch((error: unknown) => {
-    // Reading from the estimated start has failed. If the estimate was too early, the cause may be corrupt
-    // messages that the client did not even ask for. Return `null`, so that the caller retries from the exact
-    // start.
+    // The estimated start may be too early, so this read may have failed on corrupt messages that are older
+    // than those requested. Return `null`, so that the caller finds the exact start and reads only from
+    // there.
     if (error instanceof JangadaError && error.code === "not_ready") return null;
     throw error;
   });

@@ -10,7 +10,10 @@ import type { Clock } from "../../../base/runtime/clock.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import { RequestQueue } from "../request-queue.js";
 
-/** The publish rate, in messages per second, below which history reads run without queueing. */
+/**
+ * Reads of stored messages are queued while at least this many messages per second are being published, so
+ * that they do not slow down publishers. Below this rate, they run immediately.
+ */
 const QUIET_RATE = 50;
 const RATE_WINDOW_MS = 100;
 /**

@@ -14,16 +14,17 @@ export interface RetryableRead<Result> {
   readonly end: RangeEnd | null;
   read(source: HistorySource): Promise<Result>;
   /**
-   * Returns whether a read's result would make the history look empty: it has no messages, and does not tell
-   * the client that any were deleted.
+   * Returns whether `result` would make the client think that no messages exist: it contains none, and does
+   * not mention that any were deleted. Only such a read is retried.
    */
   isEmpty(result: Result): boolean;
 }
 
 /**
- * Reads stored messages, and retries if the result is empty but new messages arrived during the read.
- * Retention may have deleted the old messages to make space for the new ones, which only a second read can
- * see. One retry is enough, because retention runs are seconds apart.
+ * Reads stored messages, and reads again if the result is empty but new messages were published meanwhile.
+ *
+ * A read sees only the messages that existed when it began. If retention deletes those to make space for new
+ * ones, the topic wrongly looks empty. One retry is enough, because retention will not run again for seconds.
  */
 export async function readWithRetentionRetry<Result>(
   broker: Pick<NodeBroker, "head" | "dateMs">,

@@ -1,6 +1,6 @@
 /**
- * Reads one time series (one field of one topic) from the broker, with counts and warnings about the messages
- * that were left out.
+ * Reads one time series: the values of one payload field across a topic's stored messages. The result also
+ * counts the messages that could not be used, such as expired ones, with warnings for the client.
  */
 
 import type { ServerResponse } from "node:http";
@@ -92,8 +92,8 @@ export async function readLine(
       const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
       return inTurn(() => responseBudget.make(response, source.pageBytes, read));
     },
-    // Scan the stored messages right away. Other history reads wait in a queue so that they do not slow down
-    // publishers, but a scan does almost no work on the main thread.
+    // Unlike `page` above, do not wait in the queue for reads of stored messages. That queue keeps the main
+    // thread free for publishers, and a scan does almost all of its work off the main thread.
     scan(after, upTo, plan) {
       assertClientConnected(response);
       return broker.messages.scan(

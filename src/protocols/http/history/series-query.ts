@@ -143,8 +143,9 @@ function conditionOf(text: string): FieldCondition {
 }
 
 /**
- * Parses `?step=`. Years are calendar years only with a time zone. Without one, a year is 365 days, for
- * backward compatibility.
+ * Parses `?step=`, the interval between the points of a time series, such as `5m` or `1mo`. If the request
+ * names a time zone (`hasZone`), `1y` means a calendar year. Otherwise it means 365 days, for backward
+ * compatibility.
  */
 function stepOf(text: string, hasZone: boolean): SeriesStep {
   const [, count, unit] = /^\s*(\d+)\s*(?:(mo|mon|months?)|y|years?)\s*$/i.exec(text) ?? [];

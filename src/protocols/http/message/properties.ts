@@ -206,8 +206,9 @@ const encoded = (text: string): string => encodeURIComponent(text).replaceAll("%
  */
 const ERROR_PROPERTY = "jangada-error";
 /**
- * The length to which a long `jangada-error` property is truncated. It leaves a quarter of the header space
- * for other properties.
+ * The maximum length of a reply's error text, the `jangada-error` user property, when it is sent as an HTTP
+ * header. All of a message's property headers share one size limit, and truncating the text leaves a quarter
+ * of that for the others.
  */
 const ERROR_BYTES_MAX = (limits.propertyHeaderBytesMax * 3) / 4;
 

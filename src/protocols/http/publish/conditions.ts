@@ -49,9 +49,11 @@ export function conditionsOf({ headers }: RequestHead, topic: string): readonly 
 }
 
 /**
- * Builds a transaction command that publishes only if the conditions on the retained message hold.
- * `expiresSeconds` is 0 for no expiry. A nonzero `patchedBytesMax` makes the payload a JSON Merge Patch, and
- * limits the size of the patched result.
+ * Wraps a publish in a transaction that runs only if the topic's retained message meets `conditions`, which
+ * come from headers such as `If-Match`. `expiresSeconds` is 0 for no expiry.
+ *
+ * If `patchedBytesMax` is nonzero, the payload is applied to the retained message as a JSON Merge Patch, and
+ * the result may have at most that many bytes.
  */
 export function conditionalWrite(
   publish: PublishCommand,
@@ -60,9 +62,9 @@ export function conditionalWrite(
   patchedBytesMax = 0,
 ): TransactionCommand {
   const { topic, messages, idempotency } = publish;
-  // Reject an empty payload that has an expiry. Clients take a lock by conditionally writing an expiring
-  // retained message, but an empty payload deletes the retained message, so no lock would be held. Only a
-  // batch's last message is retained, so check that one.
+  // A conditional write with an expiry is how a client takes a lock: the lock is held while the retained
+  // message exists. An empty payload would delete the retained message and so hold no lock, so reject it. In
+  // a batch, check the last message, because that is the one that stays retained.
   if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0) throw invalid(EMPTY_LOCK);
   return {
     kind: "transaction",
@@ -75,13 +77,14 @@ export function conditionalWrite(
 }
 
 /**
- * Detects a transaction that tries to take a lock with an empty payload. A lock is an expiring retained
- * message that is written conditionally. An empty payload deletes the retained message, so no lock would be
- * held.
+ * Catches a transaction that tries to take a lock with an empty payload. Clients take a lock by conditionally
+ * writing a retained message that expires. An empty payload deletes the retained message instead, so no lock
+ * would be held.
  *
- * Throws `invalid_request` if the write requires that no retained message exists. Other conditions on the
- * topic cause only a warning, because the deletion may be intended. Earlier versions of the JavaScript
- * client's `update` sent the expiry even when they cleared a value.
+ * - If the condition is that the topic has no retained message, a lock was clearly meant. This throws
+ *   `invalid_request`.
+ * - With another condition, this only warns, because a deletion may be meant. Earlier versions of the
+ *   JavaScript client's `update` sent an expiry even when deleting.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {
@@ -118,9 +121,11 @@ export function warnOfLostExpiry(
 }
 
 /**
- * Converts a failed conditional write or transaction into the error for the client. `part` names the item of
- * the request that failed, and `topic` is the topic whose retained message it tested. `topic` is `undefined`
- * if that item acknowledges a pulled message instead.
+ * Builds the error to send to the client when a conditional write or a transaction fails.
+ *
+ * `part` says where in the request body the failure is, such as `if[0]`. `topic` is the topic whose retained
+ * message did not meet the condition. It is `undefined` if the failure concerns a message pulled from a
+ * consumer instead.
  */
 export function errorOf(
   broker: Pick<NodeBroker, "eventId">,

@@ -29,8 +29,9 @@ import type { RequestTarget } from "./request-target.js";
 const CORRELATION_BYTES = 16;
 
 /**
- * A request that waits for a reply keeps its URL and headers in memory. It therefore counts towards the
- * node's limit of waiting requests (`waitingRequestsMax`) once for every this many bytes of them.
+ * The node limits how many request-reply calls may wait for their replies (`waitingRequestsMax`). A waiting
+ * call keeps its URL and headers in memory, so a large one counts as several calls, one for each block of
+ * this size. For example, 10 KB of headers count as three.
  */
 const HEAD_BYTES_PER_SLOT = 4_096;
 const HEADER_OVERHEAD_BYTES = 64;
@@ -85,10 +86,12 @@ export class OpenRequests {
   }
 
   /**
-   * Checks whether a request-reply call may proceed. The caller must have permission and quota, and the MQTT
-   * client named in `?client=` must be connected. Call this before reading the body, so that the body
-   * occupies no memory while the checks wait. `key` is the result of `storedIdempotencyKey`, if the request
-   * has a key.
+   * Rejects a request-reply call if the HTTP client lacks permission or quota, or if the MQTT client named in
+   * `?client=` is offline. `key` is the request's idempotency key, if any, as returned by
+   * `storedIdempotencyKey`.
+   *
+   * The checks may have to wait. Call this before reading the request body, so that it occupies no memory
+   * meanwhile.
    */
   async admit(asked: PendingRequest, key: string | undefined): Promise<void> {
     const { broker, cluster, gate, guard } = this.#context;

@@ -71,8 +71,9 @@ export class PublishGuard {
   }
 
   /**
-   * Returns the publisher's identity if the publish can proceed immediately. Otherwise returns `undefined`,
-   * and the caller must use `admitLater`.
+   * Authorizes a publish synchronously, counts it against the user's rate limit, and returns the publisher's
+   * identity. Returns `undefined` if that is not possible, for example because a password must be verified or
+   * the rate limit is exceeded. The caller must then use `admitLater`.
    */
   admitNow({ request, topic, expectedBytes, head }: IncomingPublish): Identity | undefined {
     const { gate, guard } = this.#context;

@@ -50,9 +50,11 @@ const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
  */
 const LINE_TYPE = "";
 /**
- * An internal content type that identifies a request to `POST /topics/:topic/records`. It contains a line
- * feed, so no real `Content-Type` can equal it. Do not change it, because it is part of the request hash that
- * is stored with an idempotency key.
+ * The made-up content type that marks a request to `POST /topics/:topic/records` internally. It contains a
+ * line feed, so no real `Content-Type` can equal it.
+ *
+ * Do not change it. It goes into the stored hash by which a retry with the same `Idempotency-Key` is
+ * recognized, so retries across an upgrade would no longer match.
  */
 const RECORDS_TYPE = "\nrecords";
 const RESPONSE_TYPE = "application/json";
@@ -175,12 +177,13 @@ function commandOf(
 }
 
 /**
- * Applies an event name and end-of-stream flag to a batch. A message that already has an event name keeps it,
- * and only the last message gets the flag.
+ * Adds a publish request's `?event=` and `?end=true` options to the properties of its messages. `event`
+ * becomes the SSE event name of each message that has none. `end` flags the last message as the final one of
+ * its stream.
  */
 function marked(messages: readonly OutgoingMessage[], { event, end }: Marks): OutgoingMessage[] {
-  // Cache the result of adding the event name to each properties buffer. Messages of a batch often share one
-  // buffer, and this avoids making a copy for each of them.
+  // Maps a message's encoded MQTT properties to a copy that also has the SSE event name. The messages of a
+  // batch often share one properties buffer, and can then share the copy too.
   const named = new Map<Uint8Array, Uint8Array>();
   return messages.map((message, nth) => {
     const own = message.properties;
@@ -261,9 +264,9 @@ export class PublishRoute {
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = exchangeOf(request, response, head, expectedBytes);
-      // A response has no socket while its request is pipelined behind others. Always queue such a publish,
-      // to preserve the order. One with an empty body could otherwise overtake an earlier publish whose body
-      // is still being read.
+      // Send a pipelined publish through the connection's queue (`#readLater`), to keep publishes in order.
+      // If its body is empty, it could otherwise overtake an earlier publish whose body is still being read.
+      // A pipelined request is recognizable by its response having no socket yet.
       const identity =
         response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
       if (identity === undefined) this.#readLater(exchange);

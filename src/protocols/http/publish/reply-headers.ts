@@ -14,8 +14,9 @@ import { PropertyHeader, propertyHeaders } from "../message/properties.js";
  */
 export function replyHeaders(reply: Reply, replyTopic: string | undefined): OutgoingHttpHeaders {
   const { [PropertyHeader.ResponseTopic]: topic, ...properties } = propertyHeaders(reply);
-  // Pass on the reply's Response Topic only if the responder chose it. Many responders copy the request's
-  // properties into the reply, including the Response Topic that this node generated.
+  // Many responders copy the request's properties into their reply, including the Response Topic that this
+  // node generated. That topic is of no use to the HTTP client, so omit it. Pass on only a Response Topic
+  // that the responder chose itself.
   const isOwnTopic = typeof topic === "string" && !decodeURIComponent(topic).startsWith(REPLY_PREFIX);
   return {
     ...properties,

@@ -156,8 +156,8 @@ export class BodyReader {
         ? taken
         : (body: Buffer) => this.#decompress(body, { coding, bytesMax, taken, refused });
     if (length === undefined) {
-      // The body is chunked, so start the general reader now. The shortcut below waits for the first `data`
-      // event, which an empty chunked body never emits.
+      // The body has no `Content-Length`, so collect its chunks until it ends. The code below cannot be used:
+      // it does nothing until the first `data` event, which an empty chunked body never emits.
       this.#readOn(request, EMPTY, bytesMax, whole, refused);
       return;
     }
@@ -177,11 +177,12 @@ export class BodyReader {
    * `response` closes. Returns false, counting nothing, if it does not fit.
    */
   reserve(user: string, response: ServerResponse, bytes: number): boolean {
-    // Limit the total size of one user's request bodies to the memory that is still free. As that total
-    // grows, the free memory shrinks, so the user is stopped while there is still space for others.
+    // One user's request bodies, including this one, may total at most as much memory as is still free. A
+    // user who sends many bodies is thus stopped at about half of the limit, which leaves space for other
+    // users.
     const freeBytes = limits.httpBodyBytesHeldMax - this.#bytesHeld;
-    // Also fail if the client has already disconnected. The memory is released on the response's `close`
-    // event, which will not fire again.
+    // Also refuse if the client has already disconnected. The reservation is released by the response's
+    // `close` event, which will not fire again, so it would leak.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
     this.#countHeld(user, bytes);
     response.once("close", () => this.#countHeld(user, -bytes));

@@ -105,8 +105,8 @@ export function delayOf(query: Pick<Query, "one">, warn: Warn): Delay | null {
   if (key !== undefined && !isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
   if (schedule === undefined) return { delayMs, atMs, key };
   if (at === undefined) return { delayMs: schedule.startMs, atMs, key, schedule };
-  // Move a periodic schedule that starts at the Unix epoch forward by one period, because an `atMs` of 0
-  // means "not set".
+  // An `atMs` of 0 means "no start time", so it cannot express a schedule that starts at the Unix epoch.
+  // Start such a schedule one period later instead, which gives the same future occurrences.
   return { delayMs, atMs: atMs === 0 && "everyMs" in schedule ? schedule.everyMs : atMs, key, schedule };
 }
 
@@ -139,8 +139,9 @@ export function toDelayCommand(
 }
 
 /**
- * Generates a key for a delayed publish that has none. With an `Idempotency-Key` the result is deterministic,
- * because a retry must get the same response.
+ * Generates the key that identifies a delayed message, if the publisher did not choose one. It is normally
+ * random. If the request has an `Idempotency-Key`, it is derived from that instead, so that a retry gets the
+ * same key in its response.
  */
 function generateKey(idempotency: PublishCommand["idempotency"]): string {
   if (idempotency === null) return randomBytes(GENERATED_KEY_BYTES).toString("hex");

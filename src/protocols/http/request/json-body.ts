@@ -23,8 +23,8 @@ function refuse(fault: string): never {
 }
 
 /**
- * A limit on the number of objects in a JSON body, and the error for exceeding it. The number of values is
- * limited to `max * VALUES_PER_ENTRY`.
+ * A limit on how much a JSON request body may contain: `max` objects, and `max * VALUES_PER_ENTRY` values of
+ * any type. `refusal` creates the error for a body that has more.
  */
 export interface EntryLimit {
   readonly max: number;
@@ -180,9 +180,9 @@ export function parseJsonBody<Shape>(
   const { json, size } = jsonOf(request, within);
   const cut = size.values > MANY_VALUES ? upToFirstFault(shape, json) : json;
   let parsed = shape.safeParse(cut);
-  // `cut` is a copy of the body in which each array ends at its first item that looked invalid. If the copy
-  // is valid after all, the omitted items are still unchecked, so validate the whole body. With a union
-  // schema, a valid item can look invalid because it fails one alternative.
+  // To save memory, only `cut` has been validated: a copy of the body in which each array stops at its first
+  // apparently invalid item. That item can turn out to be valid, if it fails one alternative of a union but
+  // fits another. The items after it are then still unchecked, so validate the whole body.
   if (parsed.success && cut !== json) parsed = shape.safeParse(json);
   if (parsed.success) return parsed.data;
   const { issues } = parsed.error;

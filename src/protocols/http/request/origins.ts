@@ -47,8 +47,9 @@ export class Cors {
   readonly #origins: Patterns;
   readonly #any: boolean;
   /**
-   * The CORS response headers for origins that are not on the allowlist. They include `Vary: Origin`, so that
-   * a cache does not reuse the response for a listed origin, which needs different headers.
+   * The CORS response headers for a request whose origin is not explicitly on the allowlist. If other origins
+   * are listed, these headers include `Vary: Origin`. A cache could otherwise serve this response to a listed
+   * origin, which needs different headers.
    */
   readonly #unnamed: CorsHeaders;
 
@@ -205,8 +206,8 @@ export class HostNames {
   readonly #accepted = new Set<string>();
 
   /**
-   * Accepts the configured names, the hosts of allowed origins, the machine's name and the names in the
-   * current certificate. A `*` in either list accepts every name.
+   * Builds the allowlist for the `Host` header from `names`, the hosts of `origins`, `machineName`, and the
+   * names in the TLS certificate. A `*` in `names` or `origins` allows every host.
    */
   constructor(
     names: readonly string[],

@@ -80,11 +80,11 @@ export class Query {
   }
 
   /**
-   * Parses the boolean query parameter `name`, which defaults to false. If it is absent, the alternative name
-   * `alias` is read, such as `retained` for `retain`.
+   * Parses the boolean query parameter `name`, which defaults to false. Throws if its value is neither `true`
+   * nor `false`.
    *
-   * An invalid value throws under `name`, but counts as false under `alias`, so that requests which older
-   * releases accepted keep working.
+   * If `name` is absent, the parameter `alias` is read instead, such as `retained` for `retain`. An invalid
+   * value there counts as false, because older releases accepted such requests.
    */
   flag(name: string, alias?: string): boolean {
     const value = this.one(name);

@@ -22,15 +22,18 @@ export const REDEEMED = `${PATH}?ticket&`;
 const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
 /**
- * Returns whether the request is for an event stream that is authorized by a signed `?ticket=` token. For
- * such a request, CORS allows every origin and authentication ignores cookies. Both must use this same test,
- * or another site could read a stream with its visitor's cookie.
+ * Returns whether the request opens an event stream with a signed `?ticket=` token.
+ *
+ * CORS lets any website read such a stream, which is safe only because authentication then ignores cookies.
+ * The CORS code and the authentication code must therefore both use this function. If they disagreed, another
+ * site could read a stream with its visitor's cookie.
  */
 export function isTicketAddress({ method, url = "" }: RequestHead): boolean {
   const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS";
   if (!isRead || !HAS_TICKET.test(url) || pathOf(url) !== PATH) return false;
-  // Other software also adds `ticket` parameters to URLs. Ignore one that lacks this broker's token prefix,
-  // provided that `?topic=` or `?presence=` already says what to stream.
+  // Other software also adds `ticket` parameters to URLs. Treat this one as unrelated if its value does not
+  // look like one of this broker's tokens, and the URL is a complete stream request without it, as in
+  // `/stream?topic=a&ticket=123`.
   return HAS_OUR_TICKET.test(url) || url.startsWith(REDEEMED) || !HAS_SUBJECT.test(url);
 }
 

@@ -210,11 +210,12 @@ export function withIdInPath(url: string): string {
 }
 
 /**
- * Restores a topic name that a proxy has altered in the URL's path, using the copy in `?topic=`. For example,
- * `/topics/a/b/messages?topic=a/b` gets the path `/topics/a%2Fb/messages`. Clients send the name in both
- * places because older nodes read only the path.
+ * Repairs a URL whose topic name a proxy has altered, for example by decoding `%2F`. It uses the intact name
+ * in `?topic=`, so `/topics/a/b/messages?topic=a/b` gets the path `/topics/a%2Fb/messages`. The URL is left
+ * unchanged if the two names differ in a way that no proxy would cause.
  *
- * The URL is left unchanged if the two names differ in a way that no proxy would cause.
+ * Clients send the name twice because only the query survives such proxies, but older nodes read only the
+ * path.
  */
 function withTopicOfQuery(url: string, path: string): string {
   const [topic, another] = new Query(url).all("topic");

@@ -1,7 +1,9 @@
 /**
- * POST /backup streams a backup. Web pages must not obtain one, which is why the method is not GET. Browsers
- * always send `Origin` with a POST, so a page's request can be recognized and rejected. Links and caches
- * cannot trigger a POST either.
+ * POST /backup streams a backup of the cluster's data.
+ *
+ * It uses POST rather than GET to keep web pages from obtaining a backup. Browsers always send `Origin` with
+ * a POST, so the server can recognize and reject a page's request. Also, following a link or refreshing a
+ * cache never sends a POST.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { FastifyReply } from "fastify";
@@ -67,8 +69,9 @@ async function sendBackup(
     await context.ofMember().backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
         // An unauthenticated client must not get a backup that contains secrets, such as the key that signs
-        // login cookies. Check only now that the backup's contents are fixed. Adding the cluster's first user
-        // creates that key, which may have happened since the request arrived.
+        // login cookies. Check this just before the first chunk, when the backup's contents can no longer
+        // change. An earlier check could miss a key that was created in between, when the cluster's first
+        // user was added.
         if (isUnauthenticated && broker.state.access.key !== "")
           throw new JangadaError("login_required", NO_UNAUTHENTICATED);
         if (isUnauthenticated && hasExposedSecrets(context, request))
@@ -88,10 +91,9 @@ async function sendBackup(
 }
 
 /**
- * Returns whether a backup could reveal the credentials of a webhook or bridge to another machine. That is
- * the case if one is configured, and the request came through a port that other machines can reach.
- *
- * Even with authentication disabled, only an administrator on the node's own machine may then take a backup.
+ * Returns whether a backup could leak webhook or bridge credentials to another machine. That is the case if a
+ * webhook or bridge exists, and other machines can reach the port on which the request arrived. The client
+ * must then prove that it is an administrator on the node's own machine, even if authentication is disabled.
  */
 function hasExposedSecrets(context: HttpContext, request: IncomingMessage): boolean {
   return (

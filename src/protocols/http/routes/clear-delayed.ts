@@ -35,8 +35,9 @@ export interface DelayedSelection {
 }
 
 /**
- * Returns the selector for the delayed messages that match the `topic` and `user` parameters. Throws
- * `invalid_filter`, or an authorization error if the client names another user without permission to monitor.
+ * Returns a filter that selects delayed messages by the request's `topic` (a topic filter) and `user` (their
+ * publisher). Throws `invalid_filter` for a malformed `topic`. Selecting another user's messages throws an
+ * authorization error, unless the client may read `$SYS/#`.
  */
 export function selectionOf(
   { gate }: HttpContext,

@@ -93,8 +93,8 @@ async function disconnectMqtt(
   request: IncomingMessage,
   clientId: string,
 ): Promise<boolean> {
-  // `kick` cannot be told whether an id means an MQTT client or an event stream. Do not call it if, in this
-  // process, only an event stream has this id, because it would close that stream by mistake.
+  // `kick` disconnects whichever client of this process has the id, whether it is an MQTT client or an HTTP
+  // event stream. Only an MQTT client is meant here, so skip `kick` if the id belongs only to a stream.
   const mayKick =
     !context.streams.has(clientId) ||
     context.monitoring.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
@@ -136,8 +136,8 @@ export const clientRoutes: readonly Route[] = [
       const permissions = await requestPermissionsOf(context, request);
       const processes = nodeClients.processes();
       const asked = processes.size;
-      // HTTP publishers are listed only if the request has `?sort=`. They cannot be disconnected, and the
-      // default list shows only clients that can.
+      // Without `?sort=`, list only the clients that an administrator can disconnect. With it, also list the
+      // clients that publish over HTTP, which cannot be disconnected.
       const { rows, next } =
         sort === undefined || sort === "id"
           ? await pageByKey(nodeClients, query, sort === "id", processes)
@@ -179,8 +179,9 @@ export const clientRoutes: readonly Route[] = [
     response: NO_CONTENT,
     errors: ["not_found", ...WRITE_ERRORS],
     async handle({ params: { id }, query: { edge, node }, request }, context) {
-      // If an event stream and an MQTT client have the same id, prefer to disconnect the stream. MQTT clients
-      // choose their own ids, so one could otherwise copy a stream's id and be disconnected in its place.
+      // If an event stream and an MQTT client have the same id, disconnect the stream. MQTT clients choose
+      // their own ids. If they came first, someone could protect a stream from being closed by connecting an
+      // MQTT client with its id.
       const isEnded =
         (edge !== "mqtt" && (await disconnectStream(context, id, node))) ||
         (edge !== "sse" && (await disconnectMqtt(context, request, id)));

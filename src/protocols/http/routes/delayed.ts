@@ -26,8 +26,9 @@ import {
 
 type DueOrderKey = Pick<DelayedView, "dueMs" | "number">;
 /**
- * A delayed message found for a listing, with a copy of its sort key. The message's own `dueMs` changes when
- * it is published, which would break the order if that happened while the list is being built.
+ * A delayed message to be listed, with a copy of the due time and number by which the list is sorted. The
+ * copy is needed because the message may be published while the list is being built. That changes its own
+ * `dueMs`, which would break the sort order.
  */
 type Found = DueOrderKey & { readonly waiting: DelayedView };
 
@@ -125,7 +126,8 @@ export const delayedRoutes: readonly Route[] = [
         limit: limit + 1,
       });
       const { rows, next } = pageOf(found, limit, ({ dueMs, number }) => `${dueMs}/${number}`);
-      // Check the permissions again, because they may have changed during the scan.
+      // Check the client's topic permissions again, because they may have changed while the delayed messages
+      // were being searched.
       const permissions = context.gate.permissionsOf(identity);
       const delayed = rows
         .filter(({ waiting: { topic } }) => permissions.mayWrite(topic) || permissions.mayRead(topic))

@@ -18,9 +18,9 @@ import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 const LISTED_PER_STEP = 1_000;
 const DELETED_PER_STEP = 500;
 /**
- * The pause between batches when topics are deleted in bulk. Each periodic save of the state blocks the event
- * loop while it writes all deletions since the previous save. The pause keeps that short, by allowing only a
- * few thousand deletions between saves.
+ * The pause between batches when topics are deleted in bulk. The node periodically saves its state to disk,
+ * and the more topics were deleted since the last save, the longer that blocks the event loop. This pause
+ * allows only a few thousand deletions between two saves.
  */
 const STEP_PAUSE_MS = 40;
 const NAMES_SHOWN = 10;
@@ -66,9 +66,9 @@ export const deleteTopicsRoute: Route = route({
     const topics = await topicsWith(broker, prefix);
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
     audit.note(request, [`${preview ? "preview" : "delete"} ${all}`]);
-    // Finish by deleting a wildcard name that matches the whole prefix. Consumers keep copies of failed
-    // messages (dead letters), even from topics that no longer exist. Those topics are not in the list, so
-    // only the wildcard removes their copies.
+    // After the existing topics, also delete the name `prefix#`, which stands for all topics with this
+    // prefix. This removes the dead letters (consumers' copies of failed messages) that came from matching
+    // topics that no longer exist. Deleting only the existing topics would leave those behind.
     const names = [...topics.map(({ name }) => name), prefix + ANY_SUFFIX];
     for (let done = 0; !preview && done < names.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);

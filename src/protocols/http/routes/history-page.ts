@@ -35,8 +35,9 @@ interface HistoryPage {
   /** The cursor of the next page, or `null` if this is the last page. */
   readonly next: string | null;
   /**
-   * Returns the pagination cursor for continuing after message `last`. It is used when the response reaches
-   * its size limit before all of `messages` are written. The field is `null` if the page must be sent whole.
+   * Returns the cursor for the page that follows message `last`. It replaces `next` if the response grows too
+   * large and has to be cut off after that message. It is `null` if the page must not be cut, as when the
+   * client pages backwards.
    */
   readonly nextAfter: ((last: StoredMessage) => string) | null;
   /**

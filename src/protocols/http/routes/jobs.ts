@@ -110,8 +110,8 @@ function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
         if (found.job === null || !(error instanceof JangadaError && error.code === "job_not_found"))
           throw error;
       }
-      // The job may have become a dead letter since it was looked up. Look it up again, and retry the action
-      // once.
+      // The failed message was not found among those being retried. It may have become a dead letter since it
+      // was looked up, so look it up again and make one more attempt to retry or discard it.
       return steer(await findJob(search, call.params.id));
     },
   });

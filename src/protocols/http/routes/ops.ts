@@ -38,7 +38,8 @@ overviewSchema.shape.now.register(z.globalRegistry, { id: "OverviewPoint" });
 overviewSchema.shape.slow.element.register(z.globalRegistry, { id: "OverviewClient" });
 
 export const operatorRoutes: readonly Route[] = [
-  // The overview works without a leader, because operators need it most when there is none.
+  // GET /overview does not wait for a Raft leader, because operators need this summary of the cluster's
+  // problems most when there is no leader.
   route({
     operationId: "overview",
     method: "GET",
@@ -100,8 +101,9 @@ export const operatorRoutes: readonly Route[] = [
     },
     errors: ["not_ready"],
     async handle(_call, context) {
-      // Include the node's disk status in the readiness response, also when a worker process serves it. A
-      // standalone edge node omits it, because the disk belongs to another node.
+      // Fetch the disk status for the readiness response. A worker process reports that of the node that it
+      // belongs to. An edge node reports none, because it stores no data, and the only status that it knows
+      // is another node's.
       const ofNode = context.member?.isWorker === false ? null : await context.monitoring.memberFacts();
       const readiness = context.broker.readiness();
       const disk = ofNode?.disk ?? null;

@@ -66,11 +66,11 @@ export interface RouteContext extends HttpContext {
   /** The queue that limits this route's concurrent requests, or `null` if the route has no such limit. */
   readonly turns: RequestQueue | null;
   /**
-   * Two queues, each of which handles one request with a large body at a time: one for administrative routes,
-   * and one for all others.
+   * The queues that make requests with a large body run one at a time, to limit memory use. Administrative
+   * routes have one queue, and all other routes share the other.
    *
-   * With a single queue, a slow import of access rules could hold up a batch of acknowledgements for so long
-   * that the messages would be redelivered.
+   * With a single queue, a slow import of access rules could hold up a consumer's batch of acknowledgements.
+   * The acknowledgements would then come too late, and their messages would be redelivered.
    */
   readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", RequestQueue>>;
   readonly historyReads: HistoryReads;
@@ -118,9 +118,10 @@ export interface Operation {
   readonly summary: string;
   readonly requires: Requirement;
   /**
-   * Whether edge nodes and worker processes handle this route themselves, using their copy of the replicated
-   * state. Otherwise they forward the requests to a Raft cluster member, except that an edge node always
-   * serves the routes that describe it, such as `/metrics`.
+   * Whether edge nodes and worker processes answer this route from their own copy of the replicated state,
+   * instead of forwarding the request to a Raft cluster member.
+   *
+   * Regardless of this flag, an edge node answers requests about itself, such as `/metrics`.
    */
   readonly isServedByEdges?: boolean;
   readonly params?: ParameterSchemas;
@@ -203,7 +204,10 @@ interface Declaration<
    * much memory. For other routes it is `UNLIMITED`.
    */
   readonly atOnce?: number;
-  /** Returns the limit on the number of entries in the JSON body. Defaults to `limits.bodyEntriesMax`. */
+  /**
+   * Returns the limit on the number of objects and values in the request's JSON body. By default,
+   * `limits.bodyEntriesMax` objects are allowed.
+   */
   bodyEntries?(): EntryLimit;
   readonly params?: Params;
   readonly query?: Query;
@@ -286,11 +290,12 @@ export function route<
       };
       const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
       if (turns.length === 0) return work();
-      // For a linearizable read, catch up with the leader before entering the route's queue. Waiting for the
-      // leader inside the queue would hold up local reads too.
+      // A linearizable read must wait for this node to catch up with the leader. Do that before taking one of
+      // the route's limited slots, or the wait would also block `?consistency=local` reads, which need no
+      // leader.
       //
-      // With a pagination cursor, leave the wait to the handler, which can then reject an invalid cursor
-      // first.
+      // If the request has a pagination cursor, the handler waits instead. That way it can reject an invalid
+      // cursor without waiting.
       if (!("cursor" in call.query && call.query["cursor"])) await awaitConsistency(context, call.query);
       return inTurn(context, reply, turns, async () => {
         // Check the admin permission again, because it may have been revoked while the request was queued.

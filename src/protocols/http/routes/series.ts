@@ -155,8 +155,9 @@ function spanOf({ history, end, nowMs }: SeriesCall): readonly [firstMs: number,
 }
 
 /**
- * Reads the time series of one field of a topic. Returns `null` if the topic does not exist or is deleted
- * during the read, because a partial result would look complete.
+ * Reads the time series of one payload field of a topic. Returns `null` if the topic does not exist. Also
+ * returns `null` if the topic is deleted during the read, because the client could not tell that points are
+ * missing.
  */
 async function lineOf(
   call: SeriesCall,

@@ -42,7 +42,8 @@ import { topicNamed } from "./topics.js";
 async function assertTopicsExist(context: HttpContext, filters: FilterSet): Promise<void> {
   if (context.autoCreate) return;
   for (const { filter } of filters.filters) {
-    // Exempt dead-letter topics: the first dead letter creates them even if auto-creation is off.
+    // A consumer's dead-letter topic need not exist yet. It is created when the first failed message is moved
+    // there, even if automatic topic creation is off.
     if (!isWildcard(filter) && consumerOfDeadTopic(filter) === null)
       await caughtUp(context, () => topicNamed(context.broker, filter));
   }
@@ -108,8 +109,8 @@ async function hasEnded(
   if (end !== "unknown" || typeof start !== "number" || lostId !== undefined) return end === "reached";
   const message =
     (await broker.messages.matchAt(readable, start)) ??
-    // If retention has deleted the message from the topic's history, look for it among the MQTT retained
-    // messages, which are kept.
+    // Retention may have deleted the client's last received message from the topic's history. It can still
+    // exist as the topic's MQTT retained message, which retention does not delete, so look there too.
     (broker.messages.trimmedThrough(readable, start - 1) === 0
       ? undefined
       : broker.messages.retained(readable).find(({ position }) => position === start));

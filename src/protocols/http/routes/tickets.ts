@@ -67,11 +67,11 @@ function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketSc
 }
 
 /**
- * Makes sure that the cluster can issue signed event stream URLs (tickets), by creating the signing key if
- * there is none yet.
+ * Prepares the cluster to issue signed event stream URLs (tickets), by creating the signing key if there is
+ * none yet.
  *
- * Throws `upgrade_pending` unless all members support such URLs. An older member would respond with an error,
- * after which a browser stops reconnecting.
+ * Throws `upgrade_pending` while any member runs a release without tickets. A browser that opened such a URL
+ * at that member would get an error, and its `EventSource` would never reconnect.
  */
 async function prepareCluster(context: HttpContext): Promise<void> {
   const { broker, guard } = context;

@@ -17,7 +17,10 @@ const ROWS_MAX = 500;
 const OFFSET_MAX = 2 ** 31;
 const NAMES_MAX = 500;
 const UNFOLD_MAX = 1_000;
-/** The number of rows whose last values are read concurrently. Each read may hold a maximum-size payload. */
+/**
+ * How many topics' last messages are read concurrently to preview them in the topic tree. The number is small
+ * to limit memory, because each read may load a maximum-size payload.
+ */
 const READS_AT_ONCE = 8;
 
 const names = (parameter: string): z.ZodType<string[]> =>

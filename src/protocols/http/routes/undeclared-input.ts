@@ -36,9 +36,11 @@ const IGNORABLE_PARAMETER =
 const CONSENT = /^(?:force|yes|confirm(?:ed)?)=(?:true|yes|1|)$/i;
 
 /**
- * Matches the names of query parameters that have no value and clearly only serve to bypass caches, such as
- * `&1712345678`. They are safe to ignore. Other names without a value are not: the `T` in `?prefix=AT&T`
- * shows that the prefix was cut short by an unescaped `&`.
+ * Matches a query parameter without a value that was clearly added to bypass caches, such as `&1712345678`.
+ * It is safe to ignore.
+ *
+ * Other parameters without a value are not, because they may come from an unescaped `&`. Ignoring the `T` in
+ * `?prefix=AT&T` would apply the request to the prefix `AT`.
  */
 const BARE_BUSTER = /^(?:\d{6,}|0\.\d+)$|cache|bust/i;
 

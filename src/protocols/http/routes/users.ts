@@ -163,11 +163,11 @@ export const userRoutes: readonly Route[] = [
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
-      // Throw if the user is not stored, unless the request blocks that user. Users who log in with a token
-      // need not be stored, so blocking one adds it.
+      // Throw `user_not_found` for an unknown user, unless the request blocks that user. Someone who logs in
+      // with a token may have no user record, so blocking them has to create one.
       //
-      // Always throw for an unknown user while authentication is disabled. Adding the first user enables
-      // authentication, which a mistyped name must not do.
+      // Make no such exception while authentication is disabled. Creating the first user enables
+      // authentication, and a mistyped name must not cause that.
       if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
       const fields = {
         ...(secret === undefined ? {} : { password: secret.hash }),

@@ -426,9 +426,10 @@ function addressProblem(routes: RouteTable, request: RequestHead): HttpProblem |
 }
 
 /**
- * Tries to handle a publish request that bypassed Node's HTTP server. Returns false if that server must
- * handle it after all. Unknown query parameters are not logged in that case, because the normal route will
- * log them.
+ * Tries to handle a publish request that was parsed straight from the socket, bypassing Node's HTTP server.
+ * Returns false if the request must go through that server after all.
+ *
+ * Unknown query parameters are logged only if the request is handled here, so that they are not logged twice.
  */
 function takePublish(
   { unknownParameters }: HttpContext,

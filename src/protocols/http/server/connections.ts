@@ -57,8 +57,8 @@ function problemOfClientError(code: string | undefined): HttpProblem {
  */
 function isBusy(response: ServerResponse | undefined): boolean {
   if (response === undefined || response.writableFinished) return false;
-  // A response without a socket belongs to a pipelined request that waits behind others. The client would
-  // take an error written now for the response to one of those.
+  // A response has no socket while its request is pipelined behind earlier ones. If an error were written to
+  // the connection now, the client would mistake it for the response to an earlier request.
   if (response.socket === null) return true;
   return response.headersSent || response.req.complete;
 }
@@ -71,7 +71,10 @@ function isUploading(response: ServerResponse): boolean {
 }
 
 export class Connections {
-  /** The number of open connections. `Http2Connections` counts each concurrent HTTP/2 stream here as one. */
+  /**
+   * The number of open HTTP connections, for enforcing the connection limit. An HTTP/2 connection with
+   * several concurrent streams counts once per stream.
+   */
   open = 0;
   readonly #options: HttpConnectionOptions;
   readonly #sockets = new Set<Socket>();
@@ -179,7 +182,10 @@ export class Connections {
 
 const CHECKS_PER_TIMEOUT = 6;
 
-/** The byte count and time at which an upload last made enough progress not to count as stalled. */
+/**
+ * The point from which an upload's progress is measured: its byte count was `bytes` at time `atMs`. The
+ * upload is stalled if too few further bytes arrive within the timeout.
+ */
 interface Mark {
   readonly bytes: number;
   readonly atMs: number;

@@ -295,8 +295,8 @@ export class Http2Connections {
         else {
           metrics.refused(BODY_STALLED.code);
           sendProblem(asHttp1(response)[1], BODY_STALLED);
-          // Destroy the request, so that it is not published if the rest of the body arrives after the error
-          // response.
+          // The client has just been told that its upload timed out. Destroy the request, so that its message
+          // is not published after all if the rest of the body still arrives.
           req.destroy();
         }
       }

@@ -220,7 +220,8 @@ function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">)
       : STARTING;
   return {
     respond(request, response) {
-      // Disable keep-alive, so that the client's next request uses a new connection.
+      // The node is still starting, so close the connection after this response. The client's next request
+      // then uses a new connection.
       response.shouldKeepAlive = false;
       if (!/^\/healthz(\?|$)/.test(request.url ?? ""))
         refuseUnread(context, request, response, problemFor(request));

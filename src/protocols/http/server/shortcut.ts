@@ -63,9 +63,10 @@ export function readWholePost(chunk: Buffer): WholePost | null {
 export interface ShortcutOptions {
   readonly clock: Pick<Clock, "nowMs">;
   /**
-   * Returns whether Node's HTTP server has responded to a request on this connection, and has none pending.
-   * Only then may publishes bypass that server. It would time out a connection on which it has never seen a
-   * request.
+   * Returns whether Node's HTTP server has answered at least one request on this connection, and has none
+   * pending. Only then may a publish be handled directly from the socket, bypassing that server. If the first
+   * request bypassed it too, the server would think that the client had sent nothing, and time the connection
+   * out.
    */
   readonly hasResponded: (socket: Socket) => boolean;
   /**
@@ -80,9 +81,9 @@ type ChunkListener = (chunk: Buffer) => void;
 const KEEP_ALIVE_HEADERS = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.httpKeepAliveMs / 1_000}\r\n`;
 
 /**
- * The estimated CPU time for closing one event stream's connection. It is used to limit how many are closed
- * per event loop turn. An estimate is needed because Node does most of that work in later callbacks, where it
- * cannot be measured.
+ * The estimated CPU time for closing one HTTP connection. The scheduler adds this up to limit how many
+ * connections are closed per event loop turn. The real time cannot be measured, because Node does most of the
+ * work in later callbacks.
  */
 const CLOSING_MS = 0.1;
 
@@ -186,12 +187,11 @@ export class Shortcuts {
 }
 
 /**
- * Keeps a socket's `end` event from Node's HTTP server until pending responses are sent. That server would
- * otherwise discard them when a client half-closes the connection.
+ * Delays telling Node's HTTP server that a client has half-closed its connection, until the pending responses
+ * are sent. On the socket's `end` event, that server would discard them. Pausing the socket is not enough,
+ * because a paused socket still emits `end` once it has a `data` listener.
  *
- * The server pauses a slow reader's socket, but that does not hold back `end` once the socket has a `data`
- * listener. If `isHttp` returns false, the connection has been upgraded, and the event is not passed on at
- * all.
+ * `isHttp` returns false after an upgrade, such as to a WebSocket. The HTTP server is then not told at all.
  */
 function endAfterPause(socket: Socket, isHttp: () => boolean): void {
   const tellServer = socket.listeners("end").at(-1) as () => void;
@@ -199,9 +199,9 @@ function endAfterPause(socket: Socket, isHttp: () => boolean): void {
     if (socket.destroyed || !isHttp()) return;
     systemScheduler.charge(CLOSING_MS);
     if (socket.isPaused()) socket.once("resume", () => setImmediate(ended));
-    // Also hold back the `end` event while the socket has unsent output. A pipelined request may be queued
-    // behind that output, and would be dropped. `isPaused` does not cover this, because Node pauses the
-    // socket only for large responses.
+    // Also wait for unsent output to be flushed before telling Node's HTTP server that the client has
+    // half-closed. The server would drop any pipelined request that still waits for its turn. The `isPaused`
+    // check above can miss this case, because Node pauses the socket only for large responses.
     else if (socket.writable && socket.writableLength > 0) socket.write("", () => setImmediate(ended));
     else tellServer();
   };
@@ -219,8 +219,9 @@ type Send = (socket: Socket, head: string, body: string, isLast: boolean) => voi
 class ShortResponse implements WholeResponse {
   readonly req: RequestHead;
   /**
-   * Always false, even if the client has disconnected. If it were true, the publish handler would skip `end`,
-   * and the socket would stay forever in the set of connections that await a response.
+   * Always false, even if the client has disconnected, so that the publish handler always calls `end()`. That
+   * call removes the socket from the set of connections that await a response. Skipping it would leak the
+   * socket.
    */
   readonly destroyed = false;
   readonly #send: Send;

@@ -83,9 +83,9 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     // message, so counting afterwards would attribute that message's last bytes to the next one.
     socket.prependListener("data", this.#count);
     socket.on("data", (chunk: Buffer) => this.onGathered(chunk.length));
-    // Remove a handled ping or pong frame from the count of buffered bytes, but only if nothing else is
-    // buffered. A frame that arrives between the fragments of a message stays in memory, because those
-    // fragments point into the same network buffer.
+    // Once `ws` has handled a ping or pong frame, stop counting the frame as buffered input. Do so only if it
+    // was the only input buffered. If it arrived in the middle of a fragmented message, its memory is not
+    // freed yet, because the waiting fragments keep the whole network chunk alive.
     const control = ({ length }: Buffer): void => {
       if (this.#partialBytes === length + FRAME_HEADER_BYTES.min) this.#completed(length);
     };
@@ -116,8 +116,9 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   /**
-   * Starts the WebSocket closing handshake. It first lifts the size limit on the client's first message. That
-   * limit may have paused reading, and the client's close frame would then never be read.
+   * Starts the WebSocket closing handshake. Reading may have been paused because the client sent too much
+   * before its CONNECT was answered. Lift that restriction first, or the client's close frame would never be
+   * read.
    */
   override _final(done: Done): void {
     const { webSocket, closeCode } = this.#options;
@@ -155,9 +156,9 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   /**
-   * Updates the estimate of how much input the `ws` library is buffering, after it has emitted a message of
-   * `payloadBytes`. That message ended within the latest network chunk, so whatever remains is no larger than
-   * that chunk.
+   * Subtracts a completed WebSocket message of `payloadBytes` from the estimate of how much input the `ws`
+   * library is buffering. The result is capped at the size of the latest network chunk: the message ended in
+   * that chunk, so only the rest of it can still be buffered.
    */
   #completed(payloadBytes: number): void {
     const restBytes = this.#partialBytes - payloadBytes - FRAME_HEADER_BYTES.max;

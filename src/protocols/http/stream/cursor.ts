@@ -17,11 +17,12 @@ export function withRetainedToCome(id: string): string {
 }
 
 /**
- * Appends `~open` to an SSE event id, to record that a stream with `?until=end` has not yet reached a message
- * flagged as final.
+ * Appends `~open` to an SSE event id. It is used for `?until=end` streams, which stop at a message flagged as
+ * final, and means that the client is still waiting for that message.
  *
- * On a reconnect, the server would otherwise check the flag of the message with that id. If the stream began
- * right after an earlier final message, it would wrongly seem to have ended.
+ * For example, a stream may start right after an old final message, whose id thus becomes the client's last
+ * event id. If the client reconnected with the plain id, the server would see the flag and wrongly treat the
+ * stream as finished.
  */
 export function withEndToCome(id: string): string {
   return `${id}~open`;

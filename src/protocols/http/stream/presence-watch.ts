@@ -17,8 +17,9 @@ import { isEventSource } from "./stream-formats.js";
 
 export interface WatchedStream {
   /**
-   * Ends the event stream so that the client reconnects immediately, which proves that it is still online.
-   * Does nothing if the client has messages left to read, or if its new request might be rejected.
+   * Tests whether the client is still online, by ending its event stream and so making it reconnect. The test
+   * is skipped if an online client might fail it: when the client still has messages to read first, or when
+   * this node might reject its new request.
    */
   renew(): void;
   /** Aborts the stream because its client is unreachable. */
@@ -31,7 +32,10 @@ export interface WatchedStream {
  * together.
  */
 const SPREAD = 1 / 4;
-/** The delay before retrying a stream renewal (a forced reconnect) that was skipped. */
+/**
+ * The server tests whether an event stream's client is online by making it reconnect. If that test has to be
+ * skipped, for example because the client is still reading messages, it is tried again after this delay.
+ */
 const RENEW_AGAIN_MS = 5_000;
 /**
  * Staggers the times at which event stream clients are forced to reconnect, without using randomness. The
@@ -70,9 +74,11 @@ export class PresenceWatch {
   }
 
   /**
-   * Pings an HTTP/2 client periodically, and reports its event stream as lost after too many periods without
-   * an answer. Periods are counted as timer ticks rather than by the clock. If this process freezes for a
-   * while, that counts as only one, so the client is not blamed.
+   * Pings an HTTP/2 client periodically, and aborts its event stream after too many periods without an
+   * answer.
+   *
+   * It counts timer ticks rather than elapsed time. If this process freezes and cannot read the answer, the
+   * whole freeze counts as one tick, so a healthy client is not dropped.
    */
   #byPing(session: Http2Session, stream: WatchedStream): Cancel {
     let unanswered = 0;
@@ -109,7 +115,8 @@ export class PresenceWatch {
   #byRenewal(stream: WatchedStream): Cancel {
     this.#renewed += 1;
     const part = 1 - SPREAD * ((this.#renewed * GOLDEN_RATIO) % 1);
-    // Round to 100 ms, because Node keeps a separate timer list for each distinct duration.
+    // Round the time until the forced reconnect down to a multiple of 100 ms. Node keeps one timer list per
+    // distinct duration, so this lets many streams share a few lists.
     const periodMs = 100 * Math.floor((part * limits.presenceRenewalMs) / 100);
     const renew = (): void => {
       cancel = this.#clock.after(RENEW_AGAIN_MS, renew);

@@ -16,17 +16,20 @@ export type Removal = "none" | "some" | "all";
  * Returns whether retention has deleted none, some or all of the messages that match `filters` and come after
  * position `after`.
  *
- * It reports only deletions that definitely happened. A subscription's `gap` callback, in contrast, can give
- * false alarms for a new topic once very many topics have been removed.
+ * Use it to confirm a subscription's `gap` callback, which reports that messages may be missing. Once very
+ * many topics have been removed, that callback can fire for a new topic that has lost nothing. This function
+ * reports only deletions that definitely happened.
  */
 export function removalOf(
   broker: Pick<NodeBroker, "topics" | "messages">,
   filters: FilterSet,
   after: number,
 ): Removal {
-  // Find the position of the newest matching message that retention has deleted. Retention deletes oldest
-  // first, so the code below assumes that the topic's earlier messages are gone too. That would be wrong for
-  // messages lost to disk corruption, so those are not counted.
+  // Find the position of the newest matching message that retention has deleted, or 0 if there is none.
+  // Retention deletes oldest first, so if that is the topic's last message, the topic is empty.
+  //
+  // Messages lost to disk corruption are deliberately not counted, because older messages may have survived
+  // them.
   const through = broker.messages.trimmedThrough(filters, after, after);
   if (through === 0) return "none";
   const { exactTopic } = filters;

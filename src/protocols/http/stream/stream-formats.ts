@@ -53,12 +53,12 @@ function positionEvent(id: string): string {
 }
 
 /**
- * Returns whether a request comes from a standard `EventSource`. Unlike other SSE clients, an `EventSource`
- * is sure not to mistake the server's named control events for messages.
+ * Returns whether a request comes from a standard `EventSource`. The server can safely send it extra named
+ * events, such as `position`, which other SSE clients might mistake for messages.
  *
- * It accepts only `text/event-stream`, and sends `no-cache` in both `Cache-Control` and `Pragma` (WHATWG
- * HTML, 9.2.2; Fetch, 4.6). These headers are more reliable than `User-Agent`, because proxies must forward
- * them (RFC 9111, 5.2).
+ * An `EventSource` accepts only `text/event-stream`, and sends `no-cache` in both `Cache-Control` and
+ * `Pragma` (WHATWG HTML, 9.2.2; Fetch, 4.6). These headers are more reliable than `User-Agent`, because
+ * proxies must forward them (RFC 9111, 5.2).
  */
 export function isEventSource(headers: IncomingHttpHeaders): boolean {
   const { accept, pragma, "cache-control": cacheControl } = headers;
@@ -70,12 +70,12 @@ export function isEventSource(headers: IncomingHttpHeaders): boolean {
 const FETCH_OR_HTTPX = /^(?:Mozilla\/|node|undici|Bun\/|Deno\/|python-httpx\/)/;
 
 /**
- * Returns whether the SSE client may be `@microsoft/fetch-event-source` or `httpx-sse`, judging by `Accept`
- * and `User-Agent`. Those libraries report an empty message for each blank line, contrary to WHATWG HTML,
- * 9.2.6.
+ * Returns whether the SSE client may be `@microsoft/fetch-event-source` or `httpx-sse`, judging by its
+ * headers. Those libraries report an empty message for each blank line, contrary to WHATWG HTML, 9.2.6. The
+ * server therefore omits the blank line after a lone `id:` line for them.
  *
- * Other clients must not match, because they update their last event id only at a blank line. This project's
- * own clients have similar user agents, but differ in also accepting `application/problem+json`.
+ * Other clients need that blank line to update their last event id, so they must not match. This project's
+ * own clients have similar user agents, and are told apart by `application/problem+json` in `Accept`.
  */
 function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
   const { accept = "", "user-agent": agent = "" } = headers;
@@ -111,10 +111,11 @@ function heartbeat(id: string, place = idOnly): string {
 
 /**
  * Returns the SSE `gap` event, which tells the client that retention deleted messages between the event ids
- * `after` and `resumedAt`. `nothingLeft` adds that no later messages are stored either.
+ * `after` and `resumedAt`. If `nothingLeft` is true, it also says that no later messages are stored.
  *
- * `movesOn` sets the client's last event id to `resumedAt`. Pass false for a stream of several topics: some
- * may still have messages in that range, which a reconnect would skip.
+ * If `movesOn` is true, the event sets the client's last event id to `resumedAt`. Pass false for a stream of
+ * several topics. Another topic may still have messages before `resumedAt`, and a reconnect from that id
+ * would skip them.
  */
 export function gapEvent(after: string, resumedAt: string, movesOn: boolean, nothingLeft = false): string {
   const id = movesOn ? `id: ${resumedAt}\n` : "";
@@ -220,9 +221,10 @@ export interface EncodedBatch extends SharedBytes {
    */
   readonly staleAtMs: number | undefined;
   /**
-   * The first message in this batch that its publisher flagged as final, which ends an `?until=end` stream.
-   * It is `null` if there is none, and for other streams. Messages after it are left out, except in a batch
-   * of retained messages.
+   * The message in this batch at which the event stream stops, or `null` if there is none. Only a stream with
+   * `?until=end` stops, at the first message that its publisher flagged as final.
+   *
+   * The batch is cut off after that message, unless it is a batch of retained messages.
    */
   readonly end: StreamEnd | null;
 }
@@ -238,9 +240,9 @@ export interface StreamFormat {
   /** The text that is sent at the start of every stream. */
   readonly opening: string;
   /**
-   * The text to send before the server ends a stream in order to make its client reconnect. For SSE, it is a
-   * `retry` field that shortens the client's reconnect delay, until the next stream resets it. For NDJSON, it
-   * is empty.
+   * The text to send just before the server ends a stream to force its client to reconnect. For SSE, it is a
+   * `retry` field with a short delay, so that the client comes back promptly. The next stream restores the
+   * normal delay. For NDJSON, it is empty.
    */
   readonly renewal: string;
   /**
@@ -255,8 +257,8 @@ export interface StreamFormat {
   retained(messages: readonly StoredMessage[]): EncodedBatch;
   /**
    * Returns the event which tells the client that messages between the event ids `after` and `resumedAt` were
-   * deleted. `movesOn` also advances the client's last event id to `resumedAt`. `nothingLeft` adds that no
-   * later messages are stored either.
+   * deleted. If `movesOn` is true, an SSE client will resume after `resumedAt` when it reconnects. If
+   * `nothingLeft` is true, the event also says that no later messages are stored.
    */
   gap(after: string, resumedAt: string, movesOn: boolean, nothingLeft?: boolean): string;
   deleted(topic: string): string;
@@ -403,8 +405,8 @@ function encodingOf(
     const { framed, bare } = chunkOfWritten(writer);
     return { framed, bare, messages: written, staleAtMs, end };
   };
-  // An expired end-of-stream message is not sent, but still ends the stream. Otherwise the client would wait
-  // forever.
+  // Find the first message flagged as final, at which a stream with `?until=end` stops. It counts even if it
+  // has expired and is therefore not sent. The client would otherwise wait for it forever.
   const endIn = (messages: readonly StoredMessage[]): StreamEnd | null => {
     const last = style.untilEnd ? messages.find(({ properties }) => marksOf(properties).end) : undefined;
     return last === undefined ? null : { topic: last.topic.name, position: last.position };

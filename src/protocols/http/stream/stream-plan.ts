@@ -60,9 +60,10 @@ export interface StreamPlan {
    */
   readonly start: number | "live" | "earliest";
   /**
-   * The past messages to send first, as requested by `?last=` and `?since=`. The server later converts this
-   * to a position, and stores that in `start`. It is `null` if neither is given, or if the client resumes
-   * from an event id.
+   * Which past messages the stream sends before new ones, such as the newest ten for `?last=10`. Before the
+   * stream opens, the server finds where they begin and sets `start` accordingly.
+   *
+   * It is `null` without `?last=` or `?since=`, and when the client resumes from an event id.
    */
   readonly history: ReplayWindow | null;
   /**
@@ -222,9 +223,11 @@ function startOf(
 }
 
 /**
- * Returns a copy of a parsed stream request that starts after position `start`, which the server has
- * computed. Retained messages newer than `start` are no longer sent first, because the stream delivers them
- * anyway.
+ * Returns a copy of an event stream's options in which the stream starts after message position `start`. Use
+ * it when the server has worked out the start, as for `?last=10`.
+ *
+ * If the client asked for retained messages, only those up to `start` are sent up front. Newer ones arrive in
+ * the stream itself, and would otherwise be sent twice.
  */
 export function startingAfter(plan: StreamPlan, start: number): StreamPlan {
   return { ...plan, start, isStartFound: true, retained: plan.retained === "none" ? "none" : "older" };

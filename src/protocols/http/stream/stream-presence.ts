@@ -11,8 +11,8 @@ import { accessError } from "../access/requirement.js";
 
 export class StreamPresence {
   /**
-   * Called when the client loses permission to write to the topic on which its online status is published. It
-   * does nothing until the client's event stream is open, and is then replaced by a function that closes the
+   * Called when the client loses write permission for the topic that shows it as online. The default does
+   * nothing. Once the client's event stream is open, the server sets this to a function that closes the
    * stream.
    */
   onRevoked: () => void = () => undefined;
@@ -39,9 +39,10 @@ export class StreamPresence {
   }
 
   /**
-   * Waits until the client is registered as online, and rejects if the cluster refuses that. The lack of a
-   * leader does not count as a refusal. It is temporary, whereas a browser stops reconnecting for good after
-   * an error response.
+   * Waits until the client is registered as online, and rejects if the cluster refuses the registration.
+   *
+   * It does not reject merely because there is no Raft leader. The client would get an error response, and a
+   * browser's `EventSource` would then give up for good over a temporary outage.
    */
   async accepted(): Promise<void> {
     const code = await this.#hold.refusal;
@@ -60,11 +61,12 @@ export class StreamPresence {
   }
 
   /**
-   * Keeps the client shown as online for `limits.renewalGraceMs`, so that it does not appear offline when the
-   * server forces it to reconnect. This overrides a shorter `?grace=`.
+   * Call this before forcing the client to reconnect. It keeps the client shown as online for
+   * `limits.renewalGraceMs`, even if the client asked for a shorter `?grace=`, so that the reconnect goes
+   * unnoticed.
    *
-   * Resolves to false if the cluster refuses for lack of capacity. Do not force a reconnect then, because the
-   * new stream would be refused too.
+   * Resolves to false if the cluster has no capacity for this registration. Do not force the reconnect then,
+   * because the client's new stream would be refused for the same reason.
    */
   async prolong(): Promise<boolean> {
     const hold = this.#holdForRenewal();

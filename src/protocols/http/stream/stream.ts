@@ -31,9 +31,11 @@ import type { StreamEnd, StreamFormat } from "./stream-formats.js";
 const RETAINED_PAGE_MESSAGES = 256;
 
 /**
- * How often the heartbeat timer ticks within `limits.sseCommentPeriodMs`, the longest that an event stream
- * should be silent. A stream sends a heartbeat after this many ticks without output. The first tick may come
- * right after a write, so the heartbeat can be up to one tick early.
+ * An event stream sends a heartbeat after this many timer ticks without output. The timer ticks this many
+ * times per `limits.sseCommentPeriodMs`, the longest that a stream should be silent.
+ *
+ * All streams share the timer, so a tick may come right after a write. A heartbeat thus follows 80% to 100%
+ * of that period of silence.
  */
 export const HEARTBEATS_PER_PERIOD = 5;
 
@@ -50,8 +52,9 @@ export interface EventStreamOptions {
   /**
    * The event id after which the stream starts, or `null` to start at the oldest stored message.
    *
-   * With `null`, the client is not told that still older messages were deleted, unless it uses `?until=end`.
-   * Such a client waits for a message flagged as final, and must learn that this message may be gone.
+   * With `null`, the stream normally does not report that retention has deleted older messages. It does with
+   * `?until=end`, because that client waits for a message flagged as final, which may be among the deleted
+   * ones.
    */
   readonly startId: string | null;
   /**
@@ -92,15 +95,18 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   #silentFor = 0;
   #hasBegun = false;
   /**
-   * Whether all the retained messages that begin this stream have been sent. Until then, the client's event
-   * id has the suffix `~retained`, so that a reconnect sends them again.
+   * Whether the stream has finished sending the MQTT retained messages with which it begins. Until then, the
+   * client's last event id ends in `~retained`. If the client reconnects with such an id, the server knows to
+   * send the retained messages again.
    */
   #hasSentRetained = false;
   #over = false;
   /**
-   * With `?until=end`, the stream stops at a message flagged as final. This is the first such message among
-   * the retained messages sent when the stream opened, if any. The stream keeps going until it has also
-   * delivered the messages published before that one.
+   * The first MQTT retained message sent on this stream that its publisher flagged as final, if any. A stream
+   * with `?until=end` must stop at such a message.
+   *
+   * It cannot stop right away, because retained messages are sent first, ahead of older messages that the
+   * client also asked for. So the message is remembered here until those have been delivered.
    */
   #retainedEnd: StreamEnd | null = null;
   #isComplete = false;
@@ -168,8 +174,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Replaces the filters after the client has gained read permissions. The change applies only to messages
-   * published from now on.
+   * Replaces this event stream's topic filters with broader ones, after its client has been allowed to read
+   * more topics. Messages that were published to those topics earlier are not sent.
    */
   widen(filters: FilterSet): void {
     this.#filters = filters;
@@ -187,11 +193,12 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /**
-   * Called when all messages up to position `cursor` have been delivered. Ends a stream with `?until=end` if
-   * it has now reached a final message that was already sent as a retained message.
+   * Called when all messages up to position `cursor` have been delivered.
    *
-   * The stream cannot wait for that message to be delivered again, because it may be older than the stream's
-   * start, or deleted from the topic's history.
+   * A stream with `?until=end` stops at a message flagged as final. If that message was sent up front as a
+   * retained message, this ends the stream once `cursor` reaches its position. Waiting for it to appear among
+   * the ordinary messages would not work: it may be older than the stream's start, or deleted from the
+   * history.
    */
   moved(cursor: number): void {
     const end = this.#retainedEnd;
@@ -204,8 +211,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   gap(after: number, resumedAt: number): void {
     const { eventId, filters, format, removal, startId } = this.#options;
-    // For an `?until=end` stream, check whether retention has deleted messages, since the final one may be
-    // among them. That is unnecessary if the final message was already sent as a retained message.
+    // A client with `?until=end` waits for a message flagged as final, so it must be told if retention may
+    // have deleted that message. Skip the check if the client has already received it as an MQTT retained
+    // message.
     const removed = removal === null || this.#retainedEnd !== null ? "none" : removal(after);
     if (startId === null && !this.#hasBegun && removed === "none") return;
     const movesOn = filters.exactTopic !== null;
@@ -365,9 +373,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     }
     if (this.#hasSentRetained || this.#over || !retained.isEmpty) return;
     this.#hasSentRetained = true;
-    // A stream with `?until=end` ends at a message flagged as final, which may have been among the retained
-    // messages. Check that before sending `startId`. A client that reconnects with that id is not sent the
-    // retained messages again, so its new stream would never find the final one.
+    // If one of the retained messages was flagged as final, an `?until=end` stream may already be complete,
+    // and `moved` ends it. Do that before setting the client's last event id to `startId`. A client that
+    // reconnected with that id would not get the retained messages again, and would wait forever for the
+    // final one.
     if (this.#subscription !== null) this.moved(this.#subscription.cursor);
     if (startId !== null && !this.#over) this.#write(chunkOf(format.place(startId)));
   }

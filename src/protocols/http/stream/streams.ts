@@ -67,8 +67,9 @@ export class EventStreams {
   readonly #open = new Map<string, EventStream>();
   readonly #log: ConnectionLog;
   /**
-   * The event streams whose reason for ending has been logged. A stream closes only after its last bytes are
-   * sent, and this set keeps it from being logged again then.
+   * The event streams whose disconnect has already been logged. The server logs it when it decides to end a
+   * stream, but the stream closes only later, after its last bytes are sent. This set prevents a second log
+   * line at that point.
    */
   readonly #ended = new WeakSet<EventStream>();
   readonly #cancelHeartbeat: Cancel;
@@ -136,9 +137,8 @@ export class EventStreams {
         releaseQuota();
         presence?.release();
         if (stream.isComplete) this.#ending(stream, COMPLETE);
-        // Log why the stream closed, unless a reason was already logged. If the response ended normally, its
-        // topic must have been deleted, because that is the only normal ending that does not log its own
-        // reason.
+        // Log why the stream closed, unless that was already logged. Two causes are not logged elsewhere: the
+        // server ended the response because the topic was deleted, or the connection was lost.
         this.#ending(
           stream,
           response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
@@ -169,9 +169,9 @@ export class EventStreams {
   /**
    * Returns the message position after which an event stream starts, or `null` to send only new messages.
    *
-   * A client with `?until=end` waits for a message flagged as final. If it asks for past messages and
-   * retention has deleted them all, that message may be gone. Returning 0 then makes the stream report the
-   * deletion, so that the client does not wait forever.
+   * There is one special case. A client with `?until=end` asks for past messages, but retention has deleted
+   * them all, possibly including the final one that it waits for. Its stream starts at 0, before the deleted
+   * messages, so that the client gets a `gap` event instead of waiting forever.
    */
   #cursorOf({ start, history, end }: StreamPlan, filters: FilterSet, retained: RetainedQueue): number | null {
     if (
@@ -212,9 +212,9 @@ export class EventStreams {
    * Rechecks the permissions of open event streams after the access rules change. `isTouched` selects the
    * affected clients.
    *
-   * Streams that lost access must be closed first. Adding newly permitted topics to a stream delivers pending
-   * messages to every stream with the same filters, which could leak them to a client that has just lost
-   * access.
+   * It closes the streams that lost access before it adds topics to those that gained access. The order
+   * matters, because changing one stream's filters flushes pending messages to all streams that have the same
+   * filters. One of those could belong to a client that may no longer read them.
    */
   #review(isTouched: (identity: Identity) => boolean): void {
     const widened = new Map<EventStream, FilterSet>();

@@ -10,9 +10,11 @@ export function payloadBytesOf(writes: readonly Write[]): number {
 }
 
 /**
- * Commits a transaction through Raft, and resolves with its result. Each of its writes must have exactly one
- * message. The caller must have checked the client's permissions in this turn of the event loop, so that they
- * cannot have changed since.
+ * Commits a transaction through Raft, and resolves with its result. Each write in `command` must have exactly
+ * one message, because the traffic statistics count writes as messages.
+ *
+ * Check the client's permissions right before calling this, with no `await` in between, so that they cannot
+ * have changed.
  */
 export function commitTransaction(
   { broker, meters, metrics }: HttpContext,

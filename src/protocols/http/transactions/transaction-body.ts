@@ -115,10 +115,11 @@ export interface Parts {
 type Idempotency = PublishCommand["idempotency"];
 
 /**
- * The warning or error for a message in a transaction that has `expiresAt` but no `expires`.
+ * The text for a client that tries to set a message's expiry with `expiresAt` instead of `expires` in a
+ * transaction.
  *
- * `expiresAt` appears in the messages that clients read, and is ignored when publishing. Otherwise a client
- * that republishes such a message would unintentionally make the copy expire with the original.
+ * `expiresAt` is deliberately ignored when publishing. The messages that clients read contain that field, so
+ * a client that republishes one would accidentally give the copy the original's expiry.
  */
 const NO_EXPIRY = '"expiresAt" sets no expiry: give "expires" in seconds, or leave it out';
 
@@ -139,9 +140,9 @@ export async function partsOf(
   warn: Warn,
 ): Promise<Parts> {
   const conditions = await each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
-  // Append each message's index to the request's idempotency key. A delayed message without an explicit key
-  // gets one derived from the result. That key is thus different for each message, but the same when the
-  // request is retried.
+  // Give each message its own idempotency key, by appending its index to the request's. This matters for
+  // delayed messages, whose identifiers are derived from that key unless the client names them. Each thus
+  // gets a different identifier, which stays the same if the request is retried.
   const writes = await each("publish", body.publish, (it, nth) =>
     writeOf(
       context,

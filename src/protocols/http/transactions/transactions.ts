@@ -53,8 +53,9 @@ function assertMaySend({ gate }: HttpContext, identity: Identity, { headers }: I
   if (gate.permissionsOf(identity).write.length > 0) return;
   const bytesMax = limits.managementBodyBytesMax;
   const isSmall = Number(headers["content-length"]) <= bytesMax && headers["content-encoding"] === undefined;
-  // Allow a small transaction even if the client may write to no topic. It may only be acknowledging a pulled
-  // message and sending the reply to it, which needs no write permission.
+  // Allow a small transaction even from a client that may write to no topic. Such a client can still
+  // acknowledge a message that it pulled from a consumer, and reply to it, because neither needs write
+  // permission.
   if (isSmall && gate.admits(identity)) return;
   const remedy = `that needs a grant to write, or credentials and an uncompressed body with a Content-Length of at most ${bytesMax}`;
   throw accessError(identity, "send this transaction", remedy);
@@ -72,9 +73,10 @@ function commandOf(
 ): TransactionCommand {
   const { gate } = context;
   const heldJob = ({ name, receipt: { tag, consumer, number, lease } }: NamedJob): HeldJob => {
-    // The client's permission is checked for the consumer called `name`, so it must not be able to
-    // acknowledge another consumer's message. If the receipt is from another consumer, substitute the number
-    // 0, which no consumer has. The transaction then fails.
+    // The request names a consumer, and the message's receipt contains a consumer number. Permission is
+    // checked only for the name, so both must mean the same consumer. Otherwise a client could acknowledge
+    // another consumer's message. On a mismatch, use the number 0, which no consumer has, so that the
+    // transaction fails.
     const isOwn = pulledConsumer(context, identity, name).number === consumer;
     return { tag, consumer: isOwn ? consumer : 0, job: number, lease };
   };

@@ -92,8 +92,9 @@ class Branch implements Outline {
   }
 
   /**
-   * Converts a row number within this branch of the topic tree to the index of a direct child. The row shows
-   * either that child or one of its descendants.
+   * Returns the index of the direct child that is displayed at row `offset` of this tree branch, or that
+   * contains the row. For example, if the rows are "a", "a/x" and "b", rows 0 and 1 give child 0, and row 2
+   * gives child 1.
    */
   #placeAt(offset: number): number {
     let skipped = 0;
@@ -142,9 +143,9 @@ function isDiscovery({ topics }: TreeSelection, entry: TopicTreeEntry): boolean 
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
-  // A branch normally counts as device discovery data only if 90% of its topics match `DISCOVERY_TOPIC`.
-  // Waive that rule under `homeassistant/`, the standard discovery prefix, because some devices also publish
-  // their states there, which lowers the percentage.
+  // Devices describe themselves to home automation software in discovery topics. A branch normally counts as
+  // a discovery branch only if 90% of its topics are of that kind. Waive this for `homeassistant/`, the
+  // standard discovery prefix, because some devices also publish their state there.
   const isUsualPrefix = `${entry.name}/`.startsWith("homeassistant/");
   return length >= DISCOVERY.topicsMin && (isUsualPrefix || length >= DISCOVERY.share * sizeOf(entry));
 }

@@ -61,7 +61,10 @@ function shortened(value: string): string {
 
 export class PreviewFields {
   readonly #readEarlier: ReadEarlier;
-  /** The most recently previewed message of each topic, keyed by topic id. */
+  /**
+   * The message that was last previewed for each topic, keyed by topic id. The topic's next preview is
+   * compared with it, to find the JSON fields whose values change.
+   */
   readonly #seen = new Map<
     number,
     { readonly position: number; readonly text: string; readonly shown: Shown }

@@ -85,9 +85,9 @@ export class TreeSelection {
         children.push(at);
         last = child;
       } else if (child !== last) {
-        // This child is out of order, so insert it at its sorted place unless it is already listed. For
-        // example, the topics "a-b" and "a/x" are sorted, but yield the children "a-b" and "a", which are
-        // not.
+        // Sorted topic names do not always give sorted tree children: topic "a-b" sorts before "a/x", but
+        // child "a-b" sorts after "a". That has happened here, so insert the child at its correct place,
+        // unless it is already listed.
         const { place, isThere } = this.placeOf(children, prefix, child);
         if (!isThere) children.splice(place, 0, at);
       }
@@ -104,8 +104,11 @@ export class TreeSelection {
   }
 
   /**
-   * Finds the direct child of `prefix` that is, or contains, the topic `name`. `place` is its index in
-   * `children`. If there is no such child, `isThere` is false and `place` is where it would be inserted.
+   * Finds which direct child of the tree branch `prefix` leads to the topic `name`. For example, under "a/",
+   * the child "a/b" leads to "a/b/c".
+   *
+   * `place` is that child's index in `children`. If the child does not exist, `isThere` is false and `place`
+   * is where it would be inserted.
    */
   placeOf(
     children: readonly number[],
@@ -120,9 +123,10 @@ export class TreeSelection {
   }
 
   /**
-   * Returns the child of `prefix` in the topic tree that is, or contains, `topics[at]`. A level that has only
-   * one child and is not itself a topic is merged with that child. If the only topics are "a/b/x" and
-   * "a/b/y", the root's child is thus "a/b" rather than "a".
+   * Returns the entry of the topic tree that is displayed directly under `prefix` and leads to `topics[at]`.
+   *
+   * A level that has only one child, and is not itself a topic, is merged with that child. For example, if
+   * the only topics are "a/b/x" and "a/b/y", the entry under the root is "a/b" rather than "a".
    */
   childAt(at: number, prefix: string): TopicTreeEntry {
     const child = this.entry(throughLevel(this.#nameAt(at), prefix.length));
@@ -132,9 +136,9 @@ export class TreeSelection {
     let { name } = child;
     while (name !== first && last.startsWith(`${throughLevel(first, name.length + 1)}/`)) {
       const longer = throughLevel(first, name.length + 1);
-      // Stop merging levels if this one has a second child. The loop compares only the first and last topic,
-      // which can miss that: in the sorted list "p/a", "p/a-b", "p/a/x", both belong to "p/a", but "p/a-b"
-      // does not.
+      // This loop merges a tree level with its only child, and judges by the level's first and last topic
+      // that there is only one. That can be wrong. In the sorted topics "p/a", "p/a-b", "p/a/x", the first
+      // and last both belong to the child "p/a", but "p/a-b" is a second child. Stop merging in that case.
       if (longer === first && this.entry(longer).beneath.start !== child.beneath.start + 1) break;
       name = longer;
     }

@@ -16,14 +16,14 @@ const CACHED_MAX = 8;
  */
 const CACHE_MS = 15_000;
 /**
- * A topic search that examines fewer names than this counts as cheap. Its cached result is never reused after
- * a topic has been created or deleted.
+ * A topic search that examines fewer names than this is cheap enough to repeat whenever a topic has been
+ * created or deleted. A more expensive search may briefly return an outdated result from the cache instead.
  */
 const CHEAP_STEPS = 10_000;
 /**
- * The more names a topic search examined, the longer its cached result may be used after topics have changed.
- * Every this many names add 1 ms, so a search of 200,000 names is reused for 4 s. Repeating a search thus
- * takes at most about 1% of a CPU core.
+ * Sets how long an outdated result of a topic search may be served from the cache: 1 ms for every 50 names
+ * that the search examined. For example, the result of searching 200,000 names may be reused for 4 s.
+ * Repeating the search that often takes about 1% of a CPU core.
  */
 const STEPS_PER_STALE_MS = 50;
 
