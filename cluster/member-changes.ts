@@ -150,9 +150,11 @@ export class MemberChanges {
   }
 
   /**
-   * Reports the outcome of this node's pending membership change to the caller that requested it. Called
-   * whenever the log has been applied up to `index`; it does nothing until the pending change's index is
-   * reached. `change` is the membership change in entry `index`, if any.
+   * Called when the Raft log has been applied up to `index`. `change` is the membership change in that entry,
+   * if any.
+   *
+   * If this node proposed a membership change at or before `index`, the outcome is now known. The request
+   * that is waiting for that change then succeeds or fails.
    */
   applied(index: LogIndex, change: MembershipChange | null): void {
     if (this.#pending === null || index < this.#pending.index) return;
@@ -176,11 +178,12 @@ export class MemberChanges {
   }
 
   /**
-   * Whether a new cluster has finished bootstrapping. It can be true only on the leader, and has two
-   * conditions:
+   * Whether a new cluster has finished bootstrapping. Only the leader can tell, so this is false on other
+   * nodes. There are two conditions:
    *
-   * - The Raft log records the random id that identifies each member's data directory.
-   * - Every member has replicated the log that far.
+   * - The leader has written the random id of each member's data directory to the Raft log. The cluster uses
+   *   these ids to recognize a member that has lost its disk.
+   * - Every member has replicated those log entries.
    */
   get isFounded(): boolean {
     const { status, membership } = this.#options;
@@ -265,13 +268,15 @@ export class MemberChanges {
   }
 
   /**
-   * Runs a membership operation on the leader, and retries transient errors until a timeout. If this node is
-   * the leader, it calls `here`. Otherwise it sends the RPC `method` to the leader. `first` holds the
-   * parameters of the first attempt.
+   * Runs a membership operation, such as removing a member, on the Raft leader. Transient errors are retried
+   * until a timeout.
    *
-   * If `waitsForSuccessor` is true, an operation that fails to transfer leadership is retried too. The
-   * retry's `failedAt` parameter names the leader that failed, so that a new leader can tell that leadership
-   * has moved since.
+   * - `here` performs the operation if this node is the leader.
+   * - `method` is the RPC to call if another node is the leader.
+   * - `first` holds the operation's parameters for the first attempt.
+   * - `waitsForSuccessor` also retries a failed leadership transfer. The retry names the old leader in a
+   *   `failedAt` parameter. If a different leader receives it, that leader knows that no transfer is needed
+   *   any more.
    */
   async #onLeader(
     method: string,
@@ -367,10 +372,10 @@ export class MemberChanges {
 
   /**
    * Makes a majority of the voters record on disk that a member's removal is committed. Otherwise they could
-   * forget the commit in a crash, and need the vote of a member that the operator has already shut down.
+   * forget the commit in a crash, and wait for the vote of a member that the operator has already shut down.
    *
-   * It commits one more membership change, which changes nothing. Each node saves its commit index when it
-   * writes that entry.
+   * A node saves its commit index whenever it writes a log entry. So this method commits one extra entry, a
+   * membership update that changes nothing.
    */
   async #makeRemovalDurable(): Promise<void> {
     const { id } = this.#options;
@@ -381,9 +386,10 @@ export class MemberChanges {
     this.#assertLeads();
     const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
     const { failedAt } = params;
-    // Choose the next leader for a transfer request that names none: normally the most up-to-date voter. If
-    // `failedAt` is another node, the request is a retry of a transfer that timed out while that node was
-    // leader. Leadership has since moved to this node, so the goal is met and this node chooses itself.
+    // If the request does not say who should become leader, choose the most up-to-date voter.
+    //
+    // The exception is a retry of a transfer that timed out on another leader, `failedAt`. Leadership has
+    // already moved away from that node, as the caller wanted, so this node stays leader.
     const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
     const to = params["id"] === "" ? unnamed() : idOf(params);
     if (to === id) return { params: { leaderId: id } };

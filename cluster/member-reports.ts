@@ -1,4 +1,7 @@
-/** The leader's view of each member, which any node can request. */
+/**
+ * Lets any node ask the Raft leader how far each member has replicated the log, and whether that member is
+ * reachable.
+ */
 
 import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";

@@ -63,9 +63,9 @@ export class RaftMembership {
    * Records a new Raft membership that takes effect at log entry `index`. `votes` lists its voters and
    * learners.
    *
-   * Members' details, such as their addresses, are taken from `votes` if it has them, as it does in a
-   * snapshot. Otherwise they are copied from the previous membership. `change`, if given, then updates the
-   * details of one member.
+   * If `votes` comes from a snapshot, it also has the members' details, such as their addresses. Otherwise
+   * the previous details are kept. `change` is the request that caused the new membership, if any; for
+   * example, it supplies a new member's address.
    */
   changed(index: LogIndex, votes: ConfState, change: MembershipChange | null = null): void {
     assertInvariant(index > (this.#history.at(-1)?.index ?? 0), "membership changes go forward");
@@ -125,11 +125,12 @@ export class RaftMembership {
 }
 
 /**
- * Returns whether to drop a Raft message because its recipient joined after this node's newest snapshot was
- * taken. A new member starts from a snapshot, but rejects one whose membership does not include it. So it
- * must wait for the next snapshot.
+ * Returns whether to drop an outgoing Raft message because no usable snapshot exists yet for its recipient, a
+ * new member.
  *
- * A voter is still sent all messages except snapshot offers, so that elections are not held up.
+ * A new member must start from a snapshot that lists it as a member, so one taken before it joined will not
+ * do. Until there is a newer one, a learner is sent nothing. A voter is needed for elections, so only its
+ * snapshot messages are dropped.
  */
 export function mustWaitForSnapshot(
   { to, snapshot }: PeerMessage,

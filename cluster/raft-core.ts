@@ -166,8 +166,10 @@ export interface CoreStatus {
 const NO_PROGRESS: ReadonlyMap<NodeId, MemberProgress> = new Map();
 
 /**
- * The wrapper around the Raft engine. It produces Readys as soon as `load` has been called, so that the log
- * can be replayed, but accepts inputs only between `open` and `stop`. It is not re-entrant.
+ * The wrapper around the Raft engine. Its methods are not re-entrant. It is started in two steps:
+ *
+ * 1. After `load`, it hands out committed entries, so that the node can replay its log.
+ * 2. After `open`, it also accepts proposals, ticks and messages from peers, until `stop` is called.
  */
 export class RaftCore {
   readonly #options: CoreOptions;
@@ -216,9 +218,9 @@ export class RaftCore {
   }
 
   /**
-   * Whether this node is the leader and has applied all entries from earlier terms. Those entries may adjust
-   * the cluster's replicated clock. Until they are applied, a new leader cannot timestamp commands correctly,
-   * and so appends none.
+   * Whether this node is the leader and has applied all entries from earlier terms. A new leader appends no
+   * commands until then. It must timestamp each command with the cluster's replicated clock, and an entry
+   * that it has not applied yet might adjust that clock.
    */
   get isReadyLeader(): boolean {
     if (!this.isLeader) return false;
@@ -242,8 +244,8 @@ export class RaftCore {
 
   /**
    * Returns the current time on the cluster's replicated clock, which timestamps log entries. Returns `null`
-   * if this node does not know that time. That includes a time learned before the latest leader took over,
-   * because a new leader may reset the clock.
+   * if this node has not learned that time yet. It must learn the time again whenever another node becomes
+   * leader, because a new leader may reset the clock.
    */
   logTime(): LogTime | null {
     const time = this.#options.dating?.now() ?? null;
@@ -252,8 +254,10 @@ export class RaftCore {
 
   /**
    * Whether this leader must transfer leadership, because an uncommitted entry in its log removes it from the
-   * cluster. The leader commits nothing meanwhile. Committing the removal would shut it down, possibly before
-   * any other node learned of the commit.
+   * cluster. It commits nothing until then.
+   *
+   * If it committed its own removal, it could shut down before telling the other nodes. They would still
+   * count it as a voter, and might be unable to elect a leader without it.
    */
   get mustHandOver(): boolean {
     return this.isLeader && this.#ownRemoval?.isPending() === true;
@@ -286,9 +290,12 @@ export class RaftCore {
   }
 
   /**
-   * Appends one Raft log entry per payload, and returns whether it did. Only a leader that has applied all
-   * entries from earlier terms can append. It also fails during a leadership transfer, with too many
-   * uncommitted bytes, or if it cannot timestamp the entries yet.
+   * Appends one Raft log entry per payload. Returns false, and appends nothing, in these cases:
+   *
+   * - This node is not the leader, or is transferring leadership.
+   * - It has not yet applied all entries from earlier terms.
+   * - Its log has too many uncommitted bytes.
+   * - It does not yet know the cluster's time, which it needs to timestamp the entries.
    */
   append(payloads: readonly Uint8Array[]): boolean {
     const { dating } = this.#options;
@@ -322,8 +329,9 @@ export class RaftCore {
   }
 
   /**
-   * Processes a Raft message from a peer. Snapshot offers must not be passed here; the Ready loop passes them
-   * to `step`.
+   * Processes a Raft message from a peer. Do not pass a snapshot message (InstallSnapshot) here. The engine
+   * can handle those safely only between two Readys, so the Ready loop queues them and passes them to `step`
+   * at that point.
    */
   receive(message: PeerMessage): void {
     this.#input(({ raft }) => {
@@ -413,10 +421,12 @@ export class RaftCore {
     const { raftLog } = this.#engine.raft;
     for (const message of ready.messages) {
       if (message.type !== pb.MessageType.MsgPreVote) continue;
-      // Add the commit index and its term to each pre-vote request, so that peers learn of commits even
-      // without a leader. This prevents a deadlock when a learner has been promoted to voter but has not
-      // heard of the commit. That node does not campaign, because it thinks that it is still a learner. If
-      // its log is the longest, it also denies its vote to every other candidate.
+      // Add this node's commit index to each pre-vote request, so that peers learn of commits even without a
+      // leader. The term of that entry goes in the `rejectHint` field.
+      //
+      // Without this, an election could deadlock. Suppose that a learner was promoted to voter, but never
+      // heard that the promotion committed. It does not campaign, because it thinks that it is still a
+      // learner. If its log is the longest, it also refuses to vote for anyone else.
       message.commit = raftLog.committed;
       [message.rejectHint] = raftLog.term(raftLog.committed);
     }
@@ -438,11 +448,11 @@ export class RaftCore {
   }
 
   /**
-   * Removes and returns the leader's queued append messages, so that they can be sent while a log write is
-   * still in progress. Returns none unless this node is still the leader of `term`.
+   * Dequeues the AppendEntries messages that this leader may send while its own log write is still in
+   * progress. Returns none if this node is no longer the leader of `term`.
    *
-   * It stops at the first message that must wait for the write. A message must wait if it is not an append,
-   * or if its commit index is above `durable`, the last log index on this node's disk.
+   * `durable` is the last log index on this node's disk. A message must not announce a commit beyond that
+   * index before the write ends. Dequeuing stops at the first message that does, or that is of another type.
    */
   takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
     const { raft } = this.#engine;

@@ -142,9 +142,9 @@ export class Reads {
       const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
       const index = await Promise.race([firstResponse, attempt, overdue]).finally(cancel);
       if (isCount(index)) return index;
-      // Pause before asking the leader for a read index again, but end the pause if a late response arrives.
-      // The read should then run at once: if the node is shutting down, its stores could be closed by the end
-      // of the pause.
+      // Pause before asking the leader for a read index again. If the response to an earlier attempt arrives
+      // meanwhile, use it at once. A node that is shutting down might otherwise close its storage during the
+      // pause, before the read has run.
       const lateIndex = await Promise.race([firstResponse, pause(after, PAUSE_MS)]);
       if (isCount(lateIndex)) return lateIndex;
     }

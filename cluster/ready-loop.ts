@@ -1,11 +1,11 @@
 /**
- * The loop that drives Raft. Each round takes one Ready from the core, and then persists, sends, applies and
- * advances, in that order (Raft thesis, section 10.2). No entry is applied or acknowledged before it is on
- * disk.
+ * The loop that drives Raft. Each iteration takes one Ready, the Raft engine's batch of pending work. It
+ * writes the new entries to disk, sends the messages, applies the committed entries, and tells the engine
+ * that it is done (Raft thesis, section 10.2). No entry is applied or acknowledged before it is on disk.
  *
- * A leader sends appends and heartbeats before its own write, so that followers write in parallel. While a
- * write is in progress, earlier entries are applied and later ones are sent. Named crash points mark the
- * places where a crash must be harmless.
+ * For speed, some steps overlap. A leader sends appends and heartbeats before its own write, so that
+ * followers write in parallel. During a write, the loop also applies older entries that have committed, and
+ * sends newer ones to followers.
  */
 
 import { assertInvariant, invariantError } from "../common/errors.js";
@@ -56,8 +56,8 @@ export interface ReadyLoopOptions {
   readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
   readonly hardState: HardState;
   /**
-   * The Ready loop starts with the committed entry that follows this log index. The Raft membership loaded at
-   * startup already includes all changes up to this index.
+   * The log index after which committed entries are replayed at startup. The cluster membership was loaded as
+   * of this index, so replaying the later entries brings it up to date.
    */
   readonly from: LogIndex;
   readonly send: (message: PeerMessage) => void;
@@ -82,23 +82,29 @@ const NO_COMMAND = new Uint8Array(0);
 export class ReadyLoop {
   readonly #options: ReadyLoopOptions;
   /**
-   * The last index that the state machine had applied at startup. Entries up to it are replayed only for
-   * their membership changes.
+   * The last log index that the state machine had already applied when the node started. The log may be
+   * replayed from an earlier index, to rebuild the cluster membership. Commands up to this index are then
+   * skipped, so that they are not applied twice.
    */
   readonly #appliedBefore: LogIndex;
   #hardState: HardState;
   /**
-   * The log indexes of the membership changes whose commit is not yet recorded on disk, in ascending order.
-   * At startup, every uncommitted entry is assumed to be a membership change, which avoids reading the
-   * entries.
+   * The log indexes of the membership changes that are uncommitted according to the commit index on disk, in
+   * ascending order. When one of them commits, the new commit index is written to disk at once, so that a
+   * crash cannot undo the change.
+   *
+   * At startup, the list holds every uncommitted index, which is safe and avoids reading the entries to check
+   * their type.
    */
   #uncommittedChanges: readonly LogIndex[];
   /** The index of the last committed entry that the loop has processed. */
   #applied: LogIndex;
   /**
-   * The log entries that remove a member and have not been applied yet. They are compared with the commit
-   * index, to stop sending to a member as soon as its removal commits. A Ready's list of committed entries is
-   * not enough for that, because the list is empty while the state machine is paused.
+   * The log entries that remove a member from the cluster and have not been applied yet. Once the commit
+   * index reaches such an entry, this node stops sending messages to that member.
+   *
+   * They are recorded when they are appended, because the Raft engine does not hand out committed entries
+   * while the state machine is paused.
    */
   #removals: readonly Removal[] = [];
   /**
@@ -110,9 +116,9 @@ export class ReadyLoop {
   #isStopping = false;
   #isInstalling = false;
   /**
-   * Whether the loop has stopped applying the committed entries of the current Raft Ready, for example
-   * because the state machine asked for a pause. Once set, it stays set for the rest of this Ready. A later
-   * Ready delivers the unapplied entries again.
+   * Whether to skip the remaining committed entries of the Raft Ready that is being processed. It is set, for
+   * example, when the state machine is busy and asks for a pause. The skipped entries are not lost: the Raft
+   * engine delivers them again in a later Ready.
    */
   #isCutShort = false;
   #offers: PeerMessage[] = [];
@@ -167,9 +173,11 @@ export class ReadyLoop {
   }
 
   /**
-   * Frees disk space while the Raft log is replayed at startup, if space is low. It first processes the
-   * entries of `ready` that the saved state already includes. It then compacts the log, before any newer
-   * entry is applied. Returns `ready` with only the entries that remain to be applied.
+   * Compacts the Raft log during the replay at startup if disk space is low. That makes room before the state
+   * machine applies new entries, which need disk space.
+   *
+   * `ready` may begin with entries that the state machine had applied before the restart. Those are processed
+   * before the compaction. Returns `ready` without the entries processed here.
    */
   async #freeSpaceFor(ready: CoreReady): Promise<CoreReady> {
     const { keeper } = this.#options;
@@ -279,9 +287,9 @@ export class ReadyLoop {
   /**
    * Returns `ready` without the messages to members whose removal is committed but not yet applied.
    *
-   * A member shuts down when a message tells it that its removal is committed. That could be too early,
-   * because nodes that have not applied the removal still count the member towards their quorum. The member
-   * finds out later instead, when the other nodes reject its connections.
+   * Such a message would tell the member that it has been removed, and it would shut down. But the other
+   * nodes may still need its vote, because they count it towards the quorum until they apply the removal.
+   * After that they reject its connections, which is how it finds out.
    */
   #withoutMessagesToRemoved(ready: CoreReady): CoreReady {
     const { entries, committed, hardState, messages } = ready;
@@ -295,9 +303,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns how many committed entries may be applied while this Raft Ready's new entries are still being
-   * written. An entry must be on disk before it is applied, so only commands that an earlier write stored
-   * qualify.
+   * Returns how many of a Raft Ready's committed entries can be applied without waiting for that Ready's disk
+   * write. An entry must be on disk before it is applied, so counting stops at the first entry that is part
+   * of this write. It also stops at a membership change.
    */
   #applicableEarly({ entries, committed, snapshot, hardState }: CoreReady): number {
     const firstNew = entries[0]?.index;
@@ -317,12 +325,13 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns whether the node may keep applying newly committed entries while it writes this Raft Ready to
-   * disk. There are two conditions:
+   * Returns whether entries that commit during this Raft Ready's disk write may be applied without waiting
+   * for the write to end. There are two conditions:
    *
-   * - The Ready only replicates ordinary commands to peers. A single node has no peers, and never qualifies.
-   * - The last entry already on disk is from the current term. During the write, only entries on disk can be
-   *   trusted as committed, and Raft commits older terms only through an entry of the current term.
+   * - The Ready is ordinary replication. It has new commands and messages for peers, but no snapshot,
+   *   membership change, new term or new vote.
+   * - An entry of the current term is already on disk. Raft commits entries of older terms only together with
+   *   one of the current term, and an entry that is still being written could be lost in a crash.
    */
   #isRoutine({ entries, messages, snapshot, hardState }: CoreReady): boolean {
     const firstNew = entries[0]?.index;
@@ -371,10 +380,11 @@ export class ReadyLoop {
 
   /**
    * Sends a leader's appends and heartbeats before its own disk write, so that followers write in parallel.
-   * Returns, in order, the messages that must wait for that write.
+   * Returns the other messages, in order, to be sent after the write.
    *
-   * All messages must wait if the term or vote has changed, or if a membership change has just been
-   * committed. So must a message that announces the commit of an entry that is not on this node's disk yet.
+   * No message may announce something that this node could forget in a crash. So a message is held back if
+   * its commit index is beyond the log on disk. All are held back if the write saves a new term, a new vote
+   * or the commit of a membership change.
    */
   #sendEarly(ready: CoreReady): readonly PeerMessage[] {
     const { send, log } = this.#options;
@@ -395,9 +405,11 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns whether this hard state must be on disk before any message is sent. That is so if it has a new
-   * term or vote, or if it commits a membership change. Otherwise a crash could make the node forget that a
-   * member's removal was committed, and count that member towards the quorum again.
+   * Returns whether this Raft hard state must be on disk before any message is sent. There are two cases:
+   *
+   * - It has a new term or vote, which Raft never allows a node to forget.
+   * - It commits a membership change. A node that forgot this commit in a crash could count a removed member
+   *   towards the quorum again.
    */
   #mustPersist({ term, vote, commit }: HardState): boolean {
     const { term: termBefore, vote: voteBefore } = this.#hardState;
@@ -409,9 +421,10 @@ export class ReadyLoop {
   }
 
   /**
-   * Writes the entries, snapshot metadata and hard state of a Raft Ready to the log. The write is normally
-   * skipped if only the commit index changed. The next append saves that index, and after a crash a leader
-   * can determine it again.
+   * Writes the entries, snapshot metadata and hard state of a Raft Ready to the log.
+   *
+   * If only the commit index changed, the write is normally skipped, and the next append saves that index.
+   * Losing the commit index in a crash is safe, because Raft establishes it again once there is a leader.
    */
   async #persist(ready: CoreReady): Promise<void> {
     const mustPersist = ready.hardState !== null && this.#mustPersist(ready.hardState);

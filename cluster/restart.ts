@@ -33,8 +33,8 @@ export interface Stores {
 export interface Restart {
   readonly hardState: HardState;
   /**
-   * The last log index that the membership loaded at startup reflects. Membership changes after it must still
-   * be replayed from the log.
+   * The log index after which entries must be replayed at startup. The cluster membership was loaded as of
+   * this index, so replaying the later entries brings it up to date.
    */
   readonly from: LogIndex;
   /**
@@ -45,10 +45,13 @@ export interface Restart {
 }
 
 /**
- * Opens the log and the snapshots, and loads the membership. If there is no log, bootstraps a new cluster
- * with the membership `founding`; if that is `null`, the node waits to join one. Restores the state machine
- * from a snapshot if it needs compacted entries. Throws `log_corrupt`, `log_version`, `snapshot_corrupt` or
- * `disk_failed`.
+ * Opens the Raft log and the snapshots at startup, and loads the cluster membership into `membership`.
+ *
+ * A node without a log creates a new cluster with the members in `founding`, or waits to join a cluster if
+ * `founding` is `null`. If the state machine is too far behind to catch up from the log, it is restored from
+ * a snapshot.
+ *
+ * Throws `log_corrupt`, `log_version`, `snapshot_corrupt` or `disk_failed`.
  */
 export async function restart(
   stores: Stores,
@@ -60,16 +63,19 @@ export async function restart(
   if (recovered.snapshot === null) recovered = await bootstrap(stores, founding, recovered);
   recovered = await recoverMachine(stores, recovered);
   const from = adoptMembership(stores, recovered, membership);
-  // An applied entry was committed, even if the log's commit index is lower.
+  // The commit index on disk may be out of date. Only committed entries are ever applied, so raise it to at
+  // least the last entry that the state machine has applied.
   const commit = Math.max(recovered.hardState.commit, stores.machine.durableIndex);
   const offer = stores.snapshots.latest()?.meta ?? recovered.snapshot;
   return { hardState: { ...recovered.hardState, commit }, from, offer };
 }
 
 /**
- * Initializes the log of a new cluster with snapshot metadata at index 1, or at the index of a state restored
- * from backup. A group must be bootstrapped from a snapshot, so that every member that joins later starts
- * from the same state and membership.
+ * Creates the Raft log of a new cluster whose members are `founding`. The log starts as if it had been
+ * compacted up to index 1, or up to the last index of a restored backup.
+ *
+ * A member that joins later therefore cannot catch up from the log alone, and is sent a snapshot. That gives
+ * it the initial state and membership, which are in no log entry.
  */
 async function bootstrap(
   { log, machine, snapshots, isRestored = false }: Stores,
@@ -120,12 +126,12 @@ async function recoverMachine(
 }
 
 /**
- * Makes the Raft log consistent with `snapshot`, in case a crash interrupted the snapshot's installation. If
- * the log lacks the snapshot's last entry, the log is emptied and restarts after the snapshot. No committed
- * data is lost: each discarded entry is either covered by the snapshot or was never committed.
+ * Makes the Raft log consistent with `snapshot`, in case a crash interrupted the snapshot's installation. As
+ * in Raft's InstallSnapshot, a log that lacks the snapshot's last entry is discarded, and continues after the
+ * snapshot. Any committed entries that it held are covered by the snapshot.
  *
- * Call this before restoring the state machine. In the other order, another crash could leave the state ahead
- * of the log, which startup treats as corruption.
+ * Call this before restoring the state machine from the snapshot. Otherwise a crash between the two steps
+ * would leave the state ahead of the log, which startup treats as corruption.
  */
 async function resetLogToSnapshot(
   snapshot: SnapshotMeta,
@@ -142,9 +148,10 @@ async function resetLogToSnapshot(
 }
 
 /**
- * Loads the Raft membership at startup, and returns the log index as of which it is valid. The membership is
- * normally the one saved by the last log compaction. The newest snapshot's membership is used instead if that
- * snapshot is more recent, and the state machine has applied all entries up to it.
+ * Loads the cluster membership at startup, and returns the log index at which that membership was saved.
+ *
+ * Both the last log compaction and the newest snapshot have saved a membership. The more recent one is used,
+ * but the snapshot is ignored if it is ahead of the state machine.
  */
 function adoptMembership(
   { machine, snapshots }: Stores,
@@ -170,12 +177,12 @@ function adoptMembership(
 const PAGE_BYTES = 1024 * 1024;
 
 /**
- * Scans the log entries after index `from` for each member's latest address and tag. A tag is the random id
- * of a member's data directory, so a member that connects with a different tag has lost its disk. The scan is
- * skipped if `roster` already has every member's tag.
+ * Searches the Raft log after index `from` for each member's latest address and tag. A tag is the random id
+ * of a member's data directory, and is used to recognize a member that has lost its disk. The search is
+ * skipped if `roster`, the list of members loaded at startup, already has every tag.
  *
- * Uncommitted entries are scanned too, because the commit index on disk may be out of date. Their tags are
- * reliable, because the leader got each from the member itself.
+ * The search continues past the saved commit index, which may be out of date. A tag is correct even if its
+ * entry never commits, because the member itself reported it to the leader.
  */
 export function tagsInLog(
   log: LogStore,

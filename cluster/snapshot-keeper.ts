@@ -1,8 +1,11 @@
 /**
- * Takes snapshots in the background and compacts the log. A snapshot is taken when the log has grown, after
- * each membership change, and when the newest snapshot keeps a lot of deleted data on disk. Compaction never
- * goes beyond the newest snapshot and, up to a size limit, keeps the entries that a member still needs. Both
- * happen earlier when disk space is low.
+ * Takes Raft snapshots in the background, and compacts the log up to them. A snapshot is taken:
+ *
+ * - when the log has grown enough, or sooner if disk space is low;
+ * - after each membership change;
+ * - when much of the previous snapshot's data has since been deleted, so that replacing it frees disk space.
+ *
+ * Compaction keeps the entries that a lagging member still needs, unless the log gets too large.
  */
 
 import { asError, systemCode } from "../common/errors.js";
@@ -25,8 +28,9 @@ export interface SnapshotKeeperOptions {
   /** Returns the maximum size of the Raft log while disk space is low, or `null` if space is not low. */
   readonly tightLogBytes?: () => number | null;
   /**
-   * Returns the lowest log index that a member, a log reader or a snapshot's recipient still needs, or `null`
-   * if there is none.
+   * Returns the oldest log index that another node, such as a lagging follower, has yet to receive from this
+   * node. Log compaction tries to keep the entries from that index on. Returns `null` if no entries need to
+   * be kept.
    */
   readonly neededFrom: () => LogIndex | null;
   /**
@@ -47,14 +51,15 @@ export interface SnapshotKeeperOptions {
 }
 
 /**
- * How large the Raft log may grow to keep entries for a lagging follower, as a multiple of the usual growth
- * between snapshots. The limit is never less than the snapshot's size. Beyond it, the log is compacted anyway
- * and the follower is sent a snapshot.
+ * Limits how long log compaction waits for a lagging follower. The Raft log may grow to this many times its
+ * usual growth between two snapshots, or to the size of the newest snapshot if that is larger. Then the log
+ * is compacted anyway, and the follower has to catch up from a snapshot.
  */
 const HELD_BACK_FACTOR = 8;
 /**
- * How long to wait before retrying a failed snapshot. Each Raft tick and each processed Ready counts as one,
- * so this is about ten seconds in an idle cluster.
+ * How long to wait before trying again after taking a snapshot has failed. The wait is counted in rounds,
+ * where a round is one Raft timer tick or one processed Raft Ready. In an idle cluster, this is about ten
+ * seconds.
  */
 const BACKOFF_ROUNDS = 256;
 /**
@@ -64,8 +69,9 @@ const BACKOFF_ROUNDS = 256;
  */
 const PARTIAL_CUTS = 8;
 /**
- * How often to check whether the newest snapshot holds so much deleted data that a new one would free disk
- * space. The check runs after this many Raft ticks and processed Readys combined.
+ * How often to check whether a new snapshot would free disk space, because much of the previous one's data
+ * has since been deleted. The interval is counted in rounds, where a round is one Raft timer tick or one
+ * processed Raft Ready.
  */
 const CHECK_ROUNDS = 64;
 const LOW_SPACE_CHECK_ROUNDS = 4;
@@ -79,9 +85,9 @@ export class SnapshotKeeper {
   /** The total payload bytes appended to the log since startup. */
   #appendedBytes = 0;
   /**
-   * The next partial compaction of the Raft log must wait until `#appendedBytes` reaches this value, which
-   * keeps such compactions infrequent. A partial compaction stops short of the snapshot, to keep entries that
-   * a lagging follower needs.
+   * Limits how often the Raft log is compacted while a lagging follower catches up. Each time the follower
+   * advances, a few more entries could be discarded, but every compaction costs a disk write. So the next
+   * such compaction waits until the total bytes appended to the log (`#appendedBytes`) reach this value.
    */
   #partialCutAtBytes = 0;
   /**
@@ -94,35 +100,40 @@ export class SnapshotKeeper {
   /** Whether the newest snapshot keeps a lot of data on disk that has since been deleted from the state. */
   #isOutgrown = false;
   /**
-   * Whether `refresh` has requested a new snapshot that has not been started yet. For example, a member whose
-   * disk is full needs a recent snapshot to catch up.
+   * Whether a caller has explicitly requested a snapshot, through `refresh`, and it has not been started yet.
+   * That snapshot is taken even if the state has not changed.
    */
   #isAsked = false;
   /**
-   * The log index of the last snapshot that was explicitly requested through `refresh`. The log is compacted
-   * up to this index without delay, so that a lagging follower gets the snapshot. Raft sends a snapshot only
-   * if the log no longer has the entries that the follower needs.
+   * The log index of the last snapshot that a caller explicitly requested through `refresh`. The log is
+   * compacted up to this index without the usual delay.
+   *
+   * For example, a lagging follower may have asked to be sent a snapshot. Raft sends one only after the
+   * entries that the follower is missing have been compacted away.
    */
   #askedIndex: LogIndex = 0;
   #rounds = 0;
   /**
-   * The remaining wait before a failed snapshot is retried. Each Raft tick and each processed Ready reduces
-   * it by one.
+   * A countdown to the next attempt after taking a snapshot has failed. While a snapshot is due, it drops by
+   * one for each Raft timer tick and each processed Raft Ready.
    */
   #backoffRounds = 0;
   /**
-   * The snapshots up to which the Raft log has yet to be compacted, oldest first. `index` is a snapshot's
-   * last entry. `atBytes` is the value of `#appendedBytes` when the snapshot was taken; compaction normally
-   * waits until the log has grown enough since then.
+   * The planned compactions of the Raft log, one per snapshot, oldest first. A compaction is normally delayed
+   * until the log has grown further, so that slightly lagging followers can still catch up from the log.
+   *
+   * - `index`: the last entry that the snapshot covers.
+   * - `atBytes`: the total bytes appended to the log when the snapshot was taken, from which the growth is
+   *   measured.
    */
   #cuts: { readonly index: LogIndex; readonly atBytes: number }[] = [];
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
     this.#takeAtBytes = options.log.bytes() + options.snapshotLogBytes;
-    // At startup, plan a log compaction up to the newest snapshot on disk. Skip this if the state machine is
-    // behind that snapshot, as when it was received from a peer but not yet installed. The compaction would
-    // then discard entries that have not been applied.
+    // At startup, plan to compact the Raft log up to the newest snapshot on disk, provided that the state
+    // machine has reached that snapshot's index. It may not have, if the snapshot came from a peer and was
+    // never installed. Compacting would then discard entries that have yet to be applied.
     const newest = options.snapshots.latest()?.meta.index ?? 0;
     if (newest > 0 && newest <= options.machine.durableIndex) this.#cuts.push({ index: newest, atBytes: 0 });
   }
@@ -176,9 +187,11 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Starts a snapshot if one is due and none is in progress. It is called after each Raft Ready, and also
-   * from the tick timer, because an idle node may have no Readys. `rounds` is the number of ticks or Readys
-   * since the last call, which is how this class measures time.
+   * Starts a snapshot if one is due and none is in progress. It is called after each Raft Ready, and also on
+   * timer ticks, because an idle node may have no Readys.
+   *
+   * `rounds` is the number of ticks or Readys since the last call. Delays, such as the wait after a failed
+   * snapshot, are counted in this unit instead of in milliseconds.
    */
   takeWhenDue(rounds = 1): void {
     const { log, snapshots, snapshotLogBytes } = this.#options;
@@ -204,8 +217,9 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Whether the Raft log must be compacted now, even though there is no Ready to process. Compaction normally
-   * runs after a Ready. A node with a full disk stops accepting entries, so its next Ready may never come.
+   * Whether the Raft log must be compacted right now. Normally compaction waits until the next batch of Raft
+   * work (a Ready) has been processed. But a node with a full disk accepts no new entries, so that batch
+   * might never come, and the space would never be freed.
    */
   get hasUrgentCut(): boolean {
     if (!this.hasCutAhead || !this.isUrgent) return false;
@@ -246,12 +260,12 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Whether to compact the Raft log right after a snapshot, instead of keeping the entries for a while. That
-   * is so in two cases:
+   * Whether to compact the Raft log right after a snapshot. Normally the entries are kept a while longer for
+   * lagging followers. There are two reasons not to wait:
    *
    * - The log is too large for the remaining disk space.
-   * - The snapshot was requested through `refresh`, for example for a lagging member. Raft sends a snapshot
-   *   only if the entries that the member needs are gone.
+   * - A caller requested the compaction through `refresh`, for example to force Raft to send a follower a
+   *   snapshot instead of old entries.
    */
   get isUrgent(): boolean {
     const { log } = this.#options;
@@ -262,11 +276,12 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns the index up to which the Raft log may be compacted now. That is normally a snapshot's index. If
-   * a lagging node still needs earlier entries, the index is lower and `isPartial` is true.
+   * Returns the index up to which the Raft log may be compacted now, or 0 if no compaction is due.
    *
-   * A snapshot normally counts only after the log has grown by another half of `snapshotLogBytes`. The delay
-   * lets slightly lagging followers catch up from the log, without downloading the snapshot.
+   * After a snapshot, compaction normally waits until the log has grown by half of the usual amount between
+   * snapshots. Slightly lagging followers can catch up from the log meanwhile. The result is then the
+   * snapshot's index. If a node still needs older entries, the result stops before those, and `isPartial` is
+   * true.
    */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
@@ -283,9 +298,9 @@ export class SnapshotKeeper {
   /**
    * Returns how large the Raft log may grow while compaction is postponed for lagging followers.
    *
-   * The limit is at least the snapshot's size. A follower that downloads a snapshot also needs the entries
-   * written during the download. If it downloads faster than the cluster writes, those entries are smaller
-   * than the snapshot. If they are larger, sending a new snapshot is cheaper than sending them.
+   * The limit is at least the size of the newest snapshot. Up to that size, sending a follower the entries
+   * that it missed costs less than sending it a snapshot. This matters for a follower that has just
+   * downloaded one snapshot, and needs the entries written during the download.
    */
   #heldBackMaxBytes(): number {
     const { snapshots, snapshotLogBytes } = this.#options;
@@ -369,8 +384,9 @@ export interface LogNeeds {
 /**
  * Returns the oldest log index that compaction should keep for other nodes, or `null` if they need none.
  *
- * Any node keeps entries for the non-member processes that replicate from it. A leader also keeps them for
- * its reachable followers, and for those that are receiving a snapshot.
+ * A leader keeps the entries that its reachable followers are missing, and those that a follower will need
+ * after its snapshot download. Every member also keeps entries for its edge nodes, which copy its log without
+ * taking part in Raft.
  */
 export function neededFrom({
   id,

@@ -79,8 +79,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Called when a connection to `peer` is established. The peer may have been sending a snapshot when this
-   * node restarted. So, on the first connection since startup, tell it that any such transfer has failed.
+   * Called when a connection to `peer` is established. If it is the first since this node started, tells the
+   * peer to abandon any snapshot transfer to this node. The restart may have interrupted such a transfer, and
+   * the peer would otherwise wait for a timeout before trying again.
    */
   met(peer: NodeId): void {
     if (this.#met.has(peer)) return;
@@ -214,8 +215,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Returns the log index of the snapshot that the leader `from` wants this node to install. Returns 0 if
-   * another leader has offered a snapshot since.
+   * Returns the log index of the snapshot that this node was most recently asked to install. Returns 0 if
+   * that request did not come from the node `from`, for example because the leader has changed.
    */
   #wanted(from: NodeId): LogIndex {
     return this.#offer?.from === from ? (this.#offer.snapshot?.index ?? 0) : 0;
@@ -255,7 +256,10 @@ export class SnapshotReceiver {
     }
   }
 
-  /** The number of snapshot chunks to request concurrently. It drops to 1 after a timeout. */
+  /**
+   * The number of snapshot chunks to request concurrently. It drops to 1 once a request has timed out, so
+   * that chunks do not compete for a slow connection.
+   */
   get #ahead(): number {
     return this.#chunkTimeoutMs > CHUNK_TIMEOUT_MS ? 1 : AHEAD;
   }

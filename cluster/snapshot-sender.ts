@@ -45,9 +45,9 @@ export interface SnapshotSenderOptions {
 /** The time within which a peer must start downloading an offered snapshot, or the offer fails. */
 const OFFER_MS = 1_000;
 /**
- * How long the sender of a snapshot waits for the follower to request the next chunk before it fails the
- * transfer. It exceeds the follower's timeout for a chunk, so that the follower has time to retry. A follower
- * that restarts does not cause this wait, because it tells the sender that the transfer failed.
+ * How long the sender of a snapshot waits for the follower to request the next chunk before it abandons the
+ * transfer. It is longer than the follower's own timeout for a chunk request, so that the follower has time
+ * to repeat a lost request.
  */
 const IDLE_MS = 15_000;
 /** The time within which a peer must install a downloaded snapshot and report that it has done so. */
@@ -207,9 +207,11 @@ export class SnapshotSender {
   }
 
   /**
-   * Handles an error from reading the snapshot at log index `index`. Calls `onDamaged` if the error means
-   * corruption and that snapshot is still the newest. Other errors need no report from here: if the disk
-   * itself is failing, the node's next disk operation fails too.
+   * Handles an error from reading the snapshot at log index `index`. If that snapshot is corrupt and is still
+   * the newest, calls `onDamaged` so that the node replaces it.
+   *
+   * Other I/O errors are not reported here. If the whole disk is failing, the node will notice at its next
+   * disk operation.
    */
   #reportDamage(error: unknown, index: LogIndex): void {
     if (

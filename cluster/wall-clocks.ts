@@ -26,8 +26,9 @@ interface ClockReading {
    */
   readonly offsetMs: number;
   /**
-   * A voter's reading of the cluster's replicated clock, stored as an offset from this node's monotonic
-   * clock. It is `null` if the voter reported no such reading.
+   * The time that a voter reported for the cluster's replicated clock, which timestamps log entries, minus
+   * this node's monotonic time. Adding the current monotonic time gives an estimate of what the voter would
+   * report now. It is `null` if the voter reported only its wall clock.
    */
   readonly logOffsetMs: number | null;
   readonly ageMs: number;
@@ -63,8 +64,8 @@ export class WallClocks {
    * Asks all Raft voters for their wall-clock times. Returns an interval that contains the true time if a
    * majority of the clocks are correct, or `null` if no majority responds in time.
    *
-   * `onLeaderTime` gets the leader's reading of the cluster's replicated clock as soon as it arrives, without
-   * waiting for the other voters.
+   * The leader's response also has the time on the clock with which it timestamps log entries. That time is
+   * passed to `onLeaderTime` at once, without waiting for the other voters.
    */
   async poll(onLeaderTime: (time: LeaderTime) => void): Promise<ClockPoll | null> {
     const asked = this.#voters();
@@ -74,9 +75,9 @@ export class WallClocks {
     if (leaderId !== "" && !asked.includes(leaderId)) void this.#ask(leaderId, onLeaderTime);
     const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLeaderTime)));
     const nowMs = this.#own.monotonicMs();
-    // Discard this node's own clock reading if its wall clock jumped while it waited for the other voters.
-    // The old reading may be a wrong time that has since been corrected. If another voter's clock is wrong
-    // now, the two readings could form a majority for a wrong time.
+    // Ignore this node's own clock reading if its wall clock jumped while it waited for the other voters. The
+    // jump may have been a correction, in which case the reading was wrong. With three voters, that reading
+    // and one other wrong clock would be enough to outvote the correct time.
     const isSet = ({ offsetMs }: ClockReading): boolean =>
       Math.abs(this.#own.nowMs() - nowMs - offsetMs) > DRIFT_MS_MAX;
     const responses = all.filter(

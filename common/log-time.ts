@@ -11,15 +11,17 @@ export interface LogTime {
   readonly timeMs: number;
   readonly lagMs: number;
   /**
-   * The milliseconds to add to the cluster's replicated clock to get wall-clock time, according to the
-   * entries that the node has applied. Defaults to 0.
+   * The difference between wall-clock time and `timeMs`, the time on the cluster's replicated clock. So
+   * `timeMs + offsetMs` is a wall-clock time. The value comes from the log entries that the node has applied,
+   * and defaults to 0.
    */
   readonly offsetMs?: number | undefined;
 }
 
 /**
- * A reading of the cluster's replicated clock, with the Raft term in which it was valid. A new leader may
- * reset that clock, so the reading is stale once another node has led a later term.
+ * A reading of the cluster's replicated clock, which timestamps log entries, together with the Raft term in
+ * which it was valid. A new leader may reset the clock, so the term is used to recognize readings from before
+ * a leader change.
  */
 export interface TermTime extends LogTime {
   readonly term: number;
@@ -49,14 +51,17 @@ export interface ClockPoll extends TimeBounds {
    */
   readonly ageMs: number;
   /**
-   * The last Raft term in which this node followed another leader, as of when the voters' clocks were read.
-   * If the node has followed a leader in a later term since, the readings are from before that leader change.
+   * The latest Raft term in which this node had seen another node as leader, when it polled the voters'
+   * clocks. That leader may have reset the cluster's replicated clock, so a time that this node learned in an
+   * earlier term is out of date.
    */
   readonly term: number;
   /**
-   * The voters' combined reading of the cluster's replicated clock, which timestamps log entries. It is the
-   * median of their readings, with a missing reading counted as the highest. It is `null` if fewer than a
-   * majority reported a reading.
+   * The median of the times that the voters reported for the cluster's replicated clock, which timestamps log
+   * entries. It is `null` unless a majority reported a time.
+   *
+   * A voter that reported none counts as later than all others. For example, three voters with the times 10,
+   * 12 and none give 12.
    */
   readonly runningMs: number | null;
   /** Whether the node that asked for the voters' clocks is itself the only Raft voter. */

@@ -12,7 +12,8 @@ interface Timers {
 }
 
 /**
- * The maximum number of event kinds that are tracked separately. Further kinds are grouped by message text.
+ * The maximum number of distinct `kind` keys for which warnings are rate limited separately, which bounds
+ * memory use. Beyond it, warnings with new keys share one rate limit if they have the same message text.
  */
 const KINDS_MAX = 1_000;
 
@@ -21,10 +22,7 @@ const KINDS_MAX = 1_000;
  * log line.
  */
 interface Kind {
-  /**
-   * The number of events suppressed since the last log line. `facts` holds the log fields of the latest
-   * event.
-   */
+  /** How many repeats of this warning have been suppressed since it was last logged. */
   more: number;
   facts: object;
   readonly text: string;
@@ -44,8 +42,9 @@ export class RateLimitedLog {
   }
 
   /**
-   * Logs a warning, unless this `kind` was logged within the last period. In that case the event is counted
-   * in the `more` field of the next summary line.
+   * Logs a warning with the message `text` and the structured fields `facts`. Warnings with the same `kind`
+   * key are logged at most once per rate limit period. Repeats are only counted, and one line at the end of
+   * the period reports the count in its `more` field.
    */
   warn(kind: string, facts: object, text: string): void {
     const isApart = this.#kinds.has(kind) || this.#kinds.size < KINDS_MAX;

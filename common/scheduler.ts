@@ -6,9 +6,9 @@
 import { RoundRobin } from "./fair-queue.js";
 
 /**
- * The minimum time that long-running background work may use in each event loop turn. It is small to keep
- * message latency low. Storing and delivering a message takes about five turns, so background work can delay
- * it by five times this value.
+ * The smallest time budget that background work gets in each event loop turn. It is kept small for low
+ * latency. Storing and delivering a message takes about five turns, so a budget of 1 ms can delay the message
+ * by about 5 ms.
  */
 const BUDGET_MS_MIN = 1;
 /**
@@ -55,22 +55,26 @@ interface Waiting {
 export class Scheduler {
   readonly #clock: SchedulerClock;
   /**
-   * The tasks waiting to run, in one queue per category of work. The queues are served round-robin. All users
-   * together count as one category. Its queue holds only the placeholder `"user"`, which means "run the next
-   * task from `#ofUsers`".
+   * The tasks waiting to run, in one queue per category of work, such as "maintenance". The categories take
+   * turns.
+   *
+   * Tasks done for users are stored in `#ofUsers` instead, and each is represented here by the placeholder
+   * `"user"`. The placeholders share one queue, so all users together get only as many turns as one category.
    */
   readonly #waiting = new RoundRobin<Waiting | "user">();
   readonly #ofUsers = new RoundRobin<Waiting>();
   /**
-   * The monotonic time at which this event loop turn's budget started, or `null` if no work has used it yet.
+   * The monotonic time at which background work began in the current event loop turn, or `null` if none has
+   * run yet. The work must yield once `#budgetMs` has passed since this time.
    */
   #startMs: number | null = null;
   #budgetMs = BUDGET_MS_MIN;
   #steps = 0;
   #atOnceMs = 0;
   /**
-   * The monotonic time at which the scheduler last ran. The longer the event loop has spent on other work
-   * since then, the more time the queued tasks get in the next turn.
+   * The monotonic time at which the scheduler last stopped running background tasks. It is used to measure
+   * how long the event loop then spends on other work. The tasks' next time budget grows with that duration,
+   * so that a busy node does not starve them.
    */
   #steppedMs = 0;
 
@@ -97,12 +101,11 @@ export class Scheduler {
   }
 
   /**
-   * Runs a short task that a client is waiting for, normally at once and ahead of queued background work. An
-   * example is sending a retained message to a new subscriber; if that waited, the message might be replaced
-   * first.
+   * Runs a short task that a client is waiting for, such as sending a retained message to a new subscriber.
+   * The task normally runs at once, ahead of queued background work. It is queued instead in two cases:
    *
-   * To smooth out bursts, the task is queued if this event loop turn has already run many such tasks. It is
-   * also queued if `owner`, the user or category of work that it belongs to, has earlier tasks waiting.
+   * - Such tasks have already used up their time in this event loop turn, as in a burst of subscriptions.
+   * - Its `owner`, a user or a category of work, has earlier tasks waiting, which must not be overtaken.
    */
   run(task: () => void, owner: WorkOwner = "maintenance"): void {
     const isBehind = typeof owner === "string" ? this.#waiting.has(owner) : this.#ofUsers.has(owner.user);
@@ -169,17 +172,19 @@ export class Scheduler {
 
   /**
    * Runs up to `left` queued tasks, and stops early when the time allowed for this event loop turn is used
-   * up. `left` counts only the tasks that were queued when the turn began. Without that limit, a task that
-   * keeps queuing itself again could block client I/O.
+   * up.
+   *
+   * `left` starts as the queue's length at the beginning of the turn. A task that keeps queuing itself again
+   * therefore cannot keep this loop running and block client I/O.
    */
   #serve(left: number): void {
     for (; left > 0; left -= 1) {
       const taken = this.#waiting.take();
       const next = taken === "user" ? this.#ofUsers.take() : taken;
       next?.run();
-      // This task resumes an async function, which continues in microtasks. Let that function run before
-      // starting the next task. A `nextTick` callback that is registered from a microtask runs only after all
-      // microtasks have finished.
+      // An async task has only had its promise resolved so far, and does its real work in microtasks. Wait
+      // for those before checking the elapsed time and starting the next task. Calling `nextTick` from a
+      // microtask does that, because its callback runs once no microtasks are left.
       if (next?.isAsync) {
         queueMicrotask(() => process.nextTick(() => this.#serve(this.isDue() ? 0 : left - 1)));
         return;

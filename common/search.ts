@@ -1,4 +1,7 @@
-/** Binary search. The predicate must be false for a first part of the range and true for the rest. */
+/**
+ * Binary search for the first item that satisfies a predicate, such as `x >= 5` in a sorted array. Once the
+ * predicate is true for an item, it must be true for all later items.
+ */
 
 /** Returns the first index below `count` for which `isPast` is true, or `count` if there is none. */
 export function lowerBound(count: number, isPast: (index: number) => boolean): number {

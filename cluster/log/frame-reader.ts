@@ -1,9 +1,10 @@
 /**
- * Reads frames from a segment file of the Raft log, and verifies the header and body checksums of each. A
- * frame is the stored form of one append.
+ * Reads frames from a file of the Raft log, and verifies their checksums. A frame is the stored form of one
+ * append.
  *
- * Reads go through a buffer. Startup recovery scans whole files, and reuses one buffer throughout. A caller
- * that loads old entries keeps views into the buffer, so each of its reads gets a new one.
+ * The returned frames point into the read buffer instead of being copied. Startup recovery keeps no frames,
+ * so it reuses one buffer. A caller that keeps the entries needs a new buffer for each read, or the next read
+ * would overwrite them.
  */
 import { type DiskFile, readFully, readFullySync } from "../../common/disk.js";
 import { FRAME_HEADER_BYTES, FRAME_MAGIC, isBodyIntact, readFrameHeader } from "./frame.js";
@@ -70,11 +71,12 @@ export class FrameReader {
   }
 
   /**
-   * Searches the log file, from offset `position`, for a frame whose sequence number is above `sequence`.
-   * Returns the offset of its header, or -1 if there is none.
+   * Searches a Raft log file, from offset `position`, for a frame (one stored append) whose sequence number
+   * is above `sequence`. Returns the offset of its header, or -1 if there is none.
    *
-   * Frames are written one at a time, so finding a later one proves that the write of frame `sequence` had
-   * finished. Leftover frames in a reused file never match, because their numbers are lower.
+   * Recovery uses this when frame `sequence` is invalid. A crash can interrupt only the last write, so if a
+   * later frame exists, the invalid one is corrupt. Leftover frames in a reused file never match, because
+   * their numbers are lower.
    */
   findLaterFrame(position: number, sequence: number): number {
     for (let at = position; at + FRAME_HEADER_BYTES <= this.#options.end; ) {
@@ -108,8 +110,8 @@ export class FrameReader {
    * Returns `length` bytes of the log file from offset `position`, or fewer at the end of the file. The
    * result is a view of the read buffer.
    *
-   * If `some` is true, it may return only the bytes that are already buffered, to save a disk read. It does
-   * that only if more than a frame header's worth of bytes is buffered.
+   * Set `some` if a shorter result will do. If the bytes already buffered at `position` are longer than a
+   * frame header, they are then returned without a disk read.
    */
   #view(position: number, length: number, some = false): Buffer {
     const wanted = Math.min(length, this.#options.end - position);

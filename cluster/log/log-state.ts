@@ -95,8 +95,8 @@ export class LogState implements LogBounds {
   hardState: HardState;
   snapshot: SnapshotMeta | null;
   /**
-   * The lookup table from a Raft log index to that entry's term and location on disk. It normally covers the
-   * whole log. While startup recovery is still reading the oldest files, it may lack the first entries.
+   * The lookup table from a Raft log index to that entry's term and location on disk. It covers the whole log
+   * once startup recovery has finished.
    */
   readonly index: EntryIndex;
 

@@ -124,11 +124,11 @@ export interface LogStore {
   bytes(from?: LogIndex): number;
 
   /**
-   * Starts erasing all current files of the Raft log from disk. The log stops writing to those files.
-   * Obsolete files that were kept for reuse are deleted at once.
+   * Starts replacing all files of the Raft log, so that no copy of deleted data remains in them. The log
+   * stops writing to its current files, and deletes the old files that it kept for reuse.
    *
-   * Call the returned function after compacting the log. It deletes the remaining files if their entries are
-   * compacted, and returns whether all are gone. An in-memory log does not have this method.
+   * The current files can be deleted only after their entries are compacted. The returned function tries to
+   * delete them, and returns whether all are gone. An in-memory log does not have this method.
    */
   retireFiles?(): Promise<() => Promise<boolean>>;
 

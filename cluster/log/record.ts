@@ -1,13 +1,15 @@
 /**
- * Encodes and decodes the records of the on-disk Raft log, without I/O. A record stores one append, and is
- * the body of a checksummed frame. Flag 1 means that it includes the hard state, flag 2 an installed
- * snapshot, and flag 4 a compaction. Layout, little-endian:
+ * Encodes and decodes the records of the on-disk Raft log, without I/O. A record stores one append: new
+ * entries, and optionally the Raft hard state and a snapshot's metadata.
  *
- *     u8 flags, 3 zero bytes, u32 entry count, f64 index of the first entry (0 without entries)
- *     [flag 1] f64 term, f64 commit, u8 length, vote
- *     [flag 2 or 4] f64 index, f64 term, u32 length, membership as JSON
- *     per entry: f64 term, u8 kind, u32 length
- *     the concatenated data of the entries, padded with zeros to a multiple of 8 bytes
+ * The flags say which optional parts are present. Flag 1 is for the hard state. Flag 2 is for a snapshot that
+ * was installed, and flag 4 for one up to which the log was compacted. The parts, in order and little-endian:
+ *
+ *     header         u8 flags, 3 zero bytes, u32 entry count, f64 index of the first entry (0 if none)
+ *     hard state     f64 term, f64 commit index, u8 length + id of the node voted for
+ *     snapshot       f64 index, f64 term, u32 length + cluster membership as JSON
+ *     entry headers  for each entry: f64 term, u8 entry type, u32 length of its data
+ *     entry data     the data of all entries, then zeros to pad the record to a multiple of 8 bytes
  */
 import { assertInvariant } from "../../common/errors.js";
 import {
@@ -56,8 +58,8 @@ export function roundUp(bytes: number, step: number): number {
 }
 
 /**
- * A log record with its encoded sizes. `conf` is the JSON-encoded membership of the record's snapshot marker,
- * if it has one.
+ * A record that is about to be written to the Raft log, with the sizes that it will have on disk. If the
+ * record holds snapshot metadata, `conf` is that snapshot's cluster membership, already encoded as JSON.
  */
 export interface MeasuredRecord {
   readonly record: LogRecord;
@@ -209,9 +211,9 @@ function readMarker(body: Buffer, at: number): Decoded<SnapshotMeta> | null {
 }
 
 /**
- * Validates the Raft log entries in `body`, the body of one record in a log file. Returns whether there are
- * `count` valid entry headers at the byte offset `heads`, and whether the entries' data after those headers,
- * plus alignment padding, ends exactly at the end of `body`.
+ * Returns whether the entries in `body`, one stored append of the Raft log, are well formed. There must be
+ * `count` valid entry headers, starting at the byte offset `heads`. The data lengths in those headers must
+ * add up to the rest of `body`, apart from padding.
  */
 function entriesFit(body: Buffer, heads: number, count: number): boolean {
   let end = heads + count * ENTRY_BYTES;

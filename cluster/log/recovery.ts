@@ -307,11 +307,12 @@ interface Tail {
 }
 
 /**
- * Measures the bytes that a crash left half-written after the last valid frame of a Raft log file.
+ * Measures how many bytes an interrupted write left at the end of a Raft log file, after the last valid
+ * frame.
  *
- * A new file starts out as zeros, so any non-zero data after that frame is from the interrupted write. A
- * reused file also has old data there. In such a file, the interrupted write is recognized by a valid frame
- * header with the next sequence number, `sequence`.
+ * A new file starts out as zeros, so the write extends to the last non-zero byte. That test fails in a reused
+ * file, which is full of old data. There the size is read from the interrupted write's own header, which must
+ * carry the expected sequence number, `sequence`.
  */
 function tailOf(segment: SegmentFile, reader: FrameReader, sequence: number, lastFrameBytes: number): Tail {
   const { end } = segment;

@@ -1,13 +1,23 @@
 /**
- * Encodes and decodes the header of a log segment, without I/O. The header holds the Raft group, the segment
- * number and the checksum salt. It also holds the state of the log when the segment was created, so that
- * earlier segments can be deleted. The layout is little-endian, and that of the first 20 bytes is the same in
- * every version:
+ * Encodes and decodes the header of a segment, one file of the Raft log. It does no I/O.
  *
- *     8 bytes magic, u32 version, u32 header length,
- *     u32 CRC-32 of the rest of the header, seeded with the CRC-32 of the first 16 bytes,
- *     u32 flags, u32 group, u32 zero, f64 number, 8 bytes salt, f64 capacity, f64 first sequence,
- *     f64 last index, u32 length, {"hardState", "snapshot"} as JSON
+ * The header repeats the Raft hard state and snapshot metadata that were current when the file was created.
+ * Deleting the older files therefore does not lose them. The fields are little-endian, and the first 20 bytes
+ * have the same layout in every format version:
+ *
+ *     8 bytes  magic
+ *     u32      format version
+ *     u32      header length
+ *     u32      CRC-32 of all other header bytes
+ *     u32      flags (1 if the file was used for another segment before)
+ *     u32      Raft group id
+ *     u32      zero
+ *     f64      segment number
+ *     8 bytes  random salt for the checksums of the appends in this file
+ *     f64      file size
+ *     f64      sequence number of the first append in this file
+ *     f64      index of the last log entry when the file was created
+ *     u32      length of the JSON that follows: {"hardState", "snapshot"}
  */
 import { crc32 } from "node:zlib";
 import { DAMAGE_REMEDY } from "../../common/errors.js";
@@ -28,8 +38,8 @@ const PREFIX_BYTES = 20;
 const FIXED_BYTES = 76;
 const FLAG_RECYCLED = 1;
 /**
- * The start of the header bytes that hold the segment number and the salt. The checksum seed is computed from
- * the range [`SEED_FROM`, `SEED_TO`).
+ * The bytes from `SEED_FROM` up to `SEED_TO` in a Raft log file's header hold the file's number and a random
+ * salt. They determine the initial CRC value (the seed) with which each append in that file is checksummed.
  */
 const SEED_FROM = 32;
 const SEED_TO = 48;
@@ -38,7 +48,11 @@ export interface LogSegmentHeader {
   readonly group: GroupId;
   /** The segment number. A log's segments are numbered consecutively from 1. */
   readonly number: number;
-  /** Two random 32-bit numbers that go into the checksum seed of the segment's frames. */
+  /**
+   * Two random 32-bit numbers that are mixed into the checksum of every append in this Raft log file. A
+   * reused file gets new numbers, so its leftover data fails the checksums and is not mistaken for current
+   * entries.
+   */
   readonly salt: readonly [number, number];
   /** The size of the segment file in bytes, including the header. */
   readonly capacity: number;

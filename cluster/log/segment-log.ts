@@ -54,9 +54,9 @@ const SEGMENT_BYTES_MIN = 4096;
 const SEGMENT_BYTES_MAX = 1024 * MIB;
 const CACHE_BYTES_MAX = 32 * MIB;
 /**
- * How long the Raft log must be idle before it records its last completed write in a separate file. If that
- * write is later found damaged, recovery knows that the cause is corruption and not a crash in mid-write. A
- * log that is never idle updates the file after `END_MARK_WAITS_MAX` such periods.
+ * How long the Raft log must be idle before it notes in a separate file that its last write has completed.
+ * Without that note, recovery would mistake later corruption of that write for a crash in mid-write, and
+ * discard it. A log that is never idle writes the note after `END_MARK_WAITS_MAX` such periods.
  */
 const END_MARK_IDLE_MS = 100;
 const END_MARK_WAITS_MAX = 10;
@@ -301,9 +301,9 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Switches the Raft log to a new, small file, so that the current large one can be deleted to free disk
-   * space. The large file is deleted at once if the log has no entries after `base`, the last compacted
-   * index.
+   * Switches the Raft log from a large preallocated file to a new, small one, because disk space is low.
+   * `base` is the index up to which the log was just compacted. If no entries follow it, the large file holds
+   * nothing useful and is deleted at once.
    *
    * Remove obsolete log files before calling this, so that the disk has space for the new file.
    */
@@ -433,9 +433,9 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Schedules a background update of the small file that records the Raft log's last completed write. If that
-   * write is later found damaged, recovery knows that the cause is corruption and not a crash in mid-write.
-   * Appends do not wait for the update.
+   * Schedules a background task that notes in a separate file that the Raft log's last write has completed.
+   * Without that note, recovery would mistake later corruption of that write for a crash in mid-write, and
+   * discard it. Appends do not wait for the task.
    */
   #markEndSoon(): void {
     if (this.#isMarkingEnd || this.#endMark === null) return;
@@ -459,9 +459,11 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Saves the number of the log's last completed write to a separate file, so that recovery can detect a lost
-   * end of the log. Returns false on failure, which is harmless because the previously saved number stays
-   * valid.
+   * Saves the sequence number of the Raft log's last completed write to a separate file. If the log ends
+   * before that number at the next startup, recovery knows that data was lost.
+   *
+   * Returns false on failure. The node can carry on, because the number saved earlier is still a valid lower
+   * bound.
    */
   async #markEnd(): Promise<boolean> {
     if (this.#failure !== null || this.#endMark === null) return false;

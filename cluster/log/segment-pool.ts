@@ -18,9 +18,9 @@ import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 
 /**
- * The maximum number of unused files that the Raft log keeps for reuse. A compaction usually frees two files,
- * and one unused file may already exist, which makes three. With a lower limit, each compaction would delete
- * a file that must soon be created again. Deleting and creating files both slow down appends.
+ * The maximum number of obsolete files that the Raft log keeps for reuse. Reuse avoids deleting one file and
+ * creating another, both of which slow down appends. Three is enough for the two files that a compaction
+ * usually frees, plus one that is already waiting.
  */
 const SPARES_MAX = 3;
 /**
@@ -41,9 +41,11 @@ const PAGE_BYTES = 4096;
 const FILL_PAUSE_MS = 10;
 
 /**
- * After preallocating a Raft log file has failed, preallocation is suspended until this many more files have
- * been created on demand. The number doubles with each further failure. On a nearly full disk, each attempt
- * uses up the remaining space and makes other writes fail, so attempts must be rare.
+ * How long to stop creating Raft log files ahead of time after an attempt has failed. The wait is counted in
+ * log files: the next 16 are created only when they are needed. It doubles with each further failure.
+ *
+ * Attempts must be rare on a nearly full disk, because each one uses up the remaining space and makes other
+ * writes fail.
  */
 const BACKOFF_SEGMENTS_MIN = 16;
 const BACKOFF_SEGMENTS_MAX = 1_024;

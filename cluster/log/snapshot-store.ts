@@ -87,8 +87,9 @@ export interface SnapshotStore {
   hasOthers?(): Promise<boolean>;
 
   /**
-   * Marks the newest snapshot as corrupt. A new snapshot normally copies the checksums of unchanged data from
-   * the previous one. After this call, the next snapshot computes all of them again.
+   * Tells the store that its newest snapshot is corrupt, so that the next snapshot does not build on it. A
+   * new snapshot normally reuses the previous one's checksums for unchanged data. After this call, it
+   * computes all checksums again.
    */
   distrust(): void;
 

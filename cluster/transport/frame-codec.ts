@@ -1,16 +1,19 @@
 /**
- * Encodes and decodes the frames of the peer protocol, without I/O. Wire format, little-endian:
+ * Encodes and decodes the frames that nodes send to each other, without I/O.
  *
- *     u32 length of the body, u32 CRC-32 of the body, then the body: kind u8, group u16, and per kind
- *       raft:               the message (message-codec.ts)
- *       proposal:           the payload
- *       request, response:  u32 length + JSON fields, then a response's binary data
- *       handshake:          JSON (handshake.ts)
- *       ping, pong:         nothing
+ * A frame is a u32 body length, a u32 CRC-32 of the body, and the body, all little-endian. The body starts
+ * with a u8 frame type and a u16 Raft group id. The rest depends on the type:
  *
- * The protocol version is agreed in the handshake, and an unknown frame kind closes the connection. Large
- * payloads are sent without copying, because an encoded frame is a list of buffers. A received frame is
- * copied only if it spans several socket reads; otherwise it is a view of the read buffer.
+ *     raft:               a Raft message (message-codec.ts)
+ *     proposal:           the commands that a follower forwards to the leader
+ *     request, response:  an RPC's fields as u32 length + JSON; a response may append binary data
+ *     handshake:          JSON (handshake.ts)
+ *     ping, pong:         nothing
+ *
+ * The protocol version is agreed in the handshake, and an unknown frame type closes the connection.
+ *
+ * An encoded frame is a list of buffers, so that a large payload can be included without copying it. A
+ * received frame is copied only if it spans several socket reads.
  */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../base/errors.js";
@@ -140,7 +143,8 @@ export function malformedFrame(what: string): ClusterError {
 }
 
 /**
- * Completes a frame by writing its length, checksum, kind and group into the space reserved at the start of
+ * Fills in the header of an outgoing frame: its length, checksum, frame type and Raft group id. The frame
+ * consists of the buffers `first` and `rest`. The caller must leave room for the header at the start of
  * `first`.
  */
 function seal(kind: WireKind, group: GroupId, first: Buffer, ...rest: readonly Uint8Array[]): EncodedFrame {

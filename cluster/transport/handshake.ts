@@ -1,19 +1,23 @@
 /**
- * The handshake in which two nodes authenticate each other before they exchange other frames. This module
- * only transforms message bodies, and uses no sockets or timers.
+ * The handshake in which two nodes prove to each other that they know the cluster secret. The dialer is the
+ * node that opened the connection, and the acceptor is the other. This module only builds and checks the
+ * messages, and does no I/O.
  *
- *     dialer   -> HELLO      protocol versions, its identity, the expected id and tag, the lane, a nonce
+ *     dialer   -> HELLO      its protocol versions and identity, the identity that it expects to reach,
+ *                            the kind of traffic that the connection will carry, and a nonce
  *     acceptor -> CHALLENGE  its versions, its identity, a nonce, and a MAC over everything so far
  *     dialer   -> PROOF      a MAC over everything so far
  *     acceptor -> VERDICT    a rejection code ("" to accept), a text, and a MAC that also covers the code
  *
- * Each MAC is an HMAC-SHA256, keyed with the cluster secret, over a role name and the exact bytes of HELLO
- * and CHALLENGE. The two nonces prevent replay, and the distinct role names prevent a MAC from being
- * reflected to its sender. Without a secret, the same steps run with an empty key, which only keeps nodes of
- * different clusters from connecting by mistake.
+ * Each MAC is an HMAC-SHA256 of the exact bytes of HELLO and CHALLENGE, keyed with the secret. The nonces
+ * prevent replay. Each step also includes a different label in its MAC, so that an attacker cannot echo a
+ * node's own MAC back to it.
  *
- * Over TLS, each MAC also covers the channel binding (peer-tls.ts). An acceptor announces TLS support in its
- * CHALLENGE, which the MAC covers, so a dialer cannot be downgraded to plaintext.
+ * Without a secret, the same steps run with an empty key. That only keeps nodes of different clusters from
+ * connecting by mistake.
+ *
+ * Over TLS, each MAC also covers the channel binding (peer-tls.ts). CHALLENGE says whether the acceptor
+ * supports TLS. An attacker cannot alter that to force plaintext, because the MAC would not match.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { isNodeId, type NodeId } from "../base/types.js";
@@ -324,8 +328,9 @@ function readHello(content: Buffer): Hello {
 }
 
 /**
- * Parses the CHALLENGE message. The protocol versions are only checked for form, because the accepting node
- * decides whether they are compatible.
+ * Parses CHALLENGE, the handshake message with which a peer answers a connection from this node. Returns the
+ * peer's identity, and whether it supports TLS. The peer's protocol versions only have to be well formed
+ * here, because it is the peer that checks compatibility.
  */
 function readChallenge(content: Buffer): { readonly peer: PeerIdentity; readonly hasTls: boolean } {
   const facts = parseFrameJson(content.toString("utf8"));

@@ -1,11 +1,12 @@
 /**
- * Encodes and decodes Raft messages for the peer protocol, without I/O. The format is versioned and
- * little-endian. Indexes and terms are 64-bit floats, which represent every safe integer exactly.
+ * Encodes and decodes the Raft messages that nodes send to each other, without I/O. Indexes and terms are
+ * 64-bit floats, which represent every safe integer exactly. The parts, in order and little-endian:
  *
- *     version u8, kind u8, flags u8 (1 reject, 2 snapshot),
- *     term, logTerm, index, commit, rejectHint (f64 each),
- *     to, from, context (u16 length + UTF-8), [snapshot: u32 length + JSON], entry count u32,
- *     entries: term f64, index f64, kind u8, length u32, data
+ *     header    u8 format version, u8 message type, u8 flags (1: is a rejection, 2: has a snapshot)
+ *     numbers   the message's fields term, logTerm, index, commit and rejectHint, each an f64
+ *     strings   its fields to, from and context, each a u16 length + UTF-8
+ *     snapshot  only with flag 2: u32 length + the snapshot's metadata as JSON
+ *     entries   u32 count, then for each log entry: f64 term, f64 index, u8 type, u32 length + data
  */
 
 import { ClusterError } from "../base/errors.js";

@@ -279,8 +279,9 @@ export class PeerLink {
     const { peer, lane, onWarning, nowMs, timings } = this.#options;
     const wasUp = this.#isUp;
     if (wasUp && nowMs() - this.#upMs >= timings.silenceMs) this.#failures = 0;
-    // Retry without TLS only if the peer aborted the TLS handshake, as older releases without TLS support do.
-    // The test for `code` excludes this node's own timeouts, because only socket errors have that property.
+    // If the peer closed the connection during the TLS handshake, it may be an older release without TLS, so
+    // try plaintext next. A mere timeout must not trigger this. Socket errors have a `code` property, and
+    // this node's own timeout errors do not.
     this.#triesPlain = this.#isTls && this.#isConnected && this.#handshake === null && "code" in reason;
     this.#connection = null;
     this.#handshake = null;
@@ -304,8 +305,8 @@ export class PeerLink {
   /** Handles a failed attempt or a lost connection: discards the queued frames and schedules a reconnect. */
   #lost(wasUp: boolean): void {
     const { onUnreachable, ticker, nowMs, timings } = this.#options;
-    // Work out whether it was the peer that closed the connection. This node closes it after `silenceMs`
-    // without incoming data, so an earlier close is attributed to the peer.
+    // Work out which side closed the connection. This node gives up on a connection after `silenceMs` without
+    // incoming data. If data arrived more recently than that, assume that the peer closed it.
     const hasHungUp = wasUp && nowMs() - this.#heardMs < timings.silenceMs;
     this.#wasThere = wasUp;
     this.#isFullReported = false;

@@ -8,8 +8,9 @@ import type { Socket } from "node:net";
 import { connect, createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 
 /**
- * The first bytes of a TLS ClientHello record. They cannot start a plaintext frame, because as a length they
- * would far exceed the handshake's size limit.
+ * The first bytes of a TLS ClientHello, used to tell whether a connecting peer uses TLS. A plaintext peer
+ * never starts with these bytes. It starts with the length of its first message, and these bytes would mean a
+ * length far above the limit.
  */
 const TLS_START = Buffer.of(0x16, 0x03, 0x01);
 const BINDING_BYTES = 32;

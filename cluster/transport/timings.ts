@@ -50,9 +50,11 @@ export const DEFAULT_TIMINGS: TransportTimings = Object.freeze({
 });
 
 /**
- * Returns the timeouts for peer connections, scaled up in proportion to a long Raft election timeout. A
- * member that stalls for less than the election timeout must not be treated as down. That would drop its peer
- * connections and its clients' sessions.
+ * Returns the timeouts for peer connections, which grow in proportion to the Raft election timeout once that
+ * exceeds one second.
+ *
+ * A member may stall for up to the election timeout without counting as down. With shorter connection
+ * timeouts, its peers would disconnect it during such a stall, and its clients' sessions would be dropped.
  */
 export function timingsFor(electionTimeoutMs: number): Partial<TransportTimings> {
   const { silenceMs, acceptedSilenceMs, connectMs } = DEFAULT_TIMINGS;

@@ -88,7 +88,7 @@ function quoted(text: string): string {
 /**
  * Returns whether an access control change counts as adding a user, a permission or a token issuer. Such
  * changes can be rejected when a size limit is reached or the disk is full. Removing a rule or blocking a
- * user never counts, because that must still work then.
+ * user returns false, because an administrator must always be able to take access away.
  */
 export function addsRule(change: AccessChange): boolean {
   if (change.op === "set-user") return change.blocked !== true;

@@ -9,8 +9,9 @@ export interface Logout {
   /** The identifier of the revoked cookie, as in `Identity.cookie`. */
   readonly cookie: string;
   /**
-   * The version number of the access rules just after this logout, which incremented it. Each session cookie
-   * carries the version at which it was issued, so a cookie with a lower number predates this logout.
+   * The position of this logout in the history of access control changes, each of which increments a revision
+   * counter. A session cookie records the counter's value when it is issued. So a cookie with a lower value
+   * was issued before this logout.
    */
   readonly revision: number;
 }
@@ -19,9 +20,11 @@ export interface UserLogouts {
   /** The user's most recent logouts, oldest first. */
   readonly recent: readonly Logout[];
   /**
-   * The user's session cookies are all revoked if they were issued before this version of the access rules.
-   * Only a limited number of logouts fit in `recent`. When the oldest is dropped, this value is raised so
-   * that the logged-out cookie stays invalid.
+   * A cutoff that revokes all of the user's older session cookies. Each cookie records the version number of
+   * the access rules at which it was issued, and is rejected if that number is below this one.
+   *
+   * Only a limited number of logouts are remembered individually. When the oldest is forgotten, the cutoff is
+   * raised past its cookie, which would otherwise become valid again.
    */
   readonly endsBefore: number;
   /**

@@ -6,8 +6,8 @@
 /** The built-in group of all clients, authenticated or not. */
 export const EVERYONE = "@everyone";
 /**
- * The built-in group of unauthenticated clients. Its grants correspond to the first `topic` lines of a
- * mosquitto ACL file.
+ * The built-in group of unauthenticated clients. In a mosquitto ACL file, their permissions are the `topic`
+ * lines that come before any `user` line.
  */
 export const ANONYMOUS = "@anonymous";
 /** The built-in group of all authenticated clients. */
@@ -78,8 +78,8 @@ export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
     const { adminGroup } = JSON.parse(settings);
     return typeof adminGroup === "string" ? adminGroup : "";
   } catch {
-    // Treat invalid JSON as "no administrator group". A token issuer's stored settings may be any text,
-    // because the state machine has never validated them.
+    // The token issuer's settings are not valid JSON, so report that it has no administrator group. This can
+    // happen because the state machine stores the settings without parsing them.
     return "";
   }
 }
@@ -150,13 +150,14 @@ export interface Identity {
   /** The token's issuer, or "" for other authentication methods. */
   readonly issuer: string;
   /**
-   * The version number of the access rules at the time when the client authenticated. The client loses access
-   * if a later version changes its password, blocks its user, or changes the issuer of its token.
+   * The version number of the access rules when the client authenticated. It is used to end outdated logins.
+   * The client loses access if, in a later version, the user's password is changed, the user is blocked, or
+   * the token issuer's settings are changed.
    */
   readonly revision: number;
   /**
-   * The time at which the client's authentication expires, or 0 for never. The MQTT or HTTP server that the
-   * client is connected to enforces it. It is not part of the replicated state.
+   * The time at which the client's authentication expires, or 0 for never. This time is not replicated
+   * through Raft. Only the MQTT or HTTP server that the client is connected to checks it.
    */
   readonly expiresAtMs: number;
   /**
@@ -181,7 +182,8 @@ export const ANONYMOUS_IDENTITY: Identity = Object.freeze({
 });
 export const OPEN_IDENTITY: Identity = Object.freeze({ ...ANONYMOUS_IDENTITY, by: "open" });
 /**
- * The identity of a client that presents the secret from the data directory. It cannot collide with a real
- * user, because user names cannot start with `@`.
+ * The identity of a client that authenticates with the secret stored in the node's data directory. Such a
+ * client has every permission. Its name, `@local`, cannot collide with a real user's, because user names
+ * cannot start with `@`.
  */
 export const LOCAL_IDENTITY: Identity = Object.freeze({ ...ANONYMOUS_IDENTITY, by: "local", user: "@local" });

@@ -96,9 +96,10 @@ export class Permissions {
   /**
    * Returns whether the client may publish to `topic`.
    *
-   * There is one special case: `$SYS/broker/connection/ID/state`, where a mosquitto bridge reports its
-   * status. Permission to write to `#` also covers that topic if ID equals `clientId`. A matching client id
-   * alone is not enough, because any client could connect with an offline bridge's id and forge its status.
+   * `clientId` matters only for `$SYS/broker/connection/ID/state`, where a mosquitto bridge reports its
+   * status. A client needs no explicit permission for that topic if ID is its own client id and it may write
+   * to `#`. Without the second condition, anyone could connect with an offline bridge's id and forge its
+   * status.
    */
   mayWrite(topic: string, clientId = ""): boolean {
     if (this.isAdmin || this.#write.has(topic)) return true;
@@ -129,17 +130,18 @@ export class Permissions {
   }
 
   /**
-   * Returns whether a subscription to `filter` keeps all its topics when the client's permissions change from
-   * `before` to these. It is false if a matching topic was readable before, but no longer is.
+   * Returns whether a subscription to `filter` loses no topics when the client's permissions change. `before`
+   * holds the old permissions, and this object the new ones. The result is false if a matching topic was
+   * readable before, but no longer is.
    */
   keeps(before: Permissions, filter: string): boolean {
     return this.mayReadAll(before.within(filter) ?? [filter]);
   }
 
   mayReadAll(filters: readonly string[]): boolean {
-    // With many filters to check, first look for each in a set of the client's permitted filters, which is
-    // faster than wildcard matching. The lookup often succeeds, because a subscription to `#` is replaced by
-    // exactly those permitted filters, possibly thousands of them.
+    // For a long list, first try an exact lookup among the filters that the client was granted, which is
+    // faster than wildcard matching. Exact matches are common. For example, if a client that may read only
+    // `a/1` to `a/5000` subscribes to `#`, the list consists of those same 5,000 filters.
     const granted = new Set(filters.length > FEW_FILTERS ? this.read : []);
     return filters.every((filter) => granted.has(filter) || this.mayRead(filter));
   }

@@ -33,8 +33,9 @@ type Revised<Value> = Value & { readonly revision: number };
 /** The maximum number of cached permission sets. The cache is cleared when it is full. */
 const COMPILED_MAX = 32_768;
 /**
- * The maximum total length of the keys in the permissions cache. One key can contain kilobytes of groups and
- * grants.
+ * The maximum total length of the keys in the cache of clients' computed permissions. Limiting the number of
+ * entries is not enough to bound its memory, because a key lists a client's groups and permissions and can be
+ * kilobytes long.
  */
 const COMPILED_LENGTH_MAX = 4 * 1024 * 1024;
 
@@ -78,9 +79,11 @@ export class AccessRules {
   }
 
   /**
-   * Whether more than one user may have access to the broker. Users who authenticate with a token or
-   * certificate need not be stored, so they cannot be counted. The result is therefore also true if the rules
-   * could give such users access, for example through a permission for a group or for an unknown name.
+   * Whether more than one user may have access to the broker, in which case per-user quotas apply.
+   *
+   * Counting the stored users is not enough, because a user with a token or certificate needs no stored
+   * account. So this is also true if the rules could give such users access, for example through a permission
+   * granted to a group.
    */
   get hasSeveralUsers(): boolean {
     if (!this.isClosed) return false;
@@ -240,7 +243,10 @@ export class AccessRules {
     for (const change of changes) this.change(change, this.revision);
   }
 
-  /** Revokes one cookie, creating the next revision of the access rules. */
+  /**
+   * Logs a user out by revoking the session cookie with the id `cookie`, which would otherwise be valid until
+   * `expiresAtMs`. Like any change to the access rules, this increments their version number.
+   */
   logOut(user: string, cookie: string, expiresAtMs: number): void {
     this.#touched = new Set([user]);
     this.revision += 1;

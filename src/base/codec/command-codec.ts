@@ -2,8 +2,8 @@ import type { ByteReader } from "./byte-reader.js";
 import type { ByteWriter } from "./byte-writer.js";
 
 /**
- * The context for encoding the next command of a batch that becomes one Raft log entry. A command's encoding
- * can depend on what the batch already contains.
+ * What the encoder remembers about the commands already written to a batch, which becomes one Raft log entry.
+ * For example, a publish can omit its topic if the previous publish in the batch had the same one.
  */
 export interface EnvelopeSoFar {
   /** The topic of the previous publish command in the batch being encoded, or `null` if there is none. */
@@ -18,8 +18,9 @@ export interface CommandCodec<Command> {
    */
   readonly code: readonly [first: number] | readonly [first: number, second: number];
   /**
-   * The mask of the bits in the command's first byte that hold flags instead of the command's type. Only
-   * commands with a one-byte type code can have such flags. `write` sets them with `ByteWriter.addFlags`.
+   * An encoded command starts with a byte that identifies its type. Some types use spare bits of that byte
+   * for flags, and this is the mask of those bits. `write` sets them with `ByteWriter.addFlags`. Types that
+   * are identified by two bytes cannot have such flags.
    */
   readonly flagBits?: number;
   /** Encodes the command. Throws `FatalError` with code `invalid_command` if a number is out of range. */

@@ -37,9 +37,10 @@ export class EqualityIndex<Item> {
   }
 
   /**
-   * Finds the conditions, such as `id = 7`, that are true for a payload whose `field` has this `value`. For
-   * each, it appends the item that was indexed under that condition to `into`. `field` is compared by
-   * identity, so it must come from `fields()`.
+   * Looks up the conditions that a JSON field's value satisfies, and appends their associated items to
+   * `into`. For example, the field `id` with the value 7 finds every item that was indexed under `id = 7`.
+   *
+   * `field` must be one of the objects returned by `fields()`, because an equal copy is not recognized.
    */
   collect(field: FieldPath, value: FieldValue, into: Item[]): void {
     const byValue = this.#byField.get(field);

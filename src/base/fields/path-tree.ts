@@ -37,8 +37,9 @@ export class PathNode {
   readonly ending: FieldPath[] = [];
   readonly continuing: FieldPath[] = [];
   /**
-   * The number of the last payload scan that visited this trie node. If the same scan visits the node again,
-   * the JSON has a duplicate key.
+   * Used to detect duplicate JSON keys, as in `{"a":1,"a":2}`. Each scan of a payload has a serial number,
+   * and stores it here when it meets the key that this trie node stands for. If the number is already here,
+   * the key is a duplicate.
    */
   lastScan = 0;
   readonly #depth: number;
@@ -127,7 +128,8 @@ class Members {
   readonly #byKey: ReadonlyMap<string, PathNode>;
   /**
    * The JSON object keys to look for, indexed by their hash. This lets an ASCII key in a payload be matched
-   * from its raw bytes, without creating a string. If two keys have the same hash, only one is stored here.
+   * from its raw bytes, without creating a string. If two keys have the same hash, one is stored here, and
+   * the other is found by the slower lookup by string.
    */
   readonly #keysByHash = new Map<number, string>();
 
@@ -178,8 +180,9 @@ function spells(bytes: Uint8Array, start: number, end: number, text: string): bo
 export class Elements {
   readonly byIndex: ReadonlyMap<number, PathNode>;
   /**
-   * The fields to read from each element of a JSON array to decide whether a path selects it, stored as a
-   * trie. For the selector `[n=temp]`, that is the field `n`.
+   * The fields that must be read from each element of a JSON array to find the wanted elements, stored as a
+   * trie. For example, the path `a[n=temp]` means the element of `a` whose field `n` is "temp", so `n` must
+   * be read from each element.
    */
   readonly tested = new PathNode();
   readonly #byCondition: EqualityIndex<PathNode>;

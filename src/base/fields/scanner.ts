@@ -65,10 +65,12 @@ export class FieldScanner {
   }
 
   /**
-   * Returns the first occurrence of each requested field in a JSON payload, keyed by field path. The scan
-   * stops once all are found. The payload may have any size, and may be truncated.
+   * Extracts the fields that were given to the constructor from a JSON payload, and returns their values by
+   * field path. It takes the first occurrence of each field, and stops once it has all. The payload may have
+   * any size, and may be truncated.
    *
-   * If the constructor was given two equal paths, only the first is a key of the result.
+   * If the constructor was given the same path twice, look up the value with the first of the two path
+   * objects.
    */
   firstValues(payload: Uint8Array): Found {
     return Scan.first(payload, startOf(payload), this.#root);
@@ -105,8 +107,9 @@ class Scan {
   readonly #enough: number;
   readonly #found = new Map<FieldPath, FieldValue>();
   /**
-   * The requested JSON fields that lie inside a malformed object or array, and are therefore left out of the
-   * result. They stay out even if the same key occurs again with a well-formed value.
+   * The requested JSON fields that were inside a malformed object or array, such as `a.t` in
+   * `{"a":{"t":3,7}}`. Their values cannot be trusted, so they are removed from the result when the scan
+   * ends. That happens even if a duplicate key has supplied a well-formed value.
    */
   #invalid: Set<FieldPath> | null = null;
 
@@ -132,15 +135,17 @@ class Scan {
     if (root.continuing.length > 0 && afterSpace(bytes, scan.#descend(start, root)) < bytes.length)
       found.clear();
     if (scan.#invalid !== null) for (const path of scan.#invalid) found.delete(path);
-    // An empty path selects the whole payload. Drop a trailing NUL, which firmware written in C often sends.
+    // An empty field path asks for the whole payload as one value, such as `21.5`. Leave out a trailing NUL
+    // byte, which firmware written in C often sends as a string terminator.
     for (const path of root.ending)
       found.set(path, new FieldValue(bytes, start, bytes.length - Number(bytes.at(-1) === 0)));
     return found;
   }
 
   /**
-   * Scans the JSON value at offset `start`, and returns the offset after it. `node` holds the requested field
-   * paths that point to this value or into it. The values at those paths are saved in `#found`.
+   * Extracts the requested fields from the JSON value at offset `start` into `#found`, and returns the offset
+   * after the value. `node` lists the fields to extract here. For the value of the key `a`, those might be
+   * `a` itself and the nested `a.b`.
    */
   #visit(start: number, node: PathNode): number {
     const end = node.continuing.length > 0 ? this.#descend(start, node) : afterValue(this.#bytes, start);
@@ -151,11 +156,12 @@ class Scan {
   }
 
   /**
-   * Scans the JSON object or array at offset `start`, and saves the values of the field paths in `node`.
-   * Returns the offset after the object or array, unless the scan stops early because all fields are found.
+   * Extracts the fields listed in `node` from the JSON object or array at offset `start`. Returns the offset
+   * after the object or array, unless the scan stops early because all fields are found.
    *
-   * Scanning a value must end at the same offset as skipping it (`afterValue`), even in malformed JSON.
-   * Otherwise the fields after it would be read differently depending on which other fields were requested.
+   * An object without requested fields is skipped by `afterValue` instead. Both functions must agree on where
+   * an object ends, even in malformed JSON. Otherwise requesting `a.x` could change the value found for a
+   * later field `b`.
    */
   #descend(start: number, node: PathNode): number {
     const bytes = this.#bytes;
@@ -180,11 +186,12 @@ class Scan {
   }
 
   /**
-   * Decides whether to read the value of a JSON key, which may be a duplicate. `node` is the key's node in
-   * the trie of requested fields. Returns `node` to read the value, and `undefined` to skip it.
+   * Handles duplicate JSON keys. `node` stands for the key that was just read, and is `undefined` if no
+   * requested field uses that key. Returns `node` if the key's value should be read, and `undefined` to skip
+   * it.
    *
-   * A scan of the whole payload uses the last of duplicate keys, so it discards what it found under the
-   * earlier one. A scan for first occurrences skips the duplicate.
+   * In `{"a":1,"a":2}`, a scan started by `Scan.first` keeps 1 and skips the second value. One started by
+   * `Scan.whole` replaces 1 with 2, as `JSON.parse` does.
    */
   #enter(node: PathNode | undefined): PathNode | undefined {
     if (node === undefined) return undefined;

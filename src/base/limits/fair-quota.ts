@@ -10,22 +10,27 @@ export interface QuotaPolicy {
    */
   readonly ofRest: number;
   /**
-   * The minimum quota of each user, as a fraction of a shared resource such as memory. With 0.01, a user who
-   * holds less than 1% may take more, unless the whole resource is exhausted.
+   * The smallest quota that a user can have, as a fraction of a shared resource such as memory. With 0.01,
+   * each user may take 1% of the resource however much the others use, as long as that much is free.
    */
   readonly least: number;
 }
 
 /**
  * The per-user quota for creating long-lived data, such as topics. A user may take 90% of the capacity that
- * other users leave free. The quota is never below 1% of the total. That minimum lets many small users, such
- * as one per device, fill the capacity completely.
+ * other users leave free, or 1% of the total capacity if that is more.
+ *
+ * With the 90% rule alone, some capacity would always stay unused. The 1% rule lets small users, such as
+ * single devices, take that remainder.
  */
 export const GROWTH_QUOTA: QuotaPolicy = { ofRest: 0.9, least: 0.01 };
 /**
  * The per-user quota for routine operations, such as opening a connection or replacing a retained message
- * with a slightly longer one. It is higher than the quota for creating data (`GROWTH_QUOTA`). A user who has
- * reached that lower quota can therefore keep working, but cannot take all capacity from other users.
+ * with a slightly longer one. A user may take 97% of the capacity that other users leave free, or half of the
+ * total if that is more.
+ *
+ * This is more generous than the quota for creating data (`GROWTH_QUOTA`), so that a user who may create no
+ * more topics can still connect and work.
  */
 export const WORK_QUOTA: QuotaPolicy = { ofRest: 0.97, least: 0.5 };
 
@@ -41,8 +46,10 @@ export interface SharedUse {
  * usage, and `held` is this user's part of it.
  *
  * A user's quota is the fraction `ofRest` of what the others leave free, but no less than the fraction
- * `least` of the capacity. Heavy users thus run out first. Equal shares are not possible, because the broker
- * does not know how many users have tokens or certificates.
+ * `least` of the capacity. Heavy users thus run out first.
+ *
+ * The capacity cannot simply be divided by the number of users. That number is unknown, because users with
+ * tokens or certificates need no stored account.
  */
 export function remainingQuota({ max, used, held }: SharedUse, { ofRest, least }: QuotaPolicy): number {
   return Math.max(Math.floor(ofRest * (max - (used - held))), Math.ceil(least * max)) - held;

@@ -125,8 +125,8 @@ const stateLimits = {
 
 /**
  * Limits on consumers, which deliver stored messages to worker programs, webhooks or remote MQTT brokers. The
- * fields from the first through `pullBytesMax` affect the replicated state machine, so they must be the same
- * on all nodes.
+ * replicated state machine uses the limits from `consumersMax` down to `pullBytesMax`, so those must be the
+ * same on all nodes.
  */
 const consumerLimits = {
   consumersMax: 10_000,
@@ -156,16 +156,17 @@ const consumerLimits = {
   jobsInStateMax: 200_000,
   consumerReadAheadBytes: 64 * MIB,
   /**
-   * These bounds apply to a queue consumer that delivers each topic's messages in order. They limit how many
-   * pending messages it tracks in memory for one topic. That number is half of the consumer's overall limit
-   * (at most `consumerWindowMax`) divided by its number of topics, normally clamped to these bounds.
+   * The usual lower and upper bounds on how many messages of one topic a queue consumer lines up in memory,
+   * if it delivers each topic in order. Between these bounds, the topics get equal shares of half of the
+   * consumer's capacity. For example, a consumer with room for 10,000 messages and 50 topics lines up 100 per
+   * topic.
    */
   laneJobsMin: 32,
   laneJobsMax: 256,
   /**
-   * The maximum number of gaps that a consumer tracks in its dead-letter queue. A gap is a run of messages
-   * that were retried or discarded while an older message stayed. For example, removing messages 2, 3 and 5
-   * from a queue of 1 to 6 leaves two gaps.
+   * The maximum number of gaps in a consumer's dead-letter queue. Retrying or discarding messages from the
+   * middle of the queue leaves gaps, which the consumer must remember. For example, discarding messages 2, 3
+   * and 5 out of 1 to 6 leaves two gaps.
    */
   settledRangesMax: 10_000,
   /**
@@ -175,9 +176,9 @@ const consumerLimits = {
   outageFirstMs: 1_000,
   outageMsMax: 300_000,
   /**
-   * How long a webhook or bridge may go without any successful delivery before the broker gives up on one
-   * repeatedly failing message. That message is moved to the dead-letter queue. Each consumer can override
-   * this default.
+   * How long a webhook or MQTT bridge may fail all deliveries before the broker gives up on a message. Each
+   * time this period passes without a success, one repeatedly failing message is moved to the dead-letter
+   * queue. This is the default of a consumer's `giveUpSeconds` setting.
    */
   giveUpMs: 3 * 24 * HOUR_MS,
   /**
@@ -244,8 +245,8 @@ const consumerLimits = {
 };
 
 /**
- * Limits on users and permissions. The fields from the first through `logoutMarginMs` affect the replicated
- * state machine, so they must be the same on all nodes.
+ * Limits on users and permissions. The replicated state machine uses the limits from `accessNameBytesMax`
+ * down to `logoutMarginMs`, so those must be the same on all nodes.
  */
 const accessLimits = {
   /**
@@ -308,9 +309,9 @@ const httpLimits = {
   historyLimitDefault: 100,
   historyBytesMax: 8 * MIB,
   /**
-   * The maximum size of one HTTP page of message history after JSON encoding. It is twice the limit before
-   * encoding (`historyBytesMax`). Only payloads with control characters can exceed it, because JSON escapes
-   * each as six bytes.
+   * The maximum size of one HTTP page of message history after JSON encoding. It is twice the limit on the
+   * raw messages (`historyBytesMax`), which is enough for ordinary payloads. It matters for payloads full of
+   * control characters, each of which JSON expands to six bytes.
    */
   historyTextBytesMax: 16 * MIB,
   /**
@@ -342,8 +343,8 @@ const httpLimits = {
    */
   bodyEntriesMax: 10_000,
   /**
-   * The maximum total size, across all connections, of large request bodies (over `managementBodyBytesMax`)
-   * that have been received and still await a response.
+   * The maximum total size of the HTTP request bodies that a node holds in memory while it processes their
+   * requests. Small bodies, up to `managementBodyBytesMax` each, are not counted.
    */
   httpBodyBytesHeldMax: 64 * MIB,
   /**
@@ -412,9 +413,10 @@ const httpLimits = {
    */
   recentReplyBytesMax: 4 * MIB,
   /**
-   * In a request-reply call, the reply can be recognized by a JSON field, such as `id`, that has the same
-   * value as in the request. This is the maximum size of that value. It also limits the length of the JSON
-   * strings that conditions on payload fields can test, including those of alarms.
+   * The maximum size of a JSON field value that the broker compares. It applies in two places:
+   *
+   * - The correlation field, such as `id`, by which a reply is matched to its request.
+   * - A string that is tested by a condition, such as `state = open` in an alarm rule.
    */
   matchedFieldBytesMax: 1 * KIB,
   /**
@@ -461,11 +463,11 @@ const httpLimits = {
   presencePingPeriodsMax: 2,
   /**
    * How often the server closes an HTTP/1.1 SSE stream to check that its client is still there. HTTP/1.1 has
-   * no PING, so reconnecting serves as the proof. This applies only to clients whose online status (presence)
-   * the broker publishes, and that reconnect automatically.
+   * no PING, but a client that reconnects is evidently alive. This is done only if the broker publishes the
+   * client's online status, and the client reconnects automatically.
    *
-   * The client reconnects after `renewalRetryMs`. It is shown as online for at least `renewalGraceMs`
-   * meanwhile.
+   * The client is told to reconnect after `renewalRetryMs`. It has at least `renewalGraceMs` to do so before
+   * it is shown as offline.
    */
   presenceRenewalMs: 60_000,
   renewalRetryMs: 250,
@@ -489,8 +491,9 @@ const connectLimits = {
   connectTimeoutMs: 30_000,
   connectMsMax: 300_000,
   /**
-   * The shorter timeout for an MQTT CONNECT that replaces `connectTimeoutMs` while more than `handshakesMax`
-   * connections are pending.
+   * The time that a new connection has to send its MQTT CONNECT during a flood of connections. It applies
+   * instead of the longer `connectTimeoutMs` when more than `handshakesMax` connections have yet to send
+   * theirs.
    */
   stormConnectTimeoutMs: 5_000,
   /**
@@ -505,8 +508,8 @@ const connectLimits = {
   handshakesMax: 1_024,
   /**
    * The maximum total size of the large MQTT CONNECT packets held in memory while an external login service
-   * checks their credentials. The separate limit on queued login attempts counts only the credentials, and
-   * not the rest of a packet, such as a will message.
+   * checks their credentials. Limiting the size of the waiting credentials is not enough, because a CONNECT
+   * can also carry a large will message.
    */
   waitingConnectBytesMax: 32 * MIB,
   /**
@@ -529,11 +532,14 @@ const connectLimits = {
    */
   tlsHandshakeMs: 5_000,
   /**
-   * The number of connections that may stay silent for long after completing their TLS handshake. If there
-   * are more, those that send nothing within `tlsHandshakeMs` are closed.
+   * How many connections a node tolerates that have completed the TLS handshake but have not sent any data
+   * yet. Above this number, it closes such connections early, after `tlsHandshakeMs` of silence.
    */
   tlsSilentMax: 32,
-  /** The size of the largest plaintext TLS record, including its header (RFC 8446, 5.1). */
+  /**
+   * The maximum size of the first TLS record that a client sends, which carries its ClientHello. It is the
+   * largest size that TLS allows: 16 KiB plus a 5-byte header (RFC 8446, 5.1).
+   */
   tlsHelloBytesMax: 16 * KIB + 5,
   /**
    * The lifetime of a TLS session ticket, and of the key that encrypts tickets. Replacing the key limits the
@@ -562,9 +568,9 @@ const mqttLimits = {
    */
   subscriptionsPerSessionMax: 100_000,
   /**
-   * The limits per MQTT session in a cluster that still runs at cluster version 1 (see
-   * `HIGHER_LIMITS_SINCE`). The first is for subscriptions, and the second for QoS 2 publishes that await
-   * PUBREL.
+   * Two older, lower limits per MQTT session, which apply only until the cluster is upgraded from cluster
+   * version 1. `subscriptionsPerConnectionMax` limits the session's subscriptions, and `unreleasedMax` its
+   * QoS 2 publishes that await PUBREL.
    */
   subscriptionsPerConnectionMax: 1_000,
   unreleasedMax: 4_096,
@@ -625,12 +631,12 @@ const deliveryLimits = {
   /** The maximum number of unacknowledged QoS 1 and 2 messages sent to one connection. */
   inflightMax: 1_024,
   /**
-   * The initial limit on the bytes of unacknowledged messages sent to an MQTT client. It is close to TCP's
-   * initial window (RFC 6928). The limit then adapts to the amount that the client acknowledges within
-   * `lineWaitMs`.
+   * How many bytes of unacknowledged messages may be in flight to a newly connected MQTT client. Without a
+   * limit, messages would pile up on a slow network, and responses such as PINGRESP would be stuck behind
+   * them.
    *
-   * Without this limit, messages would pile up on a slow network, and responses such as PINGRESP would be
-   * stuck behind them.
+   * This starting value is close to TCP's initial window (RFC 6928). The limit then follows the client's
+   * speed: it becomes the amount that the client acknowledges in `lineWaitMs`.
    */
   lineBytesStart: 16 * KIB,
   lineBytesMin: 1 * KIB,
@@ -642,11 +648,11 @@ const deliveryLimits = {
    */
   lineSilenceMs: 4_000,
   /**
-   * The outgoing bytes that may be buffered in the socket of a new or slow MQTT client. A fast client gets up
-   * to `subscriberBufferBytesMax`.
+   * How many outgoing bytes may be buffered in the socket of a new or slow MQTT client before sending pauses.
+   * A fast client gets up to `subscriberBufferBytesMax`.
    *
-   * At this limit, sending pauses until the socket's "drain" event. Node emits that event only if the buffer
-   * has reached its high-water mark (64 KiB in newer versions), so the limit must not be lower.
+   * The value must not be below the socket's high-water mark, 64 KiB in newer Node versions. Sending resumes
+   * on the "drain" event, and Node never emits that for a buffer that stayed below the mark.
    */
   backlogBytesStart: 64 * KIB,
   /**
@@ -655,9 +661,11 @@ const deliveryLimits = {
    */
   unsettledMax: 4_096,
   /**
-   * The maximum number of copies of one message sent to an MQTT client whose subscriptions overlap and have
-   * subscription identifiers. The client normally gets one copy per matching subscription. If that is too
-   * many, it gets one per distinct identifier. If that is still too many, it gets a single copy.
+   * The maximum number of PUBLISH packets that one MQTT client gets for a single message. If several of its
+   * subscriptions match and have Subscription Identifiers, it normally gets one packet for each.
+   *
+   * Above this limit, subscriptions with the same identifier share a packet. If that still exceeds the limit,
+   * the client gets a single packet with all the identifiers.
    */
   copiesMax: 64,
   /**
@@ -673,8 +681,10 @@ const deliveryLimits = {
    */
   sharedAheadMs: 100,
   /**
-   * How often the acknowledgements from MQTT subscribers are committed to the Raft log. A session with
-   * nothing to acknowledge commits its position in the message stream less often, every `cursorPeriodMs`.
+   * How often the acknowledgements from MQTT subscribers are committed to the Raft log.
+   *
+   * A session that receives nothing still moves past the messages that do not match its subscriptions. That
+   * progress is committed less often, every `cursorPeriodMs`.
    */
   progressPeriodMs: 50,
   cursorPeriodMs: 10_000,
@@ -709,11 +719,15 @@ const readingLimits = {
    */
   subscriberBufferBytesMax: 256 * KIB,
   /**
-   * A payload of at least this size is sent to all its subscribers from one shared buffer. Smaller payloads
-   * are copied into batches of packets, once for each distinct set of subscribed filters.
+   * The size from which a payload is sent to all its subscribers from one shared buffer, without being
+   * copied. A smaller payload is copied into a buffer together with other outgoing packets. Only subscribers
+   * with identical topic filters can share such a buffer.
    */
   sharedPayloadBytesMin: 64 * KIB,
-  /** The maximum size of one page that is read from the store for a subscriber that is catching up. */
+  /**
+   * The limits on the total size and number of stored messages that are read at a time for a subscriber that
+   * has fallen behind.
+   */
   catchUpPageBytesMax: 256 * KIB,
   catchUpPageMessagesMax: 2_000,
 };
@@ -730,7 +744,7 @@ export const limits = Object.freeze({
 
   /**
    * The default of `--max-payload-bytes`, the maximum size of a message's payload. Large payloads are costly,
-   * because each stays in memory until it has been sent to every subscriber that is keeping up.
+   * because a new message is held in memory while it is being sent to subscribers.
    */
   payloadBytesMax: 2 * MIB,
   contentTypeBytesMax: 256,
@@ -782,8 +796,9 @@ export const limits = Object.freeze({
   leaderlessMsMax: 2_000,
 
   /**
-   * How long a node may stay silent, on top of one election timeout, before the cluster declares it down and
-   * treats its clients as disconnected. An election timeout below one second counts as one second here.
+   * How long a node must stay unreachable before the cluster declares it down and treats its clients as
+   * disconnected. A node counts as unreachable after one election timeout of silence, but at least one
+   * second. With the defaults, it is therefore declared down after two seconds of silence.
    */
   nodeGoneAfterMs: 1_000,
   /**
@@ -837,13 +852,14 @@ export const limits = Object.freeze({
   /** How often a node checks whether it is time to save its in-memory state to disk (a checkpoint). */
   checkpointPeriodMs: 500,
   /**
-   * When a busy node takes a checkpoint, which saves its in-memory state to LMDB. Reaching any one threshold
-   * triggers it:
+   * The thresholds at which a busy node saves its in-memory state to its LMDB database (a checkpoint).
+   * Reaching any one is enough:
    *
-   * - `logBytes` of new Raft log. This keeps the replay after a restart to about a second.
-   * - `records` changed records. Passing them to LMDB is the only step that cannot yield, and this keeps it
-   *   to about 25 ms.
-   * - An age of `ageMs`.
+   * - `logBytes`: the growth of the Raft log since the last checkpoint. Replaying this much after a restart
+   *   takes about a second.
+   * - `records`: the number of changed records. Passing this many to LMDB blocks the event loop for about 25
+   *   ms.
+   * - `ageMs`: the time since the last checkpoint.
    */
   checkpointAt: { logBytes: 16 * MIB, records: 25_000, ageMs: 30_000 },
   /**
@@ -954,17 +970,19 @@ export const authenticationLimits = {
 
   /**
    * The number of wrong tokens that one IP address may try against the external login service before it is
-   * rate limited. The count is per address, because a token comes without a user name.
+   * rate limited.
    *
-   * This is also the number of wrong passwords allowed per user name, for passwords that are too long to
-   * guess (`unguessableLength`).
+   * A password of at least `unguessableLength` characters is probably a token, so it gets this limit too.
+   * Such passwords are counted per IP address and user name.
    */
   tokenGuessesMax: 100,
   tokenGuessPeriodMs: 100,
   /**
-   * The length from which a password or token is considered impossible to guess. Failed logins with such a
-   * secret and no user name are not rate limited. They could only be counted per IP address, which would let
-   * one attacker lock out all clients behind the same proxy.
+   * The length from which a password or token is considered impossible to guess.
+   *
+   * Failed logins with such a long secret are not rate limited if they have no user name. Without a name, the
+   * limit would apply to the whole IP address, so one attacker could lock out all clients behind the same
+   * proxy.
    */
   unguessableLength: 32,
   /**
@@ -1067,9 +1085,8 @@ export function diskBounds(totalBytes: number) {
      */
     full: part(192, 10),
     /**
-     * The disk space that the user who writes the most must leave for other users. That user's writes are
-     * rejected once free space falls below `full` plus this amount. The other users can write until it falls
-     * below `full`.
+     * The disk space that the user who writes the most must leave for other users. As the disk fills up, that
+     * user's writes are rejected this many bytes before everyone else's, which stop at the `full` threshold.
      */
     shared: part(128, 10),
     /**
@@ -1084,19 +1101,24 @@ export function diskBounds(totalBytes: number) {
     last: part(16, 40),
     /**
      * The disk space that a node sets aside so that it can recover from a full disk. It is enough to start,
-     * replay the Raft log, and rewrite one message file whose messages are mostly deleted.
+     * replay the Raft log, and compact one message file. Compacting needs space before it frees any, because
+     * it copies the file's remaining messages to a new file.
      */
     reserveBytes: part(48, 16),
     /**
-     * The size at which the Raft log is compacted while disk space is low. It is smaller than the gap between
-     * the thresholds at which publishing stops (`full`) and restarts (`resume`). Otherwise each compaction
-     * could restart publishing, only for the growing log to fill the disk again.
+     * The size at which the Raft log is compacted while disk space is low.
+     *
+     * Publishing stops when free space falls to `full`, and restarts when it rises to `resume`. This size is
+     * less than the difference between the two. Otherwise publishing could keep stopping and restarting
+     * merely because the log grows and is compacted.
      */
     tightLogBytes: part(16, 160),
     /**
-     * Upper bounds on three default sizes, which matter on a small disk: a message file, a Raft log file, and
-     * the log's growth between snapshots. Removing deleted messages from a file means writing a new copy of
-     * it. Files must be small enough for that copy to fit on a nearly full disk.
+     * On a small disk, these three values cap the default size of a message file, the default size of a Raft
+     * log file, and the log's default growth between snapshots.
+     *
+     * Small files matter because the space of deleted messages is reclaimed by copying the rest of their
+     * file. That copy must fit on a nearly full disk.
      */
     messageSegmentBytes: fileBytes(32),
     logSegmentBytes: fileBytes(64),

@@ -22,9 +22,9 @@ export interface StateSize {
   readonly outsideBytes: number;
   readonly topicCount: number;
   /**
-   * Memory that is not in use yet, but that pending delayed messages will need when they are saved to disk or
-   * published. It counts when the node decides whether to accept new data. It does not count when a starting
-   * node checks that the state fits in memory.
+   * The memory set aside for messages that are scheduled for later delivery, which need extra memory when
+   * they are saved to disk or published. A node counts it as used when deciding whether to accept new data.
+   * It is not actually in use yet, so it is left out of the startup check that the state fits in memory.
    */
   readonly reservedBytes?: number;
 }
@@ -55,9 +55,10 @@ export function memoryBounds(totalBytes: number) {
     MIB * Math.max(1, Math.min(mibMax, Math.floor(totalBytes / divisor / MIB)));
   return {
     /**
-     * The heap limit to set with `--max-old-space-size`. At 57% of the node's memory, it fits the largest
-     * allowed replicated state (`TOTAL_RATIO`, 40%) plus headroom for garbage collection. V8's default, half
-     * of the memory but at least 256 MiB, is too large for a small node.
+     * The heap limit to set with `--max-old-space-size`: 57% of the node's memory. The replicated state may
+     * take up to 40% of the memory (`TOTAL_RATIO`), and the rest of the heap is headroom for garbage
+     * collection. V8's default is not used, because it is at least 256 MiB, which is too much for a small
+     * node.
      */
     oldSpaceBytes: MIB * Math.ceil((0.57 * totalBytes) / MIB),
     /**
@@ -97,8 +98,9 @@ export function memoryBounds(totalBytes: number) {
      */
     seriesCacheBytes: part(16, 128),
     /**
-     * The maximum size of the HTTP response to a query for several time series. It is at most 1% of the
-     * node's memory, because up to twelve such responses may be built at once.
+     * The maximum size of the HTTP response to a query for several time series: about 1% of the node's
+     * memory, up to 24 MiB. The share is small because a node may be building twelve such responses in memory
+     * at once.
      */
     seriesResponseBytes: part(24, 100),
     /** The size of a group of messages that are compressed together. */
@@ -107,9 +109,10 @@ export function memoryBounds(totalBytes: number) {
 }
 
 /**
- * Returns how many bytes all client connections together may buffer, normally an eighth of the memory. One
- * message must always fit, and encoding for SSE can make a payload seven times larger. The result is
- * therefore at least eight times `payloadBytesMax`.
+ * Returns how many bytes all client connections together may buffer, normally an eighth of the node's memory.
+ *
+ * The result is never less than eight times `payloadBytesMax`, so that the largest message always fits.
+ * Encoding a payload as a server-sent event can make it seven times larger.
  */
 export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
   return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);
@@ -122,9 +125,11 @@ export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadByt
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
 /**
- * The fraction of the heap that the replicated state and client connections may use, after subtracting what
- * an empty node needs. The rest is headroom for the garbage collector. It also covers the requests, such as
- * new connections, that a node still accepts above its memory limit (`ALLOWANCES`).
+ * The fraction of the heap that the replicated state and client connections may use before the node counts as
+ * full. What an empty node needs is subtracted from the heap first.
+ *
+ * The remaining 32% leaves room for garbage collection, and for the requests that a full node still accepts,
+ * such as new connections (see `ALLOWANCES`).
  */
 const HEAP_RATIO = 0.68;
 /**
@@ -134,21 +139,22 @@ const HEAP_RATIO = 0.68;
  */
 const TOTAL_RATIO = 0.4;
 /**
- * A node refuses to run if the replicated state needs more than this fraction of the available heap. Normal
- * growth stays below it, because a node rejects all new data at 85% (`HEAP_RATIO` times the largest of
- * `ALLOWANCES`).
+ * A node refuses to run if the replicated state needs more than this fraction of the available heap. A node
+ * does not get there through normal use, because it stops accepting new data of any kind at 85%.
  */
 const HEAP_RATIO_MAX = 0.95;
 
 /**
- * The memory use at which a node rejects each kind of request, as a multiple of its memory limit:
+ * The memory use at which a node rejects each kind of request, as a multiple of its memory limit. For
+ * example, new topics are rejected at 100% of the limit, but new connections only at 120%.
  *
  * - `lasting`: data that stays until it is deleted, such as a topic.
  * - `passing`: data that is freed in normal operation, such as an idempotency key.
- * - `connection`: a new connection. Clients must still be able to connect to a node at its limit, to
- *   continue their work or delete data.
- * - `session`: a new MQTT session. Sessions are replicated, so one full member blocks them for the whole
- *   cluster. This value is above `connection`, so that a flood of connections to one member cannot do that.
+ * - `connection`: a new connection. Clients must still be able to connect to a node at its limit, to continue
+ *   their work or delete data.
+ * - `session`: a new MQTT session. Every member stores every session, so one member at this level blocks new
+ *   sessions in the whole cluster. A flood of connections cannot push a member that far, because connections
+ *   are rejected at a lower level.
  */
 export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
 
@@ -167,9 +173,11 @@ const CLIENT_COSTS = Object.freeze({
    */
   otherSocket: 6 * KIB,
   /**
-   * The extra memory counted for a TLS connection: 3 KiB of heap, plus 40% of the 20 KiB that it uses outside
-   * the heap. The outside part is scaled down because the node's memory limit is itself only 40% of the
-   * available memory (`TOTAL_RATIO`).
+   * The extra bytes that a TLS connection counts towards the node's memory limit: 3 KiB for its heap objects,
+   * and 8 KiB for the 20 KiB that it uses outside the heap.
+   *
+   * Counting 8 KiB is enough because the limit is at most 40% of the real memory (`TOTAL_RATIO`). Each
+   * counted byte therefore stands for 2.5 real bytes.
    */
   tls: 11 * KIB,
 });
@@ -198,9 +206,11 @@ export function waitingRequestsWithin(memory: GivenMemory): number {
 }
 
 /**
- * The data from which the memory of a subscriber's topic filters is estimated. `asked` holds the filters that
- * the client requested, and `filters` those that remain after applying its permissions. `key` is the whole
- * set as one string.
+ * One subscriber's topic filters, as input for estimating their memory use.
+ *
+ * - `asked`: the filters that the client subscribed to, such as `a/#`.
+ * - `filters`: those filters restricted to what the client may read, such as `a/b` and `a/c`.
+ * - `key`: all the filters encoded as one string, whose length stands for their total size.
  */
 interface Filters {
   readonly asked: readonly unknown[];
@@ -209,8 +219,9 @@ interface Filters {
 }
 
 /**
- * The topic filter length that the fixed memory estimate per subscription allows for. Longer filters are
- * counted as extra memory. So are a client's wildcard filters beyond the first `USUAL_WILDCARDS`.
+ * The memory estimate for a typical subscriber assumes that its topic filters are this long on average, and
+ * that at most `USUAL_WILDCARDS` of them have wildcards. Anything beyond that is added to the estimate
+ * separately.
  */
 const USUAL_FILTER_LENGTH = 48;
 const USUAL_WILDCARDS = 16;
@@ -254,9 +265,11 @@ export function passBytesOf({ filters, key }: Filters): number {
  */
 export const ACTIVE_TOPIC_BYTES = 550;
 /**
- * The maximum memory reserved for the temporary copies that are made when the replicated state is saved to
- * disk. A save makes three copies of each payload that was added since the previous save. Only so many
- * payloads can arrive between two saves, so the reserve need not keep growing with the state.
+ * The cap on the memory that is reserved for saving the replicated state to disk. A save temporarily makes
+ * three copies of each payload that was added since the previous save.
+ *
+ * The reserve grows with the payloads in the state, up to this cap. A larger state needs no more, because
+ * payloads that are already saved are not copied again.
  */
 const COPIED_BYTES_MAX = 128 * MIB;
 
@@ -281,10 +294,11 @@ function copiedBytesOf({ outsideBytes, reservedBytes = 0 }: StateSize): number {
 
 /**
  * Returns how many bytes one user's data counts towards the node's memory limit. `held` is the size of that
- * user's data, and `all` is the size of the whole replicated state. The result includes the user's share of
- * the memory reserved for copying payloads when the state is saved.
+ * user's data, and `all` is the size of the whole replicated state.
  *
- * `held.memoryBytes` must already include `ACTIVE_TOPIC_BYTES` for each of the user's topics.
+ * The node reserves memory for copying payloads when it saves the state to disk, and this function adds the
+ * user's share of that reserve. It does not add the overhead per topic (`ACTIVE_TOPIC_BYTES`), which the
+ * caller must include in `held.memoryBytes`.
  */
 export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSize): number {
   return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / copiedBytesOf(all));
@@ -297,9 +311,10 @@ export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {
 }
 
 /**
- * Returns how much of a node's memory, `bytes`, remains after subtracting its fixed overhead, `baseBytes`.
- * The result is at least an eighth of `bytes`, so that a very small node can still store data. That is safe
- * because such a node has smaller caches than `baseBytes` assumes.
+ * Returns the memory left for data: a node's memory, `bytes`, minus its estimated overhead, `baseBytes`.
+ *
+ * On a very small node, that would leave nothing. Such a node has smaller caches, and so less overhead than
+ * estimated. The result is therefore never less than an eighth of `bytes`.
  */
 function beyond(baseBytes: number, bytes: number): number {
   return Math.max(bytes - baseBytes, bytes / 8);
@@ -321,13 +336,15 @@ export function memoryFor(size: StateSize): GivenMemory {
   };
 }
 
-/** The part of `BASE_HEAP_BYTES` that the program itself uses, excluding caches and queues. */
+/** The heap that the broker's program itself needs, without any stored data, clients, caches or queues. */
 const PROGRAM_HEAP_BYTES = 32 * MIB;
 
 /**
  * Returns the heap available for processing one large request, given that the replicated state and the
- * clients occupy `usedBytes`. It never returns less than an eighth of the heap. Otherwise a node over its
- * memory limit would reject even the requests with which clients acknowledge messages.
+ * clients occupy `usedBytes`.
+ *
+ * The result is at least an eighth of the heap, even on a node that is over its memory limit. With a result
+ * of zero, no request body would fit, and clients could not even acknowledge messages.
  */
 export function spareHeapBytesOf({ heapBytes }: GivenMemory, usedBytes: number): number {
   return Math.max(heapBytes - PROGRAM_HEAP_BYTES - usedBytes, heapBytes / 8);
@@ -349,8 +366,9 @@ export function bodyHeapBytes({ objects, values, characters }: JsonSize): number
 }
 
 /**
- * The number of JSON values allowed per object, on average, when the size of a request body is limited. It is
- * based on uploads of access rules (`PUT /access`), where each user or permission has four to six values.
+ * Converts a limit on the objects in a JSON request body to a limit on its values. For example, a body that
+ * may have 1,000 objects may have 6,000 values in total. Six is enough for an upload of access rules
+ * (`PUT /access`), where each user or permission is an object with four to six values.
  */
 export const VALUES_PER_ENTRY = 6;
 

@@ -39,9 +39,9 @@ export function limitMemory({ heapBytes, totalBytes }: Memory, hostFlags: string
   // V8 rounds the semi-space size up to a power of two.
   const semi = 2 ** Math.ceil(Math.log2(young / SEMI_SPACES));
   const limitBytes = getHeapStatistics().heap_size_limit;
-  // The host application's heap size flags normally override this worker thread's limits. If the actual heap
-  // limit is exactly what the thread asked for, no override happened, so ignore the flags. For example, the
-  // application may have added them to NODE_OPTIONS after it started.
+  // Check whether the host application's heap size flags are really in effect. They are not if, for example,
+  // it added them to NODE_OPTIONS after it started. Flags in effect would override the heap limit that this
+  // worker thread was created with. So if that limit is unchanged, ignore the flags.
   const flags = limitBytes === (old + SEMI_SPACES * semi) * MIB ? "" : hostFlags;
   const oldBytes = oldSpaceBytes(limitBytes, `--max-semi-space-size=${semi} ${flags}`);
   budget = { heapBytes: Math.min(heapBytes, oldBytes), totalBytes };

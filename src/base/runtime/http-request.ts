@@ -10,9 +10,9 @@ import http, { type Agent, type ClientRequest, type IncomingMessage, type Reques
 
 export interface RoundTrip extends RequestOptions {
   /**
-   * The HTTP agent that opens the TCP or TLS connection. The choice of agent decides which servers can be
-   * reached. For example, the connection pool in src/protocols/dial/ refuses forbidden IP addresses, and only Node's
-   * global agents use the proxy enabled by NODE_USE_ENV_PROXY.
+   * The HTTP agent that opens the TCP or TLS connection. The caller must choose one, because agents differ in
+   * where they connect. For example, those in src/protocols/dial/ refuse forbidden IP addresses, while Node's
+   * global agents go through a proxy if NODE_USE_ENV_PROXY is set.
    */
   readonly agent: Agent;
   /**

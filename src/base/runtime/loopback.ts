@@ -13,8 +13,8 @@ export interface Listening {
 
 export interface SecondAddressOptions {
   /**
-   * The host that the server was configured to listen on. Only for `localhost` and 127.0.0.1 does it listen
-   * on both the IPv4 and the IPv6 loopback address.
+   * The host that the server was configured to listen on. If it is `localhost` or 127.0.0.1, the server
+   * listens on both 127.0.0.1 and ::1. Any other host gets no second address.
    */
   readonly host: string;
   /**

@@ -9,9 +9,11 @@ import type { Cancel, Clock } from "./clock.js";
 
 const MIB = 1024 * 1024;
 /**
- * Garbage collection may be forced once the process is within this many bytes of its memory limit. The margin
- * covers memory-mapped files, which are not measured, and whatever is allocated before the next measurement.
- * It is capped at the fraction `MARGIN_RATIO_MAX` of the limit.
+ * Garbage collection may be forced once the process is within this many bytes of its memory limit. On a small
+ * node, the margin is reduced to 30% of the limit (`MARGIN_RATIO_MAX`).
+ *
+ * A margin is needed because real use can exceed the last measurement. That measurement omits memory-mapped
+ * files, and anything allocated since.
  */
 const MARGIN_BYTES = 72 * MIB;
 const MARGIN_RATIO_MAX = 0.3;

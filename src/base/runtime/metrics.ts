@@ -84,7 +84,10 @@ export interface Metrics {
    * reset.
    */
   totals(name: string, help: string, label: string, read: () => Labelled): void;
-  /** Adds the event loop delay gauges. `take` is called once per scrape. */
+  /**
+   * Registers the Prometheus gauges for event loop delay, such as its mean and 99th percentile. `take` is
+   * called once per scrape to supply their values.
+   */
   loopDelays(take: () => EventLoopDelays): void;
   /**
    * Returns a metric's current values: one per label set for a counter, or the cumulative buckets, sum and

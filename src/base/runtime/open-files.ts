@@ -9,14 +9,15 @@ const OWN_FILES = 64;
 /** Each message segment has a data file and an index file. */
 const FILES_PER_SEGMENT = 2;
 /**
- * The maximum number of open message segments. The store caches 48 (src/store/messages/segment-catalog.ts),
- * and a few more may be open for reads or writes.
+ * The number of message segments, the files that store messages, for which file descriptors are reserved at
+ * most. The message store keeps up to 48 open in a cache (src/store/messages/segment-catalog.ts), and a few
+ * more may be open for reads or writes.
  */
 const SEGMENTS_OPEN_MAX = 64;
 /**
- * The largest expected size of the Raft log, as a multiple of `snapshotLogBytes`, its normal growth between
- * two snapshots. The log gets this large when compaction waits for a follower that is receiving a snapshot.
- * Every log file stays open, so file descriptors are reserved for a log of this size.
+ * The safety factor for the file descriptors reserved for the Raft log, which keeps all its files open. The
+ * log is normally compacted after each snapshot. While compaction waits for a lagging follower, the log can
+ * grow to this many times its usual growth between snapshots.
  */
 const LOG_SNAPSHOTS_MAX = 8;
 /**

@@ -23,9 +23,11 @@ const BUSY_PERIOD_MS = 20;
 const IDLE_PERIOD_MS = 1_000;
 const BUSY_RATIO = 0.1;
 /**
- * The shortest event loop stall that is counted as waiting time for incoming requests. A request read just
- * after such a stall may have been in its socket since the stall began. "Just after" means within this same
- * duration, which is long enough to read all sockets.
+ * Used to estimate how long a request sat unread in its socket while the event loop was blocked. Stalls
+ * shorter than this one second are ignored.
+ *
+ * After a longer stall, the node is given another second to read all its sockets. Any request read in that
+ * time is assumed to have waited since the stall began.
  */
 const UNREAD_MS = 1_000;
 /**
@@ -78,9 +80,11 @@ export class StallSensor {
   /** The end of the last stall of the event loop. */
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * The latest long event loop stall, or `null` if there was none recently. It is used to estimate how long a
-   * request waited in its socket. A request that is read before `untilMs` may have arrived as early as
-   * `sinceMs`, when the stall began.
+   * The latest long event loop stall, or `null` if there was none recently. `sinceMs` is when it began, and
+   * `untilMs` is one second after it ended.
+   *
+   * No sockets are read during a stall. A request that is read before `untilMs` is therefore assumed to have
+   * waited in its socket since `sinceMs`.
    */
   #unread: { readonly sinceMs: number; readonly untilMs: number } | null = null;
 
@@ -134,9 +138,12 @@ export class StallSensor {
     const ms = 1_000 * seconds;
     if (ms < STALL_MS_MIN || this.#meter === undefined) return;
     const nowMs = this.#clock.monotonicMs();
-    // Do not blame the disk for a slow log write if an event loop stall delayed the write's callback.
-    // `#stalledUntilMs` covers the stalls that are already recorded. A stall that has only just ended is not
-    // recorded yet, but shows in the stall detection timer being overdue.
+    // A log write also looks slow if a blocked event loop delayed its callback. So do not blame the disk in
+    // either of these cases:
+    //
+    // - The timer that detects event loop stalls is long overdue, which means that a stall has only just
+    //   ended.
+    // - The last recorded stall ended during the second half of the write.
     const isLoopLate = nowMs - this.#dueMs > ms / 2;
     if (!isLoopLate && this.#stalledUntilMs < nowMs - ms / 2) this.#report("disk", ms, {});
   }

@@ -47,9 +47,9 @@ export function tuneStartupOptions(
     "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),
   };
   const allocator = {
-    // Set the number of memory pools (arenas) that glibc's malloc may use. A node with little memory gets
-    // two, because arenas rarely return memory to the system. Other nodes get enough for the main thread and
-    // the message compression thread to have one each. An arena shared by those two grows with every
+    // Set how many memory pools (arenas) glibc's malloc may use. Each pool holds on to freed memory, so a
+    // node with little memory gets only two. Other nodes get 16, so that the main thread need not share a
+    // pool with the thread that compresses messages. When those two share a pool, memory use grows with every
     // compression run.
     MALLOC_ARENA_MAX: totalBytes < SMALL_BYTES ? "2" : "16",
     // Set the size from which glibc allocates with mmap, which is slower but returns freed memory to the

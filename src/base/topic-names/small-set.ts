@@ -11,8 +11,9 @@
 export class Several<Value> extends Set<Value> {}
 
 /**
- * A compact set: `undefined` if empty, the element itself if there is one, and otherwise a `Several`.
- * Elements cannot be `undefined`.
+ * A set that saves memory by not allocating a `Set` for fewer than two elements. It is `undefined` if empty,
+ * the element itself if there is one, and otherwise a `Several`, which is a subclass of `Set`. Elements
+ * cannot be `undefined`.
  */
 export type Held<Value> = Value | Several<Value> | undefined;
 

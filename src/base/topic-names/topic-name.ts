@@ -34,9 +34,9 @@ export function levels(text: string): number {
 const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
 
 /**
- * Whether a name is free of characters that a receiver may treat as malformed (MQTT 5.0, 1.5.4). Such a
- * topic, created over HTTP, would disconnect strict subscribers and corrupt log lines, event streams and
- * access lists.
+ * Returns whether a topic name is free of control characters and Unicode noncharacters. An MQTT client may
+ * disconnect when it receives those (MQTT 5.0, 1.5.4), so they are forbidden even in topics created over
+ * HTTP. Characters such as line breaks would also corrupt logs, event streams and access lists.
  */
 export function isPrintable(name: string): boolean {
   return !UNPRINTABLE.test(name);
@@ -138,9 +138,11 @@ export const ANY_SUFFIX = "#";
 export const DEAD_PREFIX = "$dead/";
 
 /**
- * Returns whether a topic's messages may be cached, which is true except for dead-letter topics. Those hold
- * copies of messages from other topics. Once the original topic is deleted, the message store hides the
- * copy's payload. A cache would bypass that check and expose deleted data.
+ * Returns whether a topic's messages may be cached, which is true except for dead-letter topics.
+ *
+ * A dead letter is a copy of a failed message from another topic. If that other topic is deleted, the copy's
+ * payload must become unreadable too. The message store checks for this when it reads the copy, but a cache
+ * would keep serving the payload.
  */
 export function isCacheable({ name }: { readonly name: string }): boolean {
   return !name.startsWith(DEAD_PREFIX);
@@ -191,8 +193,9 @@ export function isWildcard(filter: string): boolean {
 }
 
 /**
- * Whether a valid filter matches a valid name. Wildcards do not match a first level that begins with `$`
- * (MQTT-4.7.2-1). Allocates nothing, because it runs for each message and filter when a batch is encoded.
+ * Returns whether an MQTT topic filter matches a topic name. Both must be valid. Wildcards do not match a
+ * first level that begins with `$` (MQTT-4.7.2-1). The function avoids allocations, because it runs for each
+ * message and filter during delivery to subscribers.
  */
 export function filterMatches(filter: string, name: string): boolean {
   let f = 0;
