@@ -59,8 +59,8 @@ export class RetainedQueue {
     if (release === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
     this.#waiting.push({ topics, asOf, head: this.#broker.head, release });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
-    // If too many retained messages are queued, drop duplicate topics. This bounds the queue if `add` is
-    // called repeatedly.
+    // Each call adds a list of topics, and the lists may overlap. Once they are too long in total, merge them
+    // without duplicates, so that repeated subscribing cannot grow the queue without bound.
     if (total > limits.retainedMessagesMax) this.#merge(asOf);
   }
 
@@ -96,9 +96,12 @@ export class RetainedQueue {
   }
 
   /**
-   * Returns whether the client gets this retained message through its subscription anyway, so that sending it
-   * from this queue would duplicate it. The subscription delivers every message after the stream position
-   * `asOf`, except past ones that retention has deleted.
+   * Returns whether the client also gets this retained message as an ordinary message, so that sending it
+   * from this queue would duplicate it. That is so in two cases:
+   *
+   * - It was published after the client subscribed, which was at the stream position `head`.
+   * - It is among the past messages that the client asked for, those after `asOf`, and retention has not
+   *   deleted it from the topic's history.
    */
   #isDeliveredBySubscription({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
     if (position <= asOf || position > head) return position > asOf;
@@ -140,8 +143,8 @@ export class RetainedQueue {
       for (const topic of index === 0 ? matched.topics.slice(this.#at) : matched.topics) topics.add(topic);
     }
     this.clear();
-    // Reserve memory for the deduplicated list of topics. A refusal can be ignored, because `clear` has just
-    // freed at least as much.
+    // Reserve memory for the merged list of topics. Keep the list even if the reservation fails, because it
+    // is no larger than the lists that it replaces.
     const release = this.#broker.memory.reserveList(topics.size) ?? (() => undefined);
     this.#waiting = [{ topics: [...topics], asOf, head: this.#broker.head, release }];
   }

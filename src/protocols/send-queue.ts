@@ -25,8 +25,9 @@ const PIECE_BYTES = {
   tight: 16 * KIB,
 } as const;
 /**
- * A write up to this size to an idle socket is not counted towards the node's limit on buffer memory, unless
- * it is a view of a large buffer. Most messages thus avoid the cost of that accounting.
+ * A write up to this size to an idle socket is not counted towards the node's limit on buffer memory. That
+ * saves the cost of counting for most messages. A small slice of a large buffer is still counted, because it
+ * keeps the whole buffer in memory.
  */
 const UNCOUNTED_BYTES_MAX = 4 * KIB;
 /** The estimated heap overhead of one pending write. */
@@ -152,8 +153,8 @@ export class SendQueue {
       if (!error) this.#continue();
     });
     // If the operating system took the bytes immediately, stop counting them as buffered now. The write
-    // callback runs only after the message was written to all subscribers, so waiting for it would overstate
-    // memory use.
+    // callback would do so too, but it cannot run until the loop that writes to all subscribers has ended.
+    // Until then, the node would seem to buffer far more than it does.
     if (stream.writableLength === 0) release();
   }
 

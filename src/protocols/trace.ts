@@ -77,10 +77,11 @@ function checkedTrace(parent: string, state: string): Pairs {
 
 /**
  * Copies an HTTP request's `traceparent` and `tracestate` headers into the user properties of its messages,
- * unless a message has its own. A header that does not fit is left out, `tracestate` first.
+ * unless a message has its own. A header is left out if it would exceed the size limit for properties,
+ * `tracestate` first.
  *
- * To recognize a retried request, hash the original messages rather than the result: each retry has a new
- * `traceparent`.
+ * Do not use the returned messages to detect a duplicate request. Each retry has a new `traceparent`, so only
+ * the original messages are the same each time.
  */
 export function withTrace(
   { headers }: Pick<IncomingMessage, "headers">,

@@ -42,9 +42,9 @@ export function parseMessageVersion(text: string, field: string): RetainedVersio
 }
 
 /**
- * The error for trying to take or renew a lock with an empty payload. A lock is a retained message that is
- * written conditionally and has an expiry. An empty conditional write without an expiry stays allowed,
- * because existing clients use it to clear a topic.
+ * The error text for trying to take or renew a lock with an empty payload. A client takes a lock by writing a
+ * retained message with a compare-and-swap condition and an expiry. Without the expiry, an empty payload is
+ * allowed, because existing clients clear a topic that way.
  */
 export const EMPTY_LOCK =
   "an empty retained message clears the topic, so it can neither take a lock nor renew one: send a payload, such as the holder's name. To release a lock, give its version and no expiry";
@@ -54,7 +54,8 @@ export function asksForAbsence({ versions, isNegated }: VersionCondition): boole
 }
 
 /**
- * Matches option names that ask for a dry run. Like `GUARD`, it expects a lowercase name without separators.
+ * Matches option names that ask for a dry run. Lowercase the name and remove its separators first, so that
+ * `Dry-Run` becomes `dryrun`.
  */
 const DRY_RUN =
   /^(?:dry(?:r.*)?|preview|simulate|pretend|rehearse|noop|whatif|peek|validate|(?:check|test|validate)only)$/;

@@ -11,8 +11,8 @@ import { approximateBytes } from "../config/units.js";
 
 const ASK_MS = 500;
 /**
- * A node polls the leader to learn whether it has fallen behind. Once the node has been up to date for this
- * long, polling slows down to this same interval.
+ * How often an up-to-date node asks the leader whether it has fallen behind. The node asks more often until
+ * it has been up to date for this long.
  */
 const IDLE_POLL_MS = 5_000;
 /**
@@ -66,7 +66,10 @@ export class CatchUpWatch {
     this.#timer?.wake();
   }
 
-  /** Returns `sentence` with the catch-up progress appended, if the node is catching up. */
+  /**
+   * Appends this node's progress in catching up with the leader to a status text, as in "catching up: 120MiB
+   * of 400MiB left by log". Returns `sentence` unchanged if the node is not catching up.
+   */
   addTo(sentence: string): string {
     return this.#current === undefined ? sentence : `${sentence}: ${catchUpText(this.#current)}`;
   }

@@ -80,9 +80,9 @@ export class SessionEvents {
 }
 
 /**
- * Works out what happened to this process's clients in the log entries that a snapshot replaced, by comparing
- * the states before and after. A client may have lost its session, or been assigned shared-subscription
- * messages. Assignments at QoS 0 leave no trace in the state, and are lost.
+ * Returns the session events that this process missed by installing a snapshot instead of applying log
+ * entries. It compares the old and new state to find clients that lost their session, or were assigned
+ * shared-subscription messages. Assigned QoS 0 messages are not recorded in the state, so those are lost.
  */
 function skippedEffects(
   before: PreSnapshotState,
@@ -104,9 +104,9 @@ function skippedEffects(
 }
 
 /**
- * Guesses why a connected client no longer has its session after a snapshot was installed; the snapshot does
- * not record the reason. Either another connection took the session over, or, most likely, the cluster
- * declared this lagging node down.
+ * Guesses why a client that is connected here no longer owns its session in a newly installed snapshot.
+ * Snapshots do not record the reason. If the client id has connected again since, the session was taken over.
+ * Otherwise, the cluster most likely declared this node down while it lagged.
  */
 function reasonOf({ number, clientId, epoch }: Session, now: Machine): DisplacedReason {
   const present = now.sessions.byClientId(clientId);
@@ -116,13 +116,13 @@ function reasonOf({ number, clientId, epoch }: Session, now: Machine): Displaced
 
 export interface WatchedState {
   /**
-   * Identifies this process, in order to select the sessions of its clients. They are compared before and
-   * after a snapshot is installed.
+   * The id of this process, as recorded in the sessions of its connected clients. It selects the sessions to
+   * check for changes when a snapshot is installed.
    */
   readonly owner: SessionOwner;
   /**
-   * The names of the topics to compare before and after a snapshot is installed, for example to notice a
-   * deletion. A topic is listed if some client subscribes to it alone.
+   * The names of the topics to check for changes, such as a deletion, when a snapshot is installed. A topic
+   * is listed if it is the only topic to which some client subscribes.
    */
   readonly topics: Iterable<string>;
 }

@@ -55,8 +55,8 @@ export class ClusterVersionUpgrader {
         "the cluster is already above --max-cluster-version, so it cannot be rolled back to that version",
       );
     this.#cancel = this.#options.clock.every(this.#options.periodMs, () => void this.#check());
-    // Do not wait for the timer. A single-node cluster then upgrades to the newest cluster version before its
-    // first client connects.
+    // Run the first upgrade check now, instead of waiting for the timer. A single-node cluster thus reaches
+    // the newest cluster version before its first client connects.
     void this.#check();
   }
 

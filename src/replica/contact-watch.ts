@@ -49,8 +49,8 @@ const DOUBT_PERIODS = 3;
  */
 const CUT_OFF_PERIODS = 15;
 /**
- * A node that is cut off from the cluster disconnects its clients, but new SSE clients can still connect. So
- * it repeats the disconnect at this interval, counted in connectivity checks.
+ * A node that is cut off from the cluster disconnects its clients. It does so again after every this many
+ * failed connectivity checks, because new SSE clients can still connect in the meantime.
  */
 const REPEAT_PERIODS = 5;
 const IDLE_PERIOD_MS = 10_000;
@@ -78,9 +78,9 @@ export class ContactWatch {
   }
 
   /**
-   * When the last successful ReadIndex check began, on the cluster's replicated clock, or 0 before the first.
-   * This node has applied everything committed before then. If the cluster has no other member, it is the
-   * current time.
+   * A time up to which this node is known to have applied every committed entry, on the cluster's replicated
+   * clock. It is the start of the last successful ReadIndex check, or 0 before the first. A single-node
+   * cluster cannot be behind, so there it is the current time.
    */
   get currentAtMs(): number {
     return this.#options.isAlone() ? this.#options.logMs() : this.#currentAtMs;
@@ -102,8 +102,9 @@ export class ContactWatch {
 
   #check(): void {
     const { barrier, isAlone, lifecycle, logger } = this.#options;
-    // The check exists to disconnect clients so that they move to another node. Skip it if there is no other
-    // node, or if this one has already disconnected them because its disk is full.
+    // Skip checking whether this node can reach the cluster if the result would change nothing. A cut-off
+    // node disconnects its clients so that they move to another node. That is pointless if there is no other
+    // node, or if a full disk has already made this node disconnect them.
     if (isAlone() || lifecycle.isPaused) {
       this.#reset();
       return;

@@ -1,7 +1,9 @@
 /**
- * Handles startup from a copied data directory, which may lack the writes made after the copy. A single node
- * would reuse the sequence numbers of those messages, so it changes the random suffix of its event ids to
- * keep them unique. A member of a larger cluster cannot repair the loss, and warns the operator.
+ * Handles startup from a copy of a data directory, which lacks anything that the original stored later.
+ *
+ * - A single node would give new messages the same event ids as the missing ones. To prevent that, it changes
+ *   the random suffix in which all its new ids end.
+ * - A member of a larger cluster cannot repair the loss, and warns the operator.
  */
 import type { RaftNode } from "../../cluster/node.js";
 import type { Logger } from "../base/runtime/logger.js";
@@ -14,8 +16,8 @@ export interface CopiedDirectoryParts {
   readonly replica: Pick<Replica, "machine">;
   readonly logger: Logger;
   /**
-   * Proposes a new random suffix for event ids, to replace the current one, `streamTag`. Resolves when the
-   * change is applied or should be retried.
+   * Asks Raft to change the random suffix of the ids that new messages get. `streamTag` is the current
+   * suffix. The promise also resolves if the attempt failed, so the caller must check the suffix and retry.
    */
   readonly renew: (streamTag: string) => Promise<void>;
   readonly isStarting: () => boolean;

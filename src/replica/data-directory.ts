@@ -234,9 +234,9 @@ function newTag(): string {
 async function saveIdentity(path: string, identity: NodeIdentity): Promise<void> {
   try {
     const place = await writeDurably(path, (there) => encodeIdentity({ ...identity, place: there }));
-    // A copied data directory is recognized by a change in this file's inode number or birth time. Some file
-    // systems change them on a mere rename. Store none in that case, or the directory would always look
-    // copied.
+    // The file stores its own inode number and birth time (`place`), so that a mismatch at startup reveals a
+    // copied data directory. But on some file systems, the rename that completes the write already changes
+    // them. Store "" there to turn the check off, or the directory would always look copied.
     if (place !== (await fileIdOf(path)))
       await writeDurably(path, () => encodeIdentity({ ...identity, place: "" }));
   } catch (error) {

@@ -7,8 +7,8 @@ export interface DiskFreeSpace {
   /** The bytes that can still be written before the member's disk counts as full. */
   readonly spareBytes: number;
   /**
-   * The last bytes of free disk space, which are reserved for users that write little. A user that writes a
-   * lot is rejected once only this much is left.
+   * The amount of free disk space that is reserved for users that write little. Once only this much is left,
+   * writes from the heaviest users are rejected, so that they cannot fill the disk for everyone.
    */
   readonly sharedBytes: number;
   /**
@@ -50,7 +50,8 @@ export class DiskQuotas {
 
   /**
    * Returns how many more bytes the user may submit through this process without exceeding its disk quota.
-   * Each user must leave some disk space free, and `marginRatio` scales that amount.
+   * The quota requires the user to leave a certain amount of the disk free. `marginRatio` scales that amount:
+   * with 0.5, only half as much must stay free.
    */
   freeSpaceOf(user: string, marginRatio = 1): number {
     const { freeSpace } = this;

@@ -22,8 +22,9 @@ export interface DiskWatchOptions {
 
 const PERIOD_MS = 500;
 /**
- * The assumed maximum write rate of other programs, about 2 GiB per second. An idle node measures the disk
- * again before it could fill up at this rate.
+ * How fast other programs are assumed to be able to fill the disk: about 2 GiB per second. It determines how
+ * long an idle node may wait between checks of the free space. With 4 GiB to spare, that is about two
+ * seconds.
  */
 const FOREIGN_BYTES_PER_MS = 2 * 1024 ** 2;
 const REST_MS_MAX = 5_000;

@@ -2,8 +2,9 @@
  * Postpones messages that the cluster publishes on a timer, such as delayed messages, will messages and
  * alarms, while there is no disk space for them.
  *
- * The state machine cannot inspect a disk, so the leader sets a "no space" flag on each log entry that it
- * appends meanwhile. The flag applies to that entry only, so it cannot be stale or missing after a restart.
+ * The state machine publishes these while applying log entries. It must be deterministic, so it cannot check
+ * the disk itself. Instead, the leader sets a "no space" flag on every entry that it appends while space is
+ * short. Since each entry carries its own flag, there is no on/off state that a restart could leave wrong.
  */
 
 import type { Logger } from "../base/runtime/logger.js";
@@ -32,9 +33,9 @@ export interface DueMessageGateOptions {
 export class DueMessageGate {
   readonly #options: DueMessageGateOptions;
   /**
-   * How many log entries the leader has appended without the "no disk space" flag, but not yet applied.
-   * Applying any of them may publish delayed and will messages that have become due, so disk space is kept
-   * free for each.
+   * How many of the leader's unapplied log entries may still trigger delayed and will messages. Applying any
+   * entry publishes those that are due, unless the leader has flagged the entry as "no disk space". The count
+   * is used to estimate how much disk space they could need.
    */
   #unmarked = 0;
   #appliedIndex = 0;
@@ -69,9 +70,9 @@ export class DueMessageGate {
     const isDue = (dueMs !== 0 && dueMs <= nowMs()) || machine().schedules.holdsDelays();
     const isHeld = isDue && isLeader() && !this.#hasFreeSpaceFor(1);
     const otherMs = isHeld ? machine().nextDueMs(false) : dueMs;
-    // Log when delayed or will messages start or stop waiting for disk space. Only the earliest timer is
-    // visible here. If that one needs no space, as with a session expiry, it is unknown whether messages are
-    // waiting, so log nothing.
+    // Log when delayed or will messages start or stop waiting for disk space. Skip this if space is short but
+    // the earliest timer needs none, as with a session expiry. Only the earliest timer is known here, so
+    // there is no telling whether a message is waiting behind it.
     if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#logWaiting(isHeld);
     return otherMs;
   }
@@ -82,10 +83,13 @@ export class DueMessageGate {
     // Set aside disk space for all pending delayed and will messages. Unlike a client's publish, they cannot
     // be rejected when their time comes.
     const reservedBytes = delays.bytes + sessions.willBytes;
-    // Estimate how much `entries` log entries could publish. Each may publish up to the maximum twice: once
-    // in delayed messages and once in will messages. The total cannot exceed what is pending,
-    // `reservedBytes`. Both bounds are halved here, because `diskAcceptsGrowth` at least doubles its
-    // argument.
+    // Estimate how many bytes of delayed and will messages the next `entries` log entries could publish. That
+    // is the lower of:
+    //
+    // - Twice `DUE_BYTES_PER_ENVELOPE_MAX` per entry, since each of the two kinds has that limit.
+    // - The size of all such messages that are pending, `reservedBytes`.
+    //
+    // Pass on half of the estimate, because `diskAcceptsGrowth` requires room for at least two copies.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, reservedBytes / 2);
     return clusterVersion < ADMISSION_SINCE || diskAcceptsGrowth(disk(), pendingBytes);
   }

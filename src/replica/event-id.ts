@@ -1,7 +1,9 @@
 /**
- * Formats and parses event ids, by which clients refer to messages: `<position>-<group>-<stream tag>`. These
- * are the message's sequence number, its Raft group, and a random tag that exposes ids from another cluster.
- * The tag changes when data is restored from an older copy, because sequence numbers are then reused.
+ * Formats and parses event ids, by which clients refer to messages. In `17-0-k3x9`, 17 is the message's
+ * sequence number, 0 is its Raft group, and `k3x9` is the cluster's random tag.
+ *
+ * The tag lets a node recognize and reject an id from another cluster. It changes when data is restored from
+ * an older copy. Sequence numbers are then used again, and the new tag keeps the ids unique.
  */
 import { JangadaError } from "../base/errors.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -14,15 +16,16 @@ export class EventIds {
   readonly #stream: Pick<Machine, "streamTag" | "formerTags">;
   readonly #suffix: string;
   /**
-   * Event ids end in a random tag, which changes when data is restored from a copy. Messages up to this
-   * stream position predate the latest change, and keep their old tag. It is -1 if the tag has never changed.
+   * The stream position of the last message from before the latest restore, or -1 if the data was never
+   * restored from a copy. Event ids end in a random tag that changes at each restore, and messages up to here
+   * keep their old tag.
    */
   readonly #formerThrough: number;
 
   /**
-   * Creates the formatter and parser of event ids for the Raft group `group`. `stream` supplies the random
-   * tags in which ids end: the current one, and those used before restores. Each must be four characters of
-   * [a-z0-9].
+   * Creates the formatter and parser of event ids, such as `17-0-k3x9`, for the Raft group `group`. The last
+   * part of an id is a random tag of four characters from [a-z0-9], which changes when a backup is restored.
+   * `stream` supplies the current tag and the earlier ones.
    */
   constructor(group: number, stream: Pick<Machine, "streamTag" | "formerTags">) {
     this.#group = group;
@@ -63,9 +66,9 @@ export class EventIds {
   }
 
   /**
-   * Event ids end in a random tag, which changes when data is restored from a copy. Returns the stream
-   * position of the last existing message with `tag`, or `undefined` if the tag is unknown. For the current
-   * tag, that is the newest position, `head`.
+   * Returns the stream position of the last message whose event id ends in `tag`, or `undefined` for an
+   * unknown tag. The cluster picks a new tag whenever it is restored from a copy. So an old tag ends where
+   * that copy ended, and the current tag ends at the newest message, `head`.
    */
   #endOf(tag: string, head: number): number | undefined {
     const { streamTag, formerTags } = this.#stream;

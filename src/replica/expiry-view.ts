@@ -1,7 +1,8 @@
 /**
- * Wraps the message store so that reads return corrected expiry times. Expiry is measured on the cluster's
- * replicated clock, which may not count time when the whole cluster was down. That downtime is subtracted
- * from the expiry times of older messages, or they would live too long.
+ * Wraps the message store so that reads return expiry times that account for downtime. Expiry is measured on
+ * the cluster's replicated clock, which may stand still while the whole cluster is down. If that clock missed
+ * an hour, messages from before the outage would live an hour too long. Their expiry times are therefore
+ * moved an hour earlier.
  *
  * Edge servers are sent uncorrected messages, and apply the correction themselves.
  */
@@ -47,9 +48,9 @@ export function expiryView(store: ReadStore, replica: Holder): ReadStore {
 }
 
 /**
- * Returns a function to call after each log entry or snapshot. It calls `onChange` if the expiry times of
- * stored messages have moved. They move earlier when the cluster finds that its clock did not count a period
- * of downtime.
+ * Returns a function to call after each log entry or snapshot. That function calls `onChange` if the expiry
+ * times of stored messages have been corrected. For example, if the cluster finds that its clock stood still
+ * during an hour-long outage, older messages expire an hour earlier on that clock.
  */
 export function watchExpiries(replica: Holder, onChange: () => void): () => void {
   let seenMs = 0;

@@ -139,18 +139,21 @@ export class TlsService {
       sessionIdContext: "jangada",
       minVersion: "TLSv1.2",
       sessionTimeout: limits.tlsSessionMs / 1_000,
-      // Disable renegotiation, which would let a client run handshakes that bypass the queue.
+      // Disable TLS renegotiation. Handshakes are expensive, so new connections queue for theirs. By
+      // renegotiating, a connected client could run more handshakes without queueing.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
     };
   }
 
   /**
-   * Removes and returns the handshake listener of a TLS socket. It uses the private `_parent` field, because
-   * Node has no public link to the wrapped socket.
+   * Removes and returns the callbacks that wait for this TLS socket's handshake. They are stored under the
+   * underlying TCP socket, which Node.js exposes only through the private `_parent` field.
    *
-   * Matching by address would fail, because a client that rejects the certificate often resets the
-   * connection, which then has no address. Constructing the `TLSSocket` directly would skip client
-   * certificate verification.
+   * The alternatives do not work:
+   *
+   * - Storing them by client address: a client that rejects our certificate often resets the connection, and
+   *   a reset socket has no address.
+   * - Constructing the `TLSSocket` ourselves: Node.js would then not verify client certificates.
    */
   #takeListener(socket: TLSSocket): HandshakeListener | undefined {
     const { _parent: wrapped } = socket as TLSSocket & { _parent: Socket };
@@ -214,9 +217,11 @@ class SilentConnections {
   }
 
   /**
-   * Returns whether too many connections have sent nothing since their TLS handshake, in which case the
-   * caller closes them. Closing them lowers the count, so the result stays true for another
-   * `limits.tlsHandshakeMs`. Otherwise the last connections of a burst would stay open.
+   * Returns whether too many connections have sent nothing since their TLS handshake. If so, the caller
+   * closes the silent connection that it is checking.
+   *
+   * Once true, the result stays true for `limits.tlsHandshakeMs`. Otherwise, closing the first connections of
+   * a flood would bring the count back to the limit, and the rest would stay open.
    */
   #areTooMany(): boolean {
     const nowMs = this.#clock.monotonicMs();

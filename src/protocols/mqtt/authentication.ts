@@ -143,8 +143,8 @@ export function withQuotaUsage(
 }
 
 /**
- * Returns whether this connection replaces one with the same user and client id on this node, possibly in
- * another worker process. A device that reconnects takes over the quota of its dead connection.
+ * Returns whether the same user is already connected to this node with this client id, possibly in another
+ * worker process. The new connection then replaces the old one, so the user needs no additional quota for it.
  */
 function replacesOwn(
   { broker, gate, clients }: AuthenticationContext,
@@ -186,9 +186,9 @@ export function admit(
     const account = gate.usage.of(identity.user, permissions.limits);
     assertQuota(account, "connections", 1);
     if (expirySeconds > 0) assertSessionQuota(broker, account, clientId);
-    // Count the subscriptions that come back with a resumed session, to check them against the user's quota.
-    // Skip this if the user has no other subscriptions. Otherwise, lowering the quota could lock out the
-    // user's only session.
+    // A resumed session brings back its subscriptions, so check that they fit the user's quota. Make an
+    // exception if the user has no other subscriptions. A user whose only session has 20 subscriptions can
+    // thus still connect after the quota is lowered to 10.
     const resumedCount =
       cleanStart || account.used("subscriptions") === 0 ? 0 : persistentSubscriptionCount(broker, clientId);
     if (resumedCount > 0) assertQuota(account, "subscriptions", resumedCount);

@@ -152,9 +152,9 @@ export class Client
   }
 
   /**
-   * Starts delivering messages to a persistent session, if that was put off because the session was empty at
-   * CONNECT. Call this before submitting a SUBSCRIBE. At its start, delivery treats all stored subscriptions
-   * as left over from an earlier connection, so the new ones must not be stored yet.
+   * Sets up message delivery for a persistent session that had nothing to deliver at CONNECT. Call this
+   * before submitting a SUBSCRIBE to the cluster. If the setup ran after the commit, it would mistake the new
+   * subscriptions for those of an earlier connection.
    */
   beforeSubscribe(): void {
     const session = this.context.broker.state.sessions.byNumber(this.session.number);

@@ -13,8 +13,9 @@ import { PacketRefused } from "./packets/refusal.js";
 import { named, ownProperties } from "./user-properties.js";
 
 /**
- * Matches raw MQTT properties that may contain a condition such as `jangada-if-match`. Properties that do not
- * match need not be decoded. `jangada-event` and `jangada-end` are excluded because they are not conditions.
+ * A quick test of whether a message's undecoded properties may contain a compare-and-swap condition, such as
+ * `jangada-if-match`. If there is no match, decoding is skipped. The properties `jangada-event` and
+ * `jangada-end` are not conditions, so they do not match.
  */
 const SUSPECT = /jangada(?!-event|-end)/i;
 const NAMES = ["if-match", "if-none-match"];

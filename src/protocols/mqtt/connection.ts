@@ -77,8 +77,8 @@ export interface PacketHandler extends FrameHandler {
   /** Whether the connection has no commands waiting for commit. */
   readonly isIdle: boolean;
   /**
-   * Whether received packets are still queued for handling. If so, the end of the input does not close the
-   * connection yet.
+   * Whether packets from the client are still waiting to be handled. If the client closes its side of the
+   * socket meanwhile, the server handles them before it closes the connection.
    */
   readonly hasUnhandled?: boolean;
   /** Called once after all packets in a received chunk have been handled. */

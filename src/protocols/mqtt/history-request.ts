@@ -63,8 +63,10 @@ export class SubscribeHistoryRequest {
 
   /**
    * Finds the stream position at which the past messages that a SUBSCRIBE asked for begin, and stores it in
-   * `this.after`. `filters` must match only topics that the client may read. Delivery continues from that
-   * position, so it includes anything published during the search.
+   * `this.after`. The client later receives everything from there on, so it misses nothing that is published
+   * during the search.
+   *
+   * The search checks no permissions, so `filters` must match only topics that the client may read.
    */
   async search(
     { context, connection, access }: SubscribingClient,
@@ -113,8 +115,8 @@ export class SubscribeHistoryRequest {
 
 /**
  * For a SUBSCRIBE that asks for past messages, changes Retain Handling from "always send" to "send only if
- * the subscription is new". Client libraries repeat their SUBSCRIBE after each reconnect. Past messages are
- * not sent again then, and retained messages should behave the same way.
+ * the subscription is new". Past messages are sent only for a new subscription, because client libraries
+ * repeat their SUBSCRIBE after each reconnect. This makes retained messages follow the same rule.
  */
 export function withRetainedOnce(asked: SubscriptionOptions | null): SubscriptionOptions | null {
   return asked?.retainHandling === 0 && !isSysFilter(asked) ? { ...asked, retainHandling: 1 } : asked;

@@ -36,8 +36,9 @@ export class Pacer {
   readonly #waiting: Packet[] = [];
   #bytes = 0;
   /**
-   * Cancels the timer for the first queued packet, or is `null` if no packet is waiting. That packet has
-   * already been counted towards the user's rate limit.
+   * While the rate limit delays a client's publishes, a timer waits to handle the first one. This function
+   * cancels that timer, and is `null` if nothing is delayed. The first publish has already been charged to
+   * the rate limit, and must not be charged again.
    */
   #cancel: Cancel | null = null;
 

@@ -79,8 +79,9 @@ export class PublishWindow {
   #packets = 0;
   #payloadBytes = 0;
   /**
-   * The topics on which a message was left unacknowledged, so that the client has to resend it. Later
-   * messages on these topics are not acknowledged either, so that resending preserves their order.
+   * The topics on which one of the client's publishes failed and was left unacknowledged, to make the client
+   * resend it. Its later publishes to these topics are left unacknowledged too. The client then resends them
+   * all, in their original order.
    */
   #resentTopics: Set<string> | null = null;
 

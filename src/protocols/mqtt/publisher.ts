@@ -285,9 +285,11 @@ export class MqttPublisher {
   }
 
   /**
-   * Adds the current version of the topic's retained message to the acknowledgement of a compare-and-swap
-   * publish. The version is derived from that message's stream `position`, which is 0 if there is none. It is
-   * left out if the client declined such properties (MQTT-3.1.2-29) or accepts only small packets.
+   * Adds the version of the topic's retained message to the acknowledgement of a compare-and-swap publish.
+   * `position` is the retained message's sequence number, or 0 if the topic has none.
+   *
+   * The version is omitted if the client turned off Request Problem Information (MQTT-3.1.2-29), or if its
+   * Maximum Packet Size is too small.
    */
   #withVersion({ reason, reasonString }: PublishAck, position: number): PublishAck {
     const { context, connect } = this.#client;
@@ -403,10 +405,11 @@ export class MqttPublisher {
 
   /**
    * Returns whether to leave a failed publish unacknowledged, so that the client resends it after
-   * reconnecting. This is done for temporary errors, because a client never resends an acknowledged message.
+   * reconnecting. This is done for temporary errors, because even an acknowledgement with an error code stops
+   * the client from resending.
    *
-   * The exception is an MQTT 5 client with too many QoS 2 messages awaiting its PUBREL. Resending would fail
-   * again until it releases some.
+   * The exception is an MQTT 5 client that has reached the limit on QoS 2 messages for which it has not sent
+   * PUBREL. It gets an error code, because a resent message would hit the same limit.
    */
   #shouldResend(type: AckType, code: MqttRefusalCode): boolean {
     if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || isRecoverable(code);
@@ -415,9 +418,11 @@ export class MqttPublisher {
   }
 
   /**
-   * Returns whether a PUBLISH repeats a QoS 2 message that the cluster has already committed. Such a repeat
-   * must not be rejected. The client would reuse its packet identifier (MQTT-4.3.3-9), and the cluster would
-   * mistake that new message for a duplicate.
+   * Returns whether a PUBLISH repeats a QoS 2 message that the cluster has already committed.
+   *
+   * Such a repeat must not be rejected. A rejection tells the client that the packet identifier is free
+   * (MQTT-4.3.3-9), while the cluster still remembers it. The next message with that identifier would be
+   * dropped as a duplicate.
    */
   #isCommitted({ type, packetId }: ReceivedMessage): boolean {
     return type === PacketType.Pubrec && this.#committedReceipts?.has(packetId) === true;

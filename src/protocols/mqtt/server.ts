@@ -110,9 +110,9 @@ export class MqttServer implements ProtocolServer, SessionListener {
       ...this.#context,
       name: "MQTT",
       admissions: admissionsOf(this.#context),
-      // Make new connections wait while too many CONNECTs are awaiting their commit. Do not do so while the
-      // node is not ready, as without a leader. Each CONNECT then hangs for seconds and the queue would
-      // barely move, so a prompt rejection is better.
+      // Make new connections wait while too many CONNECTs are awaiting their Raft commit. The exception is a
+      // node that is not ready, for example because there is no leader. Pending CONNECTs then take seconds to
+      // fail, so it is better to let new clients in and reject them than to keep them waiting.
       isBusy: () => clients.opening >= limits.sessionsOpeningMax && options.broker.readiness().ready,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },

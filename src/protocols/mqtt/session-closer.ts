@@ -125,9 +125,11 @@ export class TimedOutOpens {
   }
 
   /**
-   * Closes the sessions that the cluster opened after their CONNECT had already timed out. It first submits a
-   * `tick` command, only to wait for it. A node's commands are applied in order, so after the tick, every
-   * earlier `open-session` has been applied or never will be.
+   * Closes the sessions that the cluster opened after their CONNECT had already timed out.
+   *
+   * To be sure that no `open-session` command is still on its way, it first submits a `tick` command and
+   * waits for the result. A node's commands are applied in order, so any earlier one has by then been applied
+   * or lost.
    */
   #ask(): void {
     this.#isAsking = true;

@@ -209,9 +209,9 @@ class SysPart {
 }
 
 /**
- * Tracks how many more subscriptions a client may add during one SUBSCRIBE. Repeating an existing filter is
- * free. Recognizing a repeat needs a set of all the session's filters, which is slow to build, so it is built
- * only if a limit could be reached.
+ * Enforces the limits on a client's subscriptions while one SUBSCRIBE is handled. A topic filter that the
+ * client already has does not count again. Collecting the session's existing filters for that comparison is
+ * slow, so it is skipped when no limit could be reached anyway.
  */
 class Quota {
   readonly #replicated: Set<string> | null = null;

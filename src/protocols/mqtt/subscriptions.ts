@@ -148,11 +148,11 @@ export class Subscriptions {
   }
 
   /**
-   * Makes changes to the client's non-replicated subscriptions take effect. `history` describes the past
-   * messages that a SUBSCRIBE asked for, if any.
+   * Passes the client's changed non-replicated subscriptions on to message delivery. `history` describes the
+   * past messages that a SUBSCRIBE asked for, if any.
    *
-   * The cost grows with the client's total number of filters. After a slow change, reading from its socket
-   * pauses, so that a client adding thousands of filters one by one cannot starve others.
+   * This is slow for a client with many topic filters. After a slow call, the server stops reading from that
+   * client for a while. A client that adds thousands of filters one by one thus cannot starve the others.
    */
   applyChanges(history?: RequestedHistory): void {
     if (!this.#isChanged) return;

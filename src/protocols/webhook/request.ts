@@ -26,8 +26,10 @@ const encoded = (text: string): string => encodeURIComponent(text.toWellFormed()
 
 /**
  * Returns the `webhook-id` header, by which receivers discard duplicates. It is the same for every retry of a
- * message. It includes the webhook's name, `consumer`, so that two webhooks can send one message to the same
- * service. The name is hashed because the id must not contain a dot.
+ * message.
+ *
+ * It includes the webhook's name, `consumer`. Otherwise, a service that gets one message through two webhooks
+ * would discard the second delivery. The name is hashed to keep out dots, which the header must not contain.
  */
 function webhookId({ id, consumer }: Push): string {
   return `msg_${id}_${createHash("sha256").update(consumer).digest("hex").slice(0, 12)}`;

@@ -1,6 +1,6 @@
 /**
- * Delivers a consumer's messages to its webhook, with one HTTP request per delivery. Each delivery ends
- * within its timeout, however the endpoint behaves.
+ * Sends messages to webhook endpoints, with one HTTP request per delivery attempt. Each attempt ends within
+ * its timeout, however the endpoint behaves.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { type Cancel, TIMER_MS_MAX } from "../../base/runtime/clock.js";
@@ -17,7 +17,8 @@ export interface SenderParts extends ConnectParts {
 
 /**
  * The longest wait for a connection to a webhook endpoint. The wait is also capped at half of the request's
- * total timeout. That leaves the endpoint time to respond, so it is not blamed for a slow network.
+ * total timeout. Otherwise, slow connecting could use up nearly all the time, and the failure would be
+ * reported as a slow response.
  */
 const CONNECT_MS_MAX = 10_000;
 /**
@@ -85,8 +86,8 @@ class Call {
       send: (asked) => this.#watch(asked.end(body).on("socket", () => push.onConnected?.())),
       retriesStale: ({ code }) => {
         if (this.#isOver || code?.startsWith("HPE_")) return false;
-        // A reused keep-alive connection has failed. Close the other idle connections to this endpoint, so
-        // that the request is retried only once, on a new connection.
+        // A reused keep-alive connection has failed, so the other idle connections to this endpoint may be
+        // dead too. Close them, so that the retry uses a new connection instead of failing on each in turn.
         pool.closeIdle(url);
         return true;
       },

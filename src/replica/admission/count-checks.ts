@@ -42,8 +42,8 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
   if (topics.size + topics.expectedCount + writes.length <= topicsMax) return null;
   const creating = writes.filter(({ topic, autoCreate }) => autoCreate && topics.byName(topic) === undefined);
   const added = new Set(creating.map(({ topic }) => topic)).size;
-  // A delayed message creates its topic when it is published, and by then it is too late to reject it. So
-  // count those future topics now.
+  // Count the topics that pending delayed messages will create. A delayed message cannot be rejected once it
+  // is due, so the topic limit has to be checked when the message is scheduled.
   const awaited = Math.min(delays.topics, topics.expectedCount);
   const isExceeded = creating.some(({ topic, delay }) => {
     const pool = topicPoolOf(topic);
@@ -55,8 +55,9 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
 }
 
 /**
- * Checks for conflicting writes and full retention budgets. The state machine does so too, but rejecting
- * early keeps a flood of failing commands out of the log.
+ * Rejects a command whose writes conflict with each other, or that writes to topics that have reached the
+ * byte limit of their retention rule. The state machine would reject it too, but checking first keeps a flood
+ * of failing commands out of the Raft log.
  */
 export function checkStateLimits({ needs }: Candidate, { machine }: Resources): Failed | null {
   return machine().predictFailure(needs);
@@ -88,8 +89,9 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
 }
 
 /**
- * Returns those of a command's `demands` that use up quota, such as a new topic or session. A topic is listed
- * only once, and not at all if an uncommitted command in `ledger` already creates it.
+ * Filters the resources that a command needs, `demands`, down to those that use up more quota, such as a new
+ * topic or session. Each new topic counts only once. It is left out if another uncommitted command, as
+ * recorded in `ledger`, already creates it.
  */
 function newDemands(demands: readonly Demand[], ledger: Ledger): readonly Demand[] {
   const adding = demands.filter(

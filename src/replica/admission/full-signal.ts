@@ -32,9 +32,9 @@ interface Refusal {
    */
   isQuota: boolean;
   /**
-   * The user whose write was rejected, and the creators of the topics that it wrote to. The rejection makes
-   * those topics look silent. So "no messages on this topic" alarms are held off for the topics that these
-   * users created.
+   * The users for whose topics "no messages on this topic" alarms are suspended because of this `disk_full`
+   * error. Such alarms would be false, since messages are being sent but rejected. The set holds the user who
+   * got the error, and the creators of the topics that this user tried to write to.
    */
   readonly owners: Set<string>;
 }
@@ -43,8 +43,8 @@ export class FullSignal {
   readonly #options: FullSignalOptions;
   readonly #refusals = new Map<string, Refusal>();
   /**
-   * The topics on which a write was recently rejected with `disk_full`. A periodic check looks up their
-   * creators and clears this map.
+   * The topics on which a write was recently rejected with `disk_full`. They look silent although devices are
+   * sending. A periodic check suspends their "no messages on this topic" alarms, and clears this map.
    */
   readonly #topics = new Map<string, Refusal>();
   #nextRestartMs = 0;
@@ -119,8 +119,9 @@ export class FullSignal {
   }
 
   /**
-   * Returns whether to stop reporting `user` as out of disk space. That is the case once its last rejected
-   * write, of `bytes` at `atMs`, would fit or is long past.
+   * Returns whether to stop reporting `user` as out of disk space. `atMs` and `bytes` are the time and size
+   * of the user's last rejected write. After at least `holdMsMin`, reporting stops once there is room for
+   * such a write. After `holdMsMax`, it stops regardless.
    */
   #hasEnded(user: string, { atMs, bytes }: Refusal, nowMs: number): boolean {
     const { disk, diskQuotas } = this.#options;

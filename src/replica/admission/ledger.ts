@@ -30,8 +30,9 @@ export class Reservation {
   /** An upper bound on the memory that the command adds to the replicated state. */
   memoryBytes = 0;
   /**
-   * How much memory all of this process's uncommitted commands could reserve when this command was accepted.
-   * Backpressure starts at a fraction of it. It is `null` if the command needs no memory.
+   * This process's memory budget for all its uncommitted commands, as computed when this command was
+   * accepted. The servers stop reading from publishers once a set fraction of the budget is in use. It is
+   * `null` if the command needs no memory.
    */
   memoryCapacityBytes: number | null = null;
   demands: readonly Demand[] = NO_DEMANDS;
@@ -51,9 +52,11 @@ interface QueueUse {
 }
 
 /**
- * Adds up the resources reserved by this process's uncommitted commands. Call `add` when a command is
- * submitted. Later, in either order, call `releaseGrowth` to free its memory and quotas, and `dequeue` to
- * free its place in the queue.
+ * Adds up the resources reserved by this process's commands that await their Raft commit. Call `add` when a
+ * command is submitted. Two later calls, in either order, undo that:
+ *
+ * - `releaseGrowth` frees the command's memory and quotas, once it succeeds, fails or times out.
+ * - `dequeue` subtracts it from the number and size of pending commands, once its proposal is applied.
  */
 export class Ledger {
   #commands = 0;
@@ -142,7 +145,8 @@ export class Ledger {
 
   /**
    * Subtracts a command from the count and total size of uncommitted commands. Call this when its Raft
-   * proposal is applied. A timeout is not enough, because the proposal is then still pending.
+   * proposal is applied. Do not call it when the command merely times out, because its proposal is then still
+   * queued.
    */
   dequeue(reservation: Reservation): void {
     this.#countQueue(reservation, -1);

@@ -29,9 +29,9 @@ export function checkStateMemory(
   const { kind, bytes, leavesNothing } = needs.memory;
   if (leavesNothing === true && memory.hasFewClients) return null;
 
-  // Some commands add only short-lived state ("passing"), such as shared-subscription messages and
-  // idempotency keys. For those, ignore part of the memory that client connections use. The fullest member
-  // decides, so one with many clients would otherwise block these commands everywhere.
+  // A command is rejected if any member's memory is full, so one member with many clients could block it for
+  // the whole cluster. To avoid that for commands that add only short-lived state ("passing"), such as
+  // idempotency keys, ignore part of the memory that client connections use.
   const uses = memory.uses(kind === "passing" ? allowances.session - allowances.passing : 0);
   const fullest = uses.reduce((one, other) => (usedRatioOf(other) > usedRatioOf(one) ? other : one));
   const isFull = usedRatioOf(fullest) >= allowances[kind];

@@ -70,8 +70,10 @@ export class MemoryWatch {
 
   /**
    * Returns the memory usage of this node, followed by that of the other members. Usage is the replicated
-   * state plus the memory for connected clients. `exemptRatio` leaves some of the latter out: with 0.1, up to
-   * 10% of the member's memory limit.
+   * state plus the memory for connected clients.
+   *
+   * `exemptRatio` is how much client memory to ignore, as a fraction of the member's memory limit. With 0.1
+   * and a limit of 1 GB, the first 100 MB that clients use are not counted.
    */
   uses(exemptRatio = 0): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
     const { nodeId, peers } = this.#options;
@@ -147,18 +149,18 @@ export class MemoryWatch {
   }
 
   /**
-   * Whether connected clients use less than the memory that is always set aside for them. If so, an operator
-   * can connect even when the replicated state alone exceeds the memory limit. That can happen with data from
-   * an earlier release or a larger machine.
+   * Whether connected clients use less than the small amount of memory that is always set aside for them.
+   * That reserve lets an operator connect even if the replicated state alone exceeds the memory limit. The
+   * state can be that large if it was written by an earlier release or on a larger machine.
    */
   get hasFewClients(): boolean {
     return this.clientBytes() + this.#listBytes < clientsRatioMin * this.#options.limitBytes;
   }
 
   /**
-   * Returns how many bytes are left of the user's memory quota. It is computed for each member in `uses`,
-   * which lists this node first, and the lowest result counts. The quota depends on `kind`, such as
-   * long-lived data or a connection.
+   * Returns how many bytes are left of the user's memory quota, on the member where the least is left. `uses`
+   * is the memory usage of each member, starting with this node. `kind` says what the memory is for, because
+   * long-lived data has a different quota than, say, connections.
    */
   quotaLeft(uses: readonly MemoryUse[], kind: keyof typeof ALLOWANCES, user: string): number {
     const { access, holdings, size } = this.#options.machine();

@@ -53,9 +53,9 @@ export function checkQueue({ needs, reservation }: Candidate, resources: Resourc
   const { submitBytesMax, submitCommandsMax } = resources.queueLimits;
   const { user } = reservation;
   reservation.causedBytes = Math.min(needs.causedBytes, THRESHOLDS.queue.causedRatioMax * submitBytesMax);
-  // `causedBytes` is data that commands will generate, such as the full document that results from a patch.
-  // When no per-user quotas apply, it counts only against other commands that generate data. A queue full of
-  // patches then does not block ordinary publishes.
+  // Compute how full the queue of uncommitted commands is. `causedBytes` is extra data that applying them
+  // will generate, such as the full document that results from a JSON patch. Leave it out if the new command
+  // generates none and has no user quota. Otherwise, queued patches could block ordinary publishes.
   const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
   const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
   if (user === null) return fullness < 1 ? null : QUEUE_FULL;

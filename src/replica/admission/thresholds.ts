@@ -24,20 +24,20 @@ export const THRESHOLDS = {
      */
     inFlightRatio: 0.05,
     /**
-     * How far uncommitted commands may push a user past its memory quota. It is a fraction of the memory
-     * limit, shared by all processes of the cluster.
+     * How far a user may exceed its memory quota through commands that were accepted but are not committed
+     * yet. The value is a fraction of a node's memory limit, and bounds the total across the cluster.
      */
     quotaInFlightRatio: 0.02,
     /**
      * A user can exceed its memory quota by sending a large command to every member at once, since each
-     * checks separately. This bounds the excess, as a fraction of the memory limit. It is less than the
-     * memory that quotas keep free.
+     * checks separately. This bounds the excess, as a fraction of the memory limit. Quotas leave more than
+     * this fraction unused, so the excess cannot fill the memory.
      */
     quotaBurstRatio: 0.08,
     /**
-     * A command that needs more memory than this is accepted only if every member's usage would then stay
-     * within `allowances.session`. One huge SUBSCRIBE could otherwise exhaust the heap. Smaller commands skip
-     * this check.
+     * A command that needs more memory than this gets an extra check, since one huge SUBSCRIBE could exhaust
+     * the heap. It is rejected if it would push any member's usage above 125% of its soft memory limit
+     * (`allowances.session`).
      */
     largeCommandBytes: 4 * MIB,
     /**
@@ -56,8 +56,8 @@ export const THRESHOLDS = {
      */
     shortListLength: 100,
     /**
-     * The fraction of the memory limit below which recovery is logged. The gap to the limit keeps a node that
-     * hovers there from flooding the log.
+     * After running out of memory, a node logs that it has recovered once usage falls below this fraction of
+     * its limit. With a value of 1, a node that hovers around the limit would flood the log.
      */
     recoveredRatio: 0.95,
   },
@@ -69,15 +69,17 @@ export const THRESHOLDS = {
      */
     smallCommandBytes: 4 * KIB,
     /**
-     * A user's writes must leave a certain amount of disk space free. A CONNECT, or another command that
-     * stores nothing yet, must leave only this fraction of that amount. A user at its quota can thus still
-     * connect to read and delete. It is not 0, because will messages could then fill the disk.
+     * Lets a user that has reached its disk quota still connect, in order to read and delete messages. If the
+     * user's publishes are rejected below 100 MB of free space, a value of 0.5 rejects its CONNECTs only
+     * below 50 MB. The same goes for other commands that store nothing yet. CONNECTs need some limit, because
+     * their will messages could fill the disk.
      */
     connectMarginRatio: 0.5,
     /**
-     * How many copies of each retained, delayed or will message to reserve disk space for. Two are for the
-     * old and the new snapshot, which exist side by side. A delayed or will message needs a third when it is
-     * published. None of these later writes can be rejected.
+     * How many copies of each retained, delayed or will message to reserve disk space for. Each is stored in
+     * both the old and the new snapshot, which exist side by side. A delayed or will message is stored a
+     * third time when it is published. The space is reserved in advance, because by then it is too late to
+     * reject the message.
      */
     reservedCopies: { retainedBytes: 2, delayedBytes: 3, willBytes: 3 },
   },
@@ -101,8 +103,9 @@ export const THRESHOLDS = {
      */
     restartPeriodMsMax: 60_000,
     /**
-     * How many users with `disk_full` errors the node remembers by name. If there are more, it holds off "no
-     * messages on this topic" alarms for every user's topics.
+     * The node remembers which users got `disk_full` errors, to prevent false "no messages on this topic"
+     * alarms for their topics. This limits how many it remembers. If more users are affected, it suspends
+     * those alarms for all topics.
      */
     usersMax: 1_000,
     /**
@@ -120,9 +123,9 @@ export const THRESHOLDS = {
      */
     sharedFactor: 2,
     /**
-     * A patch is counted against the limit on uncommitted bytes with the size of the whole document that it
-     * produces. Such generated data counts for at most this fraction of the limit per command, so that one
-     * command cannot fill the queue.
+     * A small command can generate much data: a JSON patch stores the whole patched document. That data
+     * counts towards the byte limit of the queue of uncommitted commands. One command is charged at most this
+     * fraction of the limit for it, so that a single patch cannot fill the queue.
      */
     causedRatioMax: 0.5,
     /** The fraction of the queued work above which one user is considered to be flooding the queue. */
@@ -146,8 +149,8 @@ export const THRESHOLDS = {
      */
     startRatio: 0.5,
     /**
-     * Reading from publishers pauses when uncommitted commands have reserved too much of the available
-     * memory. It resumes when they hold only this fraction of it.
+     * The servers stop reading from publishers when uncommitted commands use too much of their memory budget.
+     * Reading resumes when usage has fallen to this fraction of the budget.
      */
     memoryEndRatio: 0.25,
     /**

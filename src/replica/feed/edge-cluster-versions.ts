@@ -48,9 +48,11 @@ export class EdgeClusterVersions {
   }
 
   /**
-   * Resolves with the names of the edge servers that may not support `clusterVersion`, and so block the
-   * upgrade. This includes any that is between connections, since its release is unknown. Resolves with
-   * `null` if none was found, but some may not have reconnected yet.
+   * Resolves with the names of the edge servers that block an upgrade to `clusterVersion`. An edge server
+   * blocks it if its release is too old, or is unknown because it is not connected to any member right now.
+   *
+   * Resolves with `null` instead of an empty list if it is too early to tell, for example because edge
+   * servers may still be reconnecting to a restarted member.
    */
   async lacking(clusterVersion: number): Promise<readonly string[] | null> {
     const { peers, nodesUp } = this.#options;
@@ -62,9 +64,10 @@ export class EdgeClusterVersions {
     // refuse to start unless they run the same release as their parent node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
     const lacking = edges.filter((name) => (known.get(name) ?? 0) < clusterVersion).sort();
-    // While a member restarts, its peers may declare its edge servers down, so an outdated one could be
-    // missing from this list. Trust an empty list only once every member has run long enough for them to
-    // reconnect. A single node has no peers, and need not wait.
+    // An edge server that is too old for the upgrade may be missing from `lacking`: while its Raft member
+    // restarts, the other members may declare it down. So trust an empty list only once every member has run
+    // long enough for edge servers to reconnect. A single-node cluster has no other members, and need not
+    // wait.
     const isComplete = ofPeers.length === 0 || responses.every((response) => response.isComplete);
     return lacking.length > 0 || isComplete ? lacking : null;
   }

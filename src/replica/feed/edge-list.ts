@@ -57,9 +57,11 @@ export class EdgeList {
   }
 
   /**
-   * Returns whether the edge server `name` was recently connected to any Raft member. The result is always
-   * true while this node is starting. It uses cached responses from the other members, and refreshes them in
-   * the background. Nothing is polled unless this is called.
+   * Returns whether the edge server `name` was recently connected to any Raft member, and so counts as alive.
+   * While this node is starting, all count as alive, since they cannot connect to it yet.
+   *
+   * The other members' lists of edge servers are cached. Calling this method refreshes them in the
+   * background; no timer does.
    */
   isVouchedFor(name: string): boolean {
     const { feeds, peers, clock, beatMs } = this.#options;

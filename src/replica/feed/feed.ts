@@ -77,8 +77,8 @@ export interface FeedEvents {
 const NO_DATA = new Uint8Array(0);
 const LOG_READ_BYTES = 1024 * 1024;
 /**
- * The bytes of a state snapshot that even a slow edge server can load in one heartbeat interval. It sends no
- * heartbeats while loading, so its heartbeat timeout is extended by one interval per this many bytes.
+ * How many bytes of a snapshot even a slow edge server can load in one heartbeat interval. An edge server
+ * sends no heartbeats while it loads, so its timeout must be extended: by 50 intervals for a 50 MiB snapshot.
  */
 const LOADED_BYTES_PER_BEAT = 1024 * 1024;
 
@@ -109,8 +109,9 @@ export class Feed {
    */
   #stateIndex: number | null = null;
   /**
-   * The edge server's monotonic clock minus this node's, estimated from the timestamps that it sends. Network
-   * delay makes this a lower bound. It is `null` if the edge server sends no timestamps.
+   * How far the edge server's monotonic clock is ahead of this node's, estimated from the timestamps in its
+   * messages. The true value may be higher, because a timestamp is already old when it arrives. It is `null`
+   * if the edge server sends no timestamps.
    */
   #edgeClockOffsetMs: number | null = null;
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
@@ -166,8 +167,9 @@ export class Feed {
   }
 
   /**
-   * Starts sending the edge server the log entries or snapshot that it lacks. Only applied entries are sent,
-   * and this may be called just before some are applied. The work therefore starts in a later microtask.
+   * Starts sending the edge server the log entries or snapshot that it lacks. The work is deferred to a
+   * microtask, because the caller may be about to apply new entries. Catching up covers only applied entries,
+   * so starting at once would miss those.
    */
   catchUp(): void {
     if (this.#isCatchingUp) return;
@@ -211,8 +213,9 @@ export class Feed {
     const { replica, barrier, clock } = this.#source;
     if (!isEdge(hello.name)) return this.link.close("it gave no valid name");
     this.name = hello.name;
-    // An edge server that is ahead of this node has either used a more current member or comes from another
-    // cluster. To tell which, first catch up with the leader through ReadIndex.
+    // If the edge server has applied more of the log than this node, either this node is lagging, or the edge
+    // server's state comes from another cluster. Rule out lag by first catching up with the leader through
+    // ReadIndex.
     const isCurrent =
       replica.appliedIndex >= hello.index ||
       (await barrier().then(
@@ -358,8 +361,8 @@ export class Feed {
 
   /**
    * Registers the handlers for an edge server's RPCs, such as reads of stored messages. Each response carries
-   * this node's applied log index, and the edge server waits until it has applied that index too. Otherwise
-   * the response could reflect a deletion that it does not know about yet.
+   * this node's applied log index, and the edge server uses the response only after applying that index too.
+   * Otherwise, it could find messages missing before it has applied the entry that deleted them.
    */
   #handleCalls(): void {
     const { replica, store, barrier } = this.#source;
@@ -389,9 +392,9 @@ export class Feed {
     });
     handle("past", async (params) => {
       const query = this.#queryOf<HistoryStartQuery>(params);
-      // `last` is the number of recent messages wanted. JSON has no `Infinity`, so "no limit" arrives as
-      // `MAX_SAFE_INTEGER`. Convert it back: with any finite number, the search reads messages in order to
-      // count them.
+      // `last` is how many recent messages the client wants. JSON has no `Infinity`, so "no limit" arrives as
+      // `MAX_SAFE_INTEGER`. Convert it back, or the search would needlessly read the messages to count them
+      // against that limit.
       const last = query.last < Number.MAX_SAFE_INTEGER ? query.last : Number.POSITIVE_INFINITY;
       return {
         params: { start: await store.startOfHistory({ ...query, last, isWanted: () => this.link.isOpen }) },
@@ -418,8 +421,9 @@ export class Feed {
   }
 
   /**
-   * Throws `not_ready` unless this member has the messages up to `position`. It would otherwise return an
-   * empty page, and the edge's subscriber would skip those messages.
+   * Throws `not_ready` unless this Raft member has stored the messages up to `position`, which an edge server
+   * wants to read. Without this check, the read would come back empty. The edge server would conclude that
+   * there are no such messages, and its subscriber would miss them.
    */
   #assertHas(position: number): void {
     const { replica, store } = this.#source;

@@ -47,8 +47,9 @@ export class Feeds {
   #floors: Map<number, number> | null = null;
   #refuses: MemberStatus["refuses"] = "nothing";
   /**
-   * The peak of free disk space since the edge servers were last sent an urgent disk update. They get another
-   * when free space falls below `STALE_FREE_SPACE_RATIO` of this.
+   * The baseline for noticing a sudden drop in free disk space. When free space falls below
+   * `STALE_FREE_SPACE_RATIO` of this value, the edge servers are told at once, instead of at the next
+   * heartbeat. It is the most free space seen since the last such notice.
    */
   #spareBytes = 0;
   #isStopped = false;
@@ -195,8 +196,9 @@ export class Feeds {
   };
 
   /**
-   * Updates `floors`, the position up to which retention has trimmed each topic. Returns the changes as
-   * alternating topic ids and positions. It scans all topics, so it avoids allocating for unchanged ones.
+   * Updates `floors`, which maps each topic id to the stream position of the newest message that retention
+   * has deleted. Returns the changed entries as a flat list: `[id, position, id, position, ...]`. The loop
+   * visits every topic, so it reuses one query object to save allocations.
    */
   #updateFloors(floors: Map<number, number>): readonly number[] {
     const { replica, store } = this.#options;
@@ -206,8 +208,8 @@ export class Feeds {
     for (const { id } of replica.machine.topics.all()) {
       one.ids[0] = id;
       // Get the stream position of the newest message that retention has deleted from this topic. Edge
-      // servers hide all messages up to it. The last argument leaves out messages lost to disk damage, since
-      // intact older ones would be hidden too.
+      // servers treat everything up to it as deleted. So messages lost to disk damage must not count (the
+      // last argument): losing message 50 would otherwise hide the intact messages 1 to 49.
       const floor = store.trimmedThrough(one, 0, 0);
       if (floor === 0) continue;
       trimmed += 1;

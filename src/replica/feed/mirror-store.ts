@@ -106,15 +106,16 @@ export class MirrorStore {
     if (after + 1 >= recent.firstPosition) {
       const page = reader.read(query);
       if (page?.messages.some(({ topic }) => !isCacheable(topic))) return null;
-      // Retention deletes old messages as new ones arrive, and this edge server may hear of the deletion
-      // before it has the new ones. The topic then wrongly looks empty. Return `null` in that case, so that
-      // the caller reads from the Raft member, which also waits for the new messages.
+      // The cache can wrongly show a topic as empty. Suppose that a topic keeps one message, and a new one
+      // replaces it. This edge server may hear that the old one was deleted before it receives the new one.
+      // Return `null` in that case, so that the caller asks the Raft member instead, and catches up with its
+      // log.
       const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
       return isAllTrimmed && page.next === recent.lastPosition ? null : page;
     }
-    // The read starts before the oldest cached message, which normally means asking the Raft member. That is
-    // unnecessary if nothing was published to these topics after the position `after`. This is common when
-    // many devices reconnect after a long time.
+    // The read starts before the oldest cached message, so this edge server would normally ask its Raft
+    // member. But if nothing was published to these topics after the start position, `after`, the result is
+    // known to be empty. That saves many RPCs when devices reconnect after a long time.
     const machine = this.#options.machine();
     if (!("ids" in topics) || topics.ids.some((id) => (machine.topics.byId(id)?.newestPosition ?? 0) > after))
       return null;

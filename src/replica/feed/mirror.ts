@@ -38,8 +38,9 @@ export class Mirror {
   #machine = new Machine();
   #term = 0;
   /**
-   * Counts the message bytes that applying log entries has generated, beyond the size of the entries
-   * themselves. When it gets too high, `apply` resets it and yields to the event loop.
+   * Measures the work done since applying log entries last paused for the event loop. It counts the message
+   * bytes generated beyond the entries' own size, as when a small JSON patch produces a large document.
+   * `apply` pauses when the count gets too high.
    */
   #stepBytes = 0;
 
@@ -81,9 +82,11 @@ export class Mirror {
   }
 
   /**
-   * Applies committed log entries, and normally returns `null`. A small entry can be slow to apply, such as a
-   * patch that produces a large document. So it stops after `stepBytesMax` of such generated data, and
-   * returns the remaining entries, possibly none. The caller should then yield to the event loop.
+   * Applies committed log entries, and normally returns `null`.
+   *
+   * A small entry can generate much data, as when a JSON patch produces a large document. To avoid blocking
+   * the event loop, this method stops after `stepBytesMax` of such data, and returns the remaining entries,
+   * possibly none. The caller should yield before applying those.
    */
   apply(entries: readonly CommittedEntry[], stepBytesMax: number): readonly CommittedEntry[] | null {
     const { store, memory, onEffect, onApplied } = this.#options;

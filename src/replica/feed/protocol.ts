@@ -1,13 +1,18 @@
 /**
- * The protocol between an edge and its member. The edge sends `hello` first. The member responds with
- * `refusal`, or with `status` followed by the log entries after the edge's last one. If its log no longer has
- * those entries, it first sends the whole state.
+ * The protocol by which an edge server, which serves clients but stores no log, replicates from a Raft
+ * member. The edge server sends `hello` with its last applied log index. The member responds with `refusal`,
+ * or with `status` followed by the later log entries. If those have been compacted, it first sends a
+ * snapshot.
  *
- *     notice   JSON: the types below
- *     entries  firstIndex lastTerm count data...
- *     records  the format of state.bin, between the notices `state-begins` and `state-ends`
- *     floors   topic id f64, floor f64 ...: the position up to which retention has trimmed each topic
- *     page     the response to `read`: (position offset topicId timestampMs publisher message)...
+ * The kinds of data that are sent, and their contents:
+ *
+ *     notice   A JSON control message, such as `hello`. The types are declared below.
+ *     entries  Log entries: the first one's index, the last one's term, their count, then each one's data.
+ *     records  Part of a snapshot, in the format of the snapshot file state.bin. The parts are sent
+ *              between the notices `state-begins` and `state-ends`.
+ *     floors   Pairs of 64-bit floats: a topic id, and the newest position that retention deleted from it.
+ *     page     Stored messages, in response to a `read` RPC. Each has the fields position, offset,
+ *              topicId, timestampMs and publisher, followed by the message itself.
  */
 
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
@@ -157,8 +162,9 @@ export function entriesFrame(entries: readonly CommittedEntry[]): Buffer {
 }
 
 /**
- * Decodes a frame of log entries. The frame holds only the last entry's term, so every entry is given that
- * term.
+ * Decodes a frame of log entries that a Raft member sent to an edge server. Every entry is given the last
+ * entry's term, the only one in the frame. An edge server needs only the term of the last entry that it has
+ * applied.
  */
 export function decodeEntries(content: Uint8Array): readonly CommittedEntry[] {
   const reader = new ByteReader(content, MALFORMED);

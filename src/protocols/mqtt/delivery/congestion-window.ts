@@ -17,9 +17,9 @@ interface Probe {
   /** The total bytes that the client had yet to acknowledge when this timed message was sent. */
   readonly bytes: number;
   /**
-   * The time from which the wait for this message's acknowledgement is measured. It starts as the send time.
-   * When the first acknowledgement of another message arrives, it is reset, so that the result reflects
-   * bandwidth rather than latency.
+   * When the timing of this message began. At first, that is when it was sent. If another message is
+   * acknowledged before this one, the timing restarts, but only once. That leaves out the initial wait for
+   * any response, which reflects the network's latency rather than its bandwidth.
    */
   sinceMs: number;
   hasMoved: boolean;
@@ -44,9 +44,9 @@ export class CongestionWindow {
   #bytesMax = limits.lineBytesStart;
   #probe: Probe | null = null;
   /**
-   * The first of the current run of measurements in which the client acknowledged too slowly, or `null` if it
-   * is fast enough. If later measurements take as long with far fewer bytes, the client is slow rather than
-   * the network.
+   * The speed measurement taken when the client's acknowledgements first became slow, or `null` while they
+   * are fast. Later measurements are compared with it to find the cause. If far fewer bytes take just as
+   * long, the bottleneck is the client's processing rather than the network.
    */
   #slow: RateSample | null = null;
   /**
@@ -56,12 +56,13 @@ export class CongestionWindow {
   #ownMs = 0;
   /**
    * Whether the client has reached its limit on unacknowledged bytes since its speed was last measured. A
-   * limit that was not reached is holding nothing back, so it is not raised.
+   * fast client gets a higher limit only if so, because otherwise the current limit is enough.
    */
   #wasFull = false;
   /**
-   * Whether the client has acknowledged anything since the timer in `#awaitSilence` last fired. If not, it
-   * may be waiting for more messages to acknowledge as a batch, so the timer lets more be sent.
+   * Whether the client has acknowledged any message since the last periodic check for a stall. Some clients
+   * acknowledge only after receiving a whole batch. So if nothing was acknowledged, the check raises the
+   * limit on unacknowledged bytes, to let the rest of a batch through.
    */
   #hasMoved = false;
   #cancelSilence: Cancel | null = null;
@@ -133,9 +134,9 @@ export class CongestionWindow {
     }
     this.#slow ??= sample;
     if (isClientDelay(sample, this.#slow)) {
-      // The delay comes from the client's processing, not the network, so lift the limit on unacknowledged
-      // bytes. From now on, allow twice the measured time for processing, since some messages take longer
-      // than others.
+      // Acknowledgements are slow because the client takes time to process each message. Sending less would
+      // not help, so remove the limit on unacknowledged bytes. In future measurements, allow twice this delay
+      // for processing, since some messages take longer than others.
       this.#ownMs = 2 * ms;
       this.#bytesMax = Number.POSITIVE_INFINITY;
     } else this.#bytesMax = Math.min(this.#bytesMax, Math.max(limits.lineBytesMin, inTime));
@@ -157,9 +158,9 @@ export class CongestionWindow {
 }
 
 /**
- * Returns whether acknowledgements are slow because of the client's processing rather than the network. On a
- * slow network, fewer bytes would take less time. So the client is the cause if `sample` took nearly as long
- * as `before` with at most a quarter of the bytes. Sending less to such a client would not help.
+ * Returns whether acknowledgements are slow because of the client's processing rather than the network. It
+ * compares the latest measurement, `sample`, with an earlier one, `before`. For example, if 100 KB and 25 KB
+ * both took a second to acknowledge, bandwidth is not the bottleneck, and sending less would not help.
  */
 function isClientDelay(sample: RateSample, before: RateSample): boolean {
   return 4 * sample.bytes <= before.bytes && 4 * sample.ms >= 3 * before.ms;

@@ -16,8 +16,8 @@ import { VersionedEncoder } from "./stamp.js";
 export interface DeliveryContextOptions {
   readonly broker: NodeBroker;
   /**
-   * Counts the memory used to remember the SUBSCRIBE requests whose retained messages are still unsent. It
-   * counts towards the node's memory limit.
+   * A counter of the bytes that the server uses to remember SUBSCRIBE requests until their retained messages
+   * are sent. These bytes count towards the node's memory limit.
    */
   readonly usage?: { passBytes: number };
   readonly metrics: Pick<ProtocolMetrics, "messagesOut" | "bytesOut" | "dropped">;

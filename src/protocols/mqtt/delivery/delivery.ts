@@ -1,27 +1,29 @@
 /**
  * Sends messages to one MQTT client. Read this folder in the following order:
  *
- * - delivery.ts chooses which source sends next.
- * - live-source.ts, retained-source.ts and shared-source.ts are the three sources. Each finds its next
- *   message and offers it to the sender.
- * - replay-reader.ts and stamp.ts replay the history that a SUBSCRIBE requests, as part of its retained pass
- *   (the iteration over the matching retained messages).
- * - sender.ts decides whether, when and how an offered message is sent.
+ * - delivery.ts chooses which kind of message to send next.
+ * - live-source.ts finds the next message for the client's non-shared subscriptions.
+ * - retained-source.ts finds the next retained message for a new subscription.
+ * - shared-source.ts finds the next message for the client's shared subscriptions.
+ * - replay-reader.ts and stamp.ts supply past messages, if a SUBSCRIBE asks for them.
+ * - sender.ts decides whether, when and how each message is sent.
  * - outbox.ts writes packets to the socket, as far as flow control allows.
  * - exchanges.ts and progress.ts handle acknowledgements and record them in the replicated state.
  * - shared-subscription-windows.ts limits how many messages each shared subscription may assign to the
  *   client.
  *
- * Each shared subscription takes turns with the others and with the client's non-shared subscriptions. For
- * non-shared subscriptions, retained messages are sent before later live messages, because clients treat the
- * first live message as the end of the retained ones.
+ * Each shared subscription takes turns with the others and with the client's non-shared subscriptions.
+ * Retained messages go before messages published after the SUBSCRIBE, because clients take the first
+ * non-retained message to mean that they have all retained ones.
  *
- * Any node must be able to resume a persistent session with the same packet identifiers. A delivery is
- * "canonical" if its identifier is derived from the message's position and it is sent in canonical order,
- * that is, ordered by the stream head (the newest position) at which the session acquired the message. A node
- * that resumes the session reproduces that order and those identifiers, so a canonical delivery needs no
- * commit. Any other delivery is recorded in the session's replicated in-flight table before it, or any later
- * message, is sent.
+ * A client with a persistent session may reconnect to any node, which must retransmit with the original
+ * packet identifiers. To avoid a Raft commit before each message, all nodes follow two rules:
+ *
+ * - The packet identifier is computed from the message's position, its broker-wide sequence number.
+ * - Messages are sent in the order in which they became due to the session.
+ *
+ * A delivery that follows both rules is called "canonical", and any node can reproduce it. Any other delivery
+ * is saved in the replicated state before it, or any later message, is sent.
  */
 
 import type { ConnectionBacklog } from "../../../services/overview/lags.js";
@@ -45,8 +47,8 @@ const NONE = -1;
  * Decides which message to send to one client next: an ordinary one, a retained one, or one from a shared
  * subscription.
  *
- * For an empty session, creating this object can wait until the first SUBSCRIBE. A persistent session must
- * then still call `resume`.
+ * If the client has no subscriptions and no pending messages, this object need not exist until its first
+ * SUBSCRIBE. For a persistent session, `resume` must be called even when the object is created that late.
  */
 export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   /**
@@ -72,14 +74,15 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   #isRunning = true;
   #isPumpAsked = false;
   /**
-   * When the client's ordinary messages have been sent up to this stream position, try again to send the
-   * retained and shared-subscription messages that wait behind them. `null` if none are waiting.
+   * Retained and shared-subscription messages sometimes have to wait until the client has been sent its older
+   * backlog. This is the stream position that the backlog must reach before they are tried again. It is
+   * `null` or Infinity if there is nothing to wait for.
    */
   #awaitedCursor: number | null = null;
   /**
-   * Whether shared-subscription messages are held back while the client's non-shared messages are being
-   * loaded. The non-shared messages are next in turn, so the client's capacity for in-flight messages is kept
-   * free for them.
+   * Whether the client's shared subscriptions are paused while messages for its other subscriptions load from
+   * the store. The two kinds take turns. Without the pause, shared messages could use up the client's Receive
+   * Maximum before the others have loaded.
    */
   #awaitsLive = false;
 
@@ -153,8 +156,8 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.#relaxOrder();
     if (this.#keepsOrder) return Math.min(this.#nextPass, this.#nextItem);
     if (this.#retained?.isHistoryNext === true) return this.#nextPass;
-    // If a lagging client is also due to receive retained messages, send those first and pause its ordinary
-    // messages. Otherwise the retained messages would wait until it has caught up.
+    // If a client with a backlog has just subscribed to something new, pause the backlog until the new
+    // subscription's retained messages are sent. Otherwise those would have to wait for the whole backlog.
     return this.#live.isBehind && this.#nextPass !== NEVER ? NONE : this.#nextPass;
   }
 
@@ -168,9 +171,9 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Returns whether this object's copy of the session's subscriptions is current. For a persistent session,
-   * the copy is stale from the commit of a SUBSCRIBE or UNSUBSCRIBE until `subscriptionsChanged` is called. A
-   * stale copy may select the wrong messages.
+   * Returns whether the subscriptions cached here still match the replicated session. They differ briefly
+   * after a persistent session's SUBSCRIBE or UNSUBSCRIBE commits, until `subscriptionsChanged` reloads them.
+   * Sending in that interval would use outdated topic filters.
    */
   knowsSubscriptions(): boolean {
     const options = this.#options;
@@ -206,17 +209,18 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
       if (session.memberships.length > 0 || this.#shared !== null) this.#ensureShared().changed(session);
       this.#addPasses(session, false);
       if (session.isPersistent) this.#live.changed(session);
-      // After UNSUBSCRIBE, the cluster keeps a subscription until the client is known to be past its last
-      // message. It can keep only a limited number, so tell it how far the client has got.
+      // A removed subscription stays in the replicated session until the cluster knows that none of its
+      // messages remain to be delivered. A session can hold only a limited number of those. Report the
+      // client's delivery progress, so that the cluster can delete them.
       if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reporter.later();
     }
     this.pump();
   }
 
   /**
-   * Queues the shared-subscription messages that the cluster assigned to this client. They may have been
-   * committed together with its SUBSCRIBE. Sending waits until the end of the event loop turn, so that the
-   * SUBACK goes first.
+   * Queues the shared-subscription messages that the cluster assigned to this client, and sends them at the
+   * end of the event loop turn. The delay lets SUBACK go out first if the messages were committed together
+   * with the client's SUBSCRIBE.
    */
   assigned(items: readonly SharedItem[]): void {
     this.#ensureShared().add(items, this.#ownTurns);
@@ -260,28 +264,29 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * How many times messages were sent for the client's non-shared subscriptions. Shared and non-shared
-   * subscriptions alternate, so an increase means that the shared ones may send next.
+   * A counter that rises whenever messages are sent for the client's non-shared subscriptions. For fairness,
+   * shared and non-shared subscriptions take turns to send. A waiting shared subscription knows that it is
+   * next when this counter has risen.
    */
   get #ownTurns(): number {
     return this.#live.turns + (this.#retained?.turns ?? 0);
   }
 
   /**
-   * The stream position at which the client made its oldest SUBSCRIBE that still has retained messages to
-   * send, or `NEVER` if there is none. Messages published after that position must wait for those retained
-   * messages.
+   * The stream position beyond which newly published messages must wait for retained ones. For example, if
+   * the client subscribed when message 100 was the newest, this is 100 until that subscription's retained
+   * messages are sent. It is `NEVER` if no retained messages are pending.
    */
   get #nextPass(): number {
     return this.#retained?.nextAsOf ?? NEVER;
   }
 
   /**
-   * The stream position at which the client was assigned its oldest unsent shared-subscription message.
-   * Messages published later must wait for it, so that every node would send in the same order.
+   * The stream position beyond which the client's other messages must wait for an unsent shared-subscription
+   * message. If that message was assigned when message 100 was the newest, this is 100. A fixed order lets
+   * another node work out what to retransmit after a reconnect.
    *
-   * It is `NEVER` if there is no such message. It is also `NEVER` if the cluster stores the session's
-   * in-flight messages, which makes this ordering unnecessary.
+   * It is `NEVER` if no such message is waiting, or if the cluster stores the list of messages to retransmit.
    */
   get #nextItem(): number {
     return this.exchanges.hasInflightTable ? NEVER : (this.#shared?.nextAsOf ?? NEVER);
@@ -301,25 +306,26 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Lifts the fixed order between a persistent session's ordinary, retained and shared-subscription messages,
-   * once its retransmissions are finished. Until then, that order lets any node recompute the packet
-   * identifiers. Afterwards, the cluster stores the identifiers that cannot be recomputed. The order stays
-   * fixed if the cluster version is too old for that.
+   * Stops enforcing a fixed send order once a reconnected client has been sent all its retransmissions. The
+   * order was needed to give each message the same packet identifier as on the previous connection.
+   *
+   * To send in any order, the node must be able to save packet identifiers in the replicated state. On a
+   * cluster version without that feature, the order stays fixed.
    */
   #relaxOrder(): void {
     if (!this.#keepsOrder) return;
     const { exchanges } = this;
-    // If the previous connection ended during a replay of past messages, it sent nothing that comes after the
-    // replay. So retransmission is over. Record that now, or shared subscriptions would wait for the whole
-    // replay.
+    // The client may have reconnected in the middle of receiving the past messages that it asked for. Newer
+    // messages are sent only after those, so none of the newer ones needs retransmitting. End the
+    // retransmission phase now, because shared subscriptions cannot send new messages until it ends.
     if (this.#retained?.isInUncommittedReplay === true) exchanges.isResuming = false;
     exchanges.isResuming &&=
       this.#live.resendsThrough > this.#live.cursor ||
       this.#retained?.isResuming === true ||
       (!exchanges.hasInflightTable && this.#shared?.isResuming === true);
     if (!exchanges.isResuming) exchanges.startInflightTable();
-    // If the fixed order was just lifted, retry the retained and shared-subscription messages that were held
-    // back behind older ones.
+    // If messages no longer have to be sent in a fixed order, try again to send the retained and
+    // shared-subscription messages that were waiting for older ones.
     if (!this.#keepsOrder && (this.#retained ?? this.#shared) !== null) this.#pumpSoon();
   }
 
@@ -331,10 +337,13 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Sends retained and shared-subscription messages in the order in which they became due to the client, so
-   * that any node would pick the same order after a reconnect. A retained message becomes due at SUBSCRIBE,
-   * and a shared one when it is assigned. Both wait for ordinary messages published before then. On a tie,
-   * shared ones go first.
+   * Sends retained and shared-subscription messages in a fixed order, which another node can repeat if the
+   * client reconnects there:
+   *
+   * - Retained messages follow everything that was published before their SUBSCRIBE.
+   * - A shared-subscription message follows everything that was published before it was assigned to the
+   *   client.
+   * - If both kinds fall at the same point, the shared-subscription message goes first.
    */
   #pumpInOrder(): void {
     const { cursor, resendsThrough } = this.#live;

@@ -7,8 +7,9 @@
 import type { OpenExchange } from "../../../state-machine/command.js";
 
 /**
- * The id of a session's ordinary (non-shared) subscriptions, in the `source` field that says why a message is
- * sent. Other ids stand for one shared subscription, or for the retained messages of one SUBSCRIBE.
+ * Each outgoing message has a `source` id that says why the client receives it. This value means that it
+ * matched an ordinary, non-shared subscription. Any other value identifies a shared subscription, or a
+ * SUBSCRIBE that asked for retained messages.
  */
 export const LIVE = 0;
 
@@ -48,8 +49,9 @@ const BYTES = 3;
 const FIELDS = 4;
 
 /**
- * Slot numbers from this value up refer to the map of colliding entries, not to the table's array. Such an
- * entry's slot number is `OVERFLOW` plus its packet identifier.
+ * In-flight messages are stored in an array, and referred to by slot number. If a message's slot is taken, it
+ * goes into a separate map instead. Its slot number is then `OVERFLOW` plus its packet identifier, which
+ * cannot be mistaken for an array slot.
  */
 const OVERFLOW = 0x1_0000;
 
@@ -69,8 +71,9 @@ export class ExchangeTable {
   #mask = -1;
   #overflow = NO_OVERFLOW;
   /**
-   * The full records of in-flight messages, keyed by packet identifier. Messages added with `openLive` have
-   * none, which saves an allocation for each.
+   * Extra information about in-flight messages, such as the subscription for which each was sent, keyed by
+   * packet identifier. Messages sent in a batch for ordinary subscriptions (`openLive`) need none, which
+   * saves an allocation for each.
    */
   #details = NO_DETAILS;
   #size = 0;

@@ -28,9 +28,9 @@ export class Exchanges {
   readonly #outbox: Outbox;
   readonly #table: ExchangeTable;
   /**
-   * The last packet identifier picked for a message whose default identifier was taken. Default identifiers
-   * count upwards from message to message, so the search for a spare one counts downwards to stay out of
-   * their way.
+   * Where the last search for a free packet identifier stopped. A message's identifier is normally computed
+   * from its sequence number, and a search is needed only if that one is in use. Computed identifiers count
+   * upwards, so the search runs downwards to avoid repeatedly taking the one needed next.
    */
   #spareId = 1;
 
@@ -62,9 +62,9 @@ export class Exchanges {
       this.#outbox.acknowledged(packetId);
     } else if (stage === Stage.AwaitsPubcomp) this.#outbox.release(packetId);
     else if (stage === Stage.AwaitsPuback) throw outOfTurn(packetId);
-    // Respond to a PUBREC for an unknown packet identifier with PUBREL, but not just after a reconnect. The
-    // message may be about to be retransmitted. PUBREL makes the client forget the identifier, so it would
-    // then accept that message twice.
+    // Respond to a PUBREC for an unknown packet identifier with PUBREL, unless retransmissions are pending
+    // after a reconnect. The PUBREC may then belong to a message that is about to be resent. After a PUBREL,
+    // the client would take the resent copy for a new message.
     else if (stage === Stage.Done && reason < FAILURE_MIN && !this.isResuming)
       this.#outbox.releaseUnknown(packetId);
   }
@@ -96,9 +96,9 @@ export class Exchanges {
   }
 
   /**
-   * Whether the cluster stores this session's in-flight messages with their packet identifiers. Older
-   * releases do not support that. So it is false if a node on such a release served the session last, or
-   * could serve it next.
+   * Whether the replicated state can list this session's unacknowledged messages with their packet
+   * identifiers. Older releases lack that feature. It is therefore off until the whole cluster is upgraded,
+   * and until anything that an older release sent has been retransmitted.
    */
   get hasInflightTable(): boolean {
     return this.reporter.hasInflightTable;
@@ -120,9 +120,11 @@ export class Exchanges {
   }
 
   /**
-   * Asks the cluster to store the packet identifiers of the in-flight messages in `progress`, so that another
-   * node could retransmit them. Further packets to the client wait for that commit. Returns false if this
-   * session cannot store them yet.
+   * Asks the cluster to save the packet identifiers of the client's unacknowledged messages, so that another
+   * node could retransmit them. `progress` selects which messages, for example those of one shared
+   * subscription. Further messages wait for that commit.
+   *
+   * Returns false if saving is not possible yet, for example because the cluster version is too old.
    */
   persist(progress: SourceProgress): boolean {
     if (this.reporter.hasInflightTable) {
@@ -133,11 +135,12 @@ export class Exchanges {
   }
 
   /**
-   * Returns whether there is room to track one more QoS 1 or 2 message for this client. Two counts must be
-   * below `limits.unsettledMax`:
+   * Returns whether there is room to track one more QoS 1 or 2 message for this client. There is none if
+   * either of these counts has reached `limits.unsettledMax`:
    *
    * - The packet identifiers in use.
-   * - The messages acknowledged ahead of an older one. This is not checked for a retransmission (`again`).
+   * - The acknowledgements that `progress` must remember one by one, for example because they came out of
+   *   order. This count is ignored if the message is a retransmission (`again`).
    */
   canTrack(progress: SourceProgress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
@@ -178,10 +181,11 @@ export class Exchanges {
   }
 
   /**
-   * Records that the QoS 1 or 2 message at `position` will not be sent, for example because it expired. A
-   * later message may reuse its packet identifier, so a persistent session's later packets wait until the
-   * skip is committed. Otherwise, after a reconnect, another node could send both messages with the same
-   * identifier.
+   * Records that the QoS 1 or 2 message at `position` will not be sent, for example because it expired.
+   *
+   * A persistent session sends no further message until the skip is committed. Otherwise, the client could
+   * reconnect to a node that does not know of the skip. That node could send the skipped message with a
+   * packet identifier that a later message is already using.
    *
    * Set `mayBeHeld` if an earlier connection may have sent the message at QoS 2. PUBREL is then sent, so that
    * the client frees the identifier.
@@ -213,9 +217,9 @@ export class Exchanges {
   }
 
   /**
-   * Returns `hasCapacity` unchanged. If it is false, the client has no room for another in-flight message, so
-   * a commit of its acknowledgements is scheduled. That makes room, because a message is tracked until its
-   * acknowledgement is committed.
+   * Schedules a commit of the client's acknowledgements if there is no room for another in-flight message
+   * (`hasCapacity` is false). Acknowledged messages take up room until that commit. Returns `hasCapacity`
+   * unchanged.
    */
   #orReport(hasCapacity: boolean): boolean {
     if (!hasCapacity) this.reporter.later();

@@ -28,8 +28,9 @@ import {
 } from "./subscription-ranges.js";
 
 /**
- * The callbacks with which the sender of a client's ordinary messages asks how far it may send, and reports
- * how far it has got. `MqttDelivery` uses them to fit retained and shared-subscription messages in between.
+ * The callbacks through which `LiveSource`, which sends a client's ordinary messages, asks how far it may
+ * send and reports its progress. They let `MqttDelivery` pause those messages, for example to send the
+ * retained messages of a new subscription first.
  */
 export interface LiveOwner {
   liveCeiling(): number;
@@ -55,9 +56,8 @@ export class LiveSource implements SubscriberSink {
   #filters = NO_FILTERS;
   #running: Subscription | null = null;
   /**
-   * The position in the broker's message stream from which delivery to this client resumes while no
-   * subscription is running. For example, deleting a subscribed topic stops delivery until the node has
-   * resubscribed the client.
+   * The stream position at which reading messages for this client was stopped, so that it can continue from
+   * there. For example, reading stops briefly when the subscribed topic is deleted.
    */
   #stoppedAt = 0;
   /**
@@ -66,21 +66,24 @@ export class LiveSource implements SubscriberSink {
    */
   #isEnded = false;
   /**
-   * The stream position of the message that could not be sent to the client yet. It is 0 if none is waiting,
-   * and 1 if a full output buffer stopped delivery before the next message was known. `#awaitsWindow` is true
-   * if the message waits because the client has too many unacknowledged messages.
+   * Records where sending to the client got stuck, so that it can be retried:
+   *
+   * - 0: sending is not stuck.
+   * - 1: the output buffer was full before the next message was read.
+   * - Otherwise: the stream position of the message that has to wait.
    */
   #blockedAt = 0;
   #awaitsWindow = false;
   /**
-   * True from the moment that a blocked client can take messages again until its next message has been
-   * loaded.
+   * Whether sending has just restarted after a pause, such as for a full socket buffer, and the client's next
+   * message is still being loaded.
    */
   #isResumed = false;
   /**
-   * The highest stream position up to which messages were deliberately not sent to this client, for example
-   * after UNSUBSCRIBE. Other nodes learn of the skip only when the client's position is committed that far.
-   * Until then, they would send those messages if the client reconnected.
+   * The stream position at the end of the latest stretch of messages that this node skipped for the client,
+   * such as a backlog dropped by UNSUBSCRIBE. It is compared with the session's committed position, to tell
+   * whether other nodes know of the skip yet. A node that does not know could send those messages after a
+   * reconnect.
    */
   #skippedThrough = 0;
   /**
@@ -89,8 +92,8 @@ export class LiveSource implements SubscriberSink {
    */
   #addedAt = NONE_ADDED;
   /**
-   * The stream position at which the client last subscribed or unsubscribed, as far as this object has seen.
-   * Only persistent sessions use it.
+   * The stream position of the newest message at the time of the last SUBSCRIBE or UNSUBSCRIBE that was
+   * processed here. It is used to find later subscription changes in a persistent session.
    */
   #changedAt = 0;
 
@@ -129,17 +132,17 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Whether the next message for a lagging client is being loaded, now that the client can take messages
-   * again. `moved` or `failed` is called when loading ends.
+   * Whether a client with a backlog is ready for more messages, and is only waiting for the next one to load
+   * from the store. This object's `moved` or `failed` method is called when loading ends.
    */
   get isAboutToSend(): boolean {
     return this.#isResumed && this.isBehind;
   }
 
   /**
-   * Returns whether all of the client's ordinary messages up to the stream position `asOf` were sent or
-   * skipped. A skip counts only once it is committed. Until then, another node would send the message if the
-   * client reconnected there.
+   * Returns whether the client's non-shared subscriptions have nothing left to send up to the stream position
+   * `asOf`. If this node skipped messages, the cluster must also have committed the skip. Until then, another
+   * node could still send them after a reconnect.
    */
   hasPassed(asOf: number): boolean {
     return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#skippedThrough);
@@ -159,8 +162,9 @@ export class LiveSource implements SubscriberSink {
     this.#isResumed = false;
     if (taken > 0) this.turns += 1;
     if (this.#progress !== null && taken > 0) this.#progress.sentThrough = messages[taken - 1]?.position ?? 0;
-    // Remember whether the next message is waiting for the client to acknowledge earlier ones. This cannot be
-    // told from the Receive Maximum alone, because QoS 0 messages are sent regardless of it (MQTT 5.0, 4.9).
+    // Remember whether sending stopped because the client has too many unacknowledged messages. If so, there
+    // is no point in retrying until there is room again. Being at that limit does not always stop sending,
+    // since QoS 0 messages are exempt (MQTT 5.0, 4.9).
     this.#awaitsWindow =
       next !== undefined && next.position <= ceiling && outbox.isWritable && outbox.capacity <= 0;
     outbox.flush();
@@ -249,8 +253,8 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
     this.#noteChanges(subscriptions);
     const way = this.#filterSequenceFrom(state.through);
-    // If the client's filters have not changed since the position where sending resumes, `way.filters` equals
-    // `#filters`. Keep only one of the two objects.
+    // `way.filters` are the topic filters at the start of the client's backlog, and `#filters` are its
+    // current ones. If it has not subscribed or unsubscribed in between, they are equal, so share one object.
     if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
@@ -318,9 +322,10 @@ export class LiveSource implements SubscriberSink {
     const committed = this.#progress?.committed ?? 0;
     if (committed >= this.#skippedThrough) return "canonical";
     if (this.#sender.exchanges.hasInflightTable) return "noncanonical";
-    // Some messages were skipped, and the cluster does not know yet. Normally, sending would wait for a
-    // commit ("noncanonical"). But this session can commit only how far it has got, so it must keep sending
-    // until it is past the skipped messages. That is safe as long as no packet identifier is reused.
+    // This node skipped some messages, and the skip is not committed yet. Waiting for that commit
+    // ("noncanonical") would never end here: this session can commit only the position that sending has
+    // reached. So send at once ("canonical") up to the end of the skipped range, but stop before packet
+    // identifiers wrap around and could be reused.
     return position <= Math.min(this.#skippedThrough, committed + this.#options.context.packetIds)
       ? "canonical"
       : "noncanonical";
@@ -377,9 +382,9 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Updates the client's topic filters from the `subscriptions` of its persistent session. Returns the stream
-   * position of the first SUBSCRIBE or UNSUBSCRIBE since the last call, or `undefined` if there was none. Two
-   * calls can return the same position if nothing was published in between.
+   * Reloads the client's topic filters from the `subscriptions` of its persistent session. Returns the stream
+   * position at which the earliest new SUBSCRIBE or UNSUBSCRIBE took effect, or `undefined` if nothing
+   * changed. Only publishes advance the position, so successive changes can have the same one.
    */
   #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
     const above = (position: number): FilterSet =>

@@ -33,8 +33,8 @@ export function lostMessages(
 }
 
 /**
- * Yields one item for each SUBSCRIBE that asked for past messages and has received only some of them. The
- * item holds the stream position reached so far, and that SUBSCRIBE's filters.
+ * Lists the session's requests for past messages whose delivery has started but not finished. Each item holds
+ * the stream position up to which they were delivered, and the topic filters of the request.
  */
 function* startedReplays({ passes }: Session): Iterable<[above: number, subscriptions: readonly Filter[]]> {
   for (const { historyAfter, through, inflightThrough, subscriptions } of passes) {
@@ -44,8 +44,8 @@ function* startedReplays({ passes }: Session): Iterable<[above: number, subscrip
 }
 
 /**
- * Groups the session's non-shared QoS 1 and 2 subscriptions by the stream position after which they still
- * have messages to receive.
+ * Groups the session's non-shared QoS 1 and 2 subscriptions by the stream position at which their backlog
+ * starts. That is where the client's acknowledgements end, or where it subscribed if that is later.
  */
 function byStart({ subscriptions, live }: Session): ReadonlyMap<number, readonly Filter[]> {
   const groups = new Map<number, Filter[]>();

@@ -46,8 +46,9 @@ interface Queued {
   /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
   /**
-   * A connection sends the cluster numbered updates on what its client has been sent and has acknowledged.
-   * This packet may be written only once the update with this number is committed.
+   * The Raft commit that this packet must wait for. A connection saves its delivery state to the cluster in
+   * consecutively numbered updates. A value of 5 means that the packet may be written once update 5 is
+   * committed.
    */
   readonly report: number;
   /**
@@ -112,7 +113,10 @@ export class Outbox {
     return Math.min(this.#options.receiveMax, limits.inflightMax) - this.table.free + this.#queued.length;
   }
 
-  /** Whether packets that were encoded once for all subscribers may be written now with `writeShared`. */
+  /**
+   * Whether this client can now be sent PUBLISH packets that were encoded once for many subscribers. It
+   * cannot if it uses topic aliases, or if new packets have to wait behind queued ones or for a Raft commit.
+   */
   get takesSharedBytes(): boolean {
     return (
       this.#aliases === null && this.#queued.length === 0 && this.#awaitedReport <= this.#committedReport
@@ -163,8 +167,9 @@ export class Outbox {
   }
 
   /**
-   * Holds back the packets added from now on, until the cluster has committed update number `report`. Such
-   * updates record what this client has been sent and has acknowledged.
+   * Makes the PUBLISH packets that are queued from now on wait for a Raft commit. A connection saves its
+   * delivery state to the cluster in consecutively numbered updates, and `report` is the number of the update
+   * to wait for.
    */
   holdFor(report: number): void {
     this.#awaitedReport = report;
@@ -270,11 +275,12 @@ export class Outbox {
   }
 
   /**
-   * Records the QoS 1 and 2 packets of an encoded batch as in flight for this client. Starts at index `first`
-   * of `ids`, and returns the index of the first packet not recorded. It stops when:
+   * Reserves the packet identifiers for a batch of PUBLISH packets that is about to be written to this
+   * client. It goes through `ids` from the index `first`, and returns the index at which it stopped. It stops
+   * early when:
    *
-   * - It reaches message number `end` of the batch.
-   * - Flow control allows no more.
+   * - It reaches the batch's message at index `end`, which is not part of this write.
+   * - Flow control allows no more unacknowledged messages.
    * - A packet identifier is already in use.
    */
   #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {

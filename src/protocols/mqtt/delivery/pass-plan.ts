@@ -3,20 +3,23 @@ import type { FilterSet } from "../../../topics/filter-set.js";
 
 /**
  * The list of retained messages to send for one SUBSCRIBE, oldest first. It holds each message's topic and
- * stream position, but no payload. It also notes which are QoS 2: if an earlier connection sent one, the
- * client needs its PUBREL even after the message is deleted.
+ * stream position, but no payload.
+ *
+ * It also remembers which messages have QoS 2, in case they are deleted before their turn. The client may
+ * have received such a message before a reconnect, and would then still be waiting for its PUBREL.
  */
 export class PassPlan {
   readonly #filters: FilterSet;
   /**
-   * The topic of each retained message to send. `null` stands for a deleted QoS 2 message, which is listed
-   * because the client may still be waiting for its PUBREL.
+   * The topic of each retained message to send. `null` stands for a QoS 2 message that has been deleted, but
+   * that the client may have received before it reconnected. The entry ensures that the client still gets the
+   * PUBREL.
    */
   readonly #topics: (string | null)[] = [];
   readonly #positions: Float64Array;
   /**
-   * One flag for each retained message in the list: 1 if it may have to be sent at QoS 2. The flag is 0 if it
-   * was published at a lower QoS, or if No Local hides it from the client's QoS 2 subscriptions.
+   * One flag for each retained message to send: 1 if it was published at QoS 2. The exception is the client's
+   * own message, which gets 0 if the No Local option prevents its delivery at QoS 2.
    */
   readonly #mayBeQos2: Uint8Array;
 
@@ -53,8 +56,9 @@ export class PassPlan {
   }
 
   /**
-   * Returns whether the retained message at `index`, which has been deleted, would have been sent at QoS 2.
-   * This is computed on demand, because matching every message against many filters in advance would be slow.
+   * Returns whether the retained message at `index` would have been sent at QoS 2, had it not been deleted.
+   * That depends on the QoS of the matching subscriptions. They are looked up only now, because doing so in
+   * advance for every retained message would be slow.
    */
   wasQos2(index: number): boolean {
     if (this.#mayBeQos2[index] !== 1) return false;

@@ -52,9 +52,9 @@ const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
 /**
- * Idle sessions periodically commit how far they are in the message stream. This many do so every
- * `SWEEP_STEP_MS`, which covers 20,000 in about a minute. Going faster would cost more commits, and more disk
- * writes for the changed sessions.
+ * How many persistent sessions are asked to save their position in the message stream every `SWEEP_STEP_MS`.
+ * They take turns, so that even idle sessions save theirs: 20,000 sessions take about a minute. A higher
+ * value would cost more Raft commits and disk writes.
  */
 const SWEEP_STEP = 64;
 const SWEEP_STEP_MS = 200;
@@ -87,8 +87,9 @@ export class ProgressGatherer {
   }
 
   /**
-   * Registers a client connection, so that its position in the message stream is committed periodically, even
-   * while it receives nothing.
+   * Registers the connection of a persistent session, so that its position in the broker's message stream is
+   * committed periodically. That position advances even while the client receives nothing, as messages on
+   * other topics go by.
    */
   join(reporter: ProgressReporter): void {
     this.#members.add(reporter);
@@ -162,15 +163,17 @@ export class ProgressGatherer {
       return;
     }
     const command = new Gathered();
-    // Replace the sets instead of reusing them. A long-lived `Set` reallocates its hash table as it changes,
-    // and all the discarded tables end up in V8's old generation.
+    // Create new sets instead of reusing the old ones, to keep garbage collection cheap. A `Set` keeps
+    // reallocating its hash table as it changes. For a long-lived `Set`, the discarded tables pile up in V8's
+    // old generation, which is expensive to collect.
     const waiting = this.#waiting;
     this.#waiting = new Set();
     if (this.#reporting.size === 0) this.#reporting = new Set();
     for (const reporter of waiting) {
       if (this.#reporting.has(reporter) || this.#commands === UNDER_WAY_MAX) {
-        // This client's previous `progress` command is still uncommitted, or too many such commands are. Keep
-        // the client queued until one of them completes.
+        // This client's acknowledgements cannot be submitted to the cluster yet. Either its previous ones
+        // still await their commit, or too many batches of acknowledgements do. Keep the client queued until
+        // a batch completes.
         this.#waiting.add(reporter);
         continue;
       }

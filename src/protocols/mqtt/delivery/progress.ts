@@ -20,9 +20,9 @@ import type { ProgressReporter } from "./progress-gatherer.js";
 import { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
 
 /**
- * Describes messages that are sent to a client in publish order, so that one stream position can say how far
- * sending has got. This applies to its non-shared subscriptions, and to the retained messages of one
- * SUBSCRIBE.
+ * The delivery state of a sequence of messages that a client receives in publish order. Thanks to that order,
+ * progress is a single number, as in "sent up to message 100". All of a client's non-shared subscriptions
+ * form one such sequence, and the retained messages for a SUBSCRIBE form another.
  */
 export interface OrderedSource {
   /**
@@ -41,8 +41,9 @@ export interface OrderedSource {
    */
   readonly resendsThrough: number;
   /**
-   * QoS 0 messages up to this stream position are skipped, because they were published before the client
-   * connected. Those after `offlineAbove` were never sent to it at all, and are counted as dropped.
+   * QoS 0 messages up to this stream position are not sent, because they were published before the client
+   * connected. Those after the position `offlineAbove` cannot have reached an earlier connection either, so
+   * the metrics count them as dropped.
    */
   readonly quietThrough: number;
   readonly offlineAbove: number;
@@ -51,16 +52,18 @@ export interface OrderedSource {
 type Connection = { readonly number: number; readonly epoch: number };
 
 /**
- * While one old message stays unacknowledged, the cluster must list every later message that the client
- * acknowledges. When that list exceeds this fraction of `limits.unsettledMax`, the cluster lists the
- * unacknowledged messages instead, if the cluster version supports that.
+ * Limits how many out-of-order acknowledgements the cluster stores for a session, as a fraction of
+ * `limits.unsettledMax`. If a client acknowledges messages 2 to 500 but not 1, each of them has to be listed.
+ * Above this limit, the cluster stores "all up to 500 except 1" instead, if its version supports that.
  */
 const DONE_ABOVE_RATIO = 1 / 16;
 
 /**
- * Reports one connection's acknowledgements to the replicated state. In a persistent session, PUBREL is sent
- * only after the PUBREC is committed, and a packet identifier is freed only after the end of its exchange is
- * committed.
+ * Saves one subscriber's acknowledgements in the replicated state, so that another node can resume its
+ * session. For a persistent session, two steps wait for the Raft commit:
+ *
+ * - Sending PUBREL waits until the PUBREC is committed.
+ * - Reusing a packet identifier waits until the PUBACK or PUBCOMP is committed.
  */
 export class Reporter implements ProgressReporter {
   /**
@@ -72,9 +75,9 @@ export class Reporter implements ProgressReporter {
   readonly #outbox: Outbox;
   readonly #delivery: Pump;
   /**
-   * Tracks what the client has acknowledged, separately for each origin of messages and keyed by its id. An
-   * origin is all non-shared subscriptions together, one shared subscription, or the retained messages of one
-   * SUBSCRIBE. Created on first use.
+   * The objects that track the client's acknowledgements, by id. There is one for all its non-shared
+   * subscriptions, one for each shared subscription, and one for each SUBSCRIBE's retained messages. The map
+   * is created on first use.
    */
   #progress: Map<number, SourceProgress> | null = null;
   #sharedWindows: SharedSubscriptionWindows | null = null;
@@ -148,9 +151,9 @@ export class Reporter implements ProgressReporter {
   }
 
   /**
-   * Returns the object that tracks the client's acknowledgements of the messages from `source`. That id
-   * stands for its non-shared subscriptions, one shared subscription, or one SUBSCRIBE's retained messages.
-   * An unknown id is taken to be a new shared subscription.
+   * Returns the acknowledgement tracker with the id `source`. The trackers for ordinary and retained messages
+   * are registered in advance. So an unknown id must belong to a shared subscription, and a tracker is
+   * created for it.
    */
   progressOf(source: number): SourceProgress {
     return this.#progress?.get(source) ?? this.track(new SourceProgress(source, null, this.sharedWindows));
@@ -249,23 +252,23 @@ export class SourceProgress {
    */
   readonly #windows: SharedSubscriptionWindows | null;
   /**
-   * Earlier connections of the client dealt with all messages up to this stream position, except the
-   * unacknowledged ones in `#toResend`. `#doneAbove` lists the later messages that the client has also
-   * acknowledged.
+   * The stream position that delivery had reached before the client reconnected, according to the replicated
+   * state. Messages up to it are not sent again, except the unacknowledged ones listed in `#toResend`.
    */
   readonly #doneThrough: number;
   readonly #doneAbove: ReadonlySet<number> | null;
   readonly #newAbove: number;
   #toResend: Map<number, OpenExchange[]> | null = null;
   /**
-   * How many more messages may be treated as retransmissions after a reconnect. When a node fails, nobody
-   * knows which messages it had sent. But it cannot have had more than `limits.unsettledMax` in flight, so
-   * the count starts there.
+   * How many more messages to treat as possible duplicates after a reconnect. If the client's previous node
+   * crashed, nobody knows exactly what it had sent. But a node never has more than `limits.unsettledMax`
+   * messages in flight to a client, so anything beyond that many must be new.
    */
   #resendsLeft = limits.unsettledMax;
   /**
-   * The stream positions of the messages for which the client's PUBREC is not committed yet. `#done` lists
-   * the messages that were fully acknowledged or skipped, also until that is committed.
+   * The stream positions of the QoS 2 messages for which the client has sent PUBREC. Each stays here until
+   * the cluster has committed that PUBREC. `#done`, below, does the same for fully acknowledged or skipped
+   * messages.
    */
   readonly #received: number[] = [];
   readonly #done: number[] = [];
@@ -279,9 +282,9 @@ export class SourceProgress {
   #hasPersisted = false;
   #doneInState: readonly number[];
   /**
-   * The update with the client's acknowledgements that is awaiting its Raft commit, or `null`. More may
-   * arrive meanwhile, so the three counts record how much of `#received`, `#done` and `#persistsAsked` the
-   * update covers.
+   * The batch of the client's acknowledgements that is awaiting its Raft commit (`entry`), or `null`. The
+   * numbers say how many PUBRECs, final acknowledgements and `persist` calls it covers. After the commit,
+   * only that many are cleared, so any that arrived meanwhile go into the next batch.
    */
   #reported: { entry: SessionProgress; received: number; done: number; persists: number } | null = null;
 
@@ -307,8 +310,9 @@ export class SourceProgress {
   }
 
   /**
-   * The highest stream position that the client's previous connection may have sent. Messages up to it are
-   * sent as retransmissions. It drops to 0 once as many were retransmitted as could have been in flight.
+   * The stream position up to which messages count as retransmissions, because the client's previous
+   * connection may have sent them. It becomes 0 after `limits.unsettledMax` retransmissions, since no
+   * connection has more messages than that in flight.
    */
   get resendsThrough(): number {
     return this.#resendsLeft > 0 ? (this.#ordered?.resendsThrough ?? 0) : 0;
@@ -319,8 +323,9 @@ export class SourceProgress {
   }
 
   /**
-   * Whether the client has acknowledged too many messages ahead of an older, unacknowledged one. The cluster
-   * has to list each of them, so new QoS 1 and 2 messages must wait until that list shrinks.
+   * Whether new QoS 1 and 2 messages must wait because too many acknowledgements have to be remembered
+   * individually. For example, if the client acknowledges messages 2 to 100 but not 1, they cannot be
+   * summarized as "all up to 100".
    */
   get isFull(): boolean {
     return this.#doneInState.length + this.#done.length >= limits.unsettledMax;
@@ -347,8 +352,8 @@ export class SourceProgress {
   }
 
   /**
-   * Counts one message as retransmitted after a reconnect. The previous connection can have had only a
-   * limited number in flight, so messages beyond that number are sent as new.
+   * Counts one message as retransmitted after a reconnect. Once the count reaches the most that a connection
+   * can have in flight, further messages cannot be duplicates, and are sent as new.
    */
   sentAgain(): void {
     this.#resendsLeft -= 1;
@@ -379,8 +384,9 @@ export class SourceProgress {
   }
 
   /**
-   * Removes and returns the pending retransmissions whose messages no longer exist. A message is known to be
-   * gone once sending has moved past its stream position without finding it.
+   * Removes and returns the deliveries that await retransmission, but whose messages have been deleted.
+   * Messages are resent in order. So if sending has reached message 10 and message 7 is still waiting,
+   * message 7 no longer exists.
    */
   takeOrphans(): readonly OpenExchange[] {
     if (this.#toResend === null || this.#ordered === null) return [];
@@ -432,8 +438,9 @@ export class SourceProgress {
     const done = this.#done.filter(isAbove);
     let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
     if (this.#persistsAsked > 0 || (this.#hasPersisted && this.#touchesInflight(inflightThrough))) {
-      // For a shared subscription, save only the in-flight QoS 2 messages. Its QoS 1 messages are reassigned
-      // when the connection closes.
+      // Select the unacknowledged messages whose packet identifiers the cluster must save for a reconnect.
+      // For a shared subscription (`#ordered` is `null`), only QoS 2 messages need that. QoS 1 messages go
+      // back to the subscription for reassignment when the client disconnects.
       const exchanges = open.filter(({ position, qos }) =>
         this.#ordered === null ? qos === 2 : position <= inflightThrough,
       );
@@ -472,8 +479,9 @@ export class SourceProgress {
   }
 
   /**
-   * Whether this object has no uncommitted acknowledgements, and expects no more messages to send. It can
-   * then be discarded, provided that none of its messages is in flight.
+   * Whether this acknowledgement tracker has nothing left to commit, and expects no more messages. For
+   * example, all retained messages for a SUBSCRIBE were acknowledged, and the cluster knows it. The caller
+   * may then discard the tracker, unless one of its messages is still in flight.
    */
   get isOver(): boolean {
     return !this.#hasUnreported && this.#through >= (this.#ordered?.end ?? 0);

@@ -22,17 +22,17 @@ export interface EncodedPublishes {
   readonly packets: number;
   readonly packetBytesMax: number;
   /**
-   * The message index of each QoS 1 or 2 packet, in order. `positions`, `ids` and `qos` are parallel arrays
-   * with each packet's position, packet identifier and QoS.
+   * Which messages of the batch are sent at QoS 1 or 2: `[0, 2]` means the first and the third. The next
+   * three arrays hold the stream position, packet identifier and QoS of those same messages.
    */
   readonly indexes: readonly number[];
   readonly positions: readonly number[];
   readonly ids: readonly number[];
   readonly qos: readonly number[];
   /**
-   * Whether some message in the batch needs several PUBLISH packets, one per matching Subscription
-   * Identifier. These bytes hold only one packet per message, so the batch must then be sent message by
-   * message.
+   * Whether some message must be sent to the client several times, once for each matching subscription with
+   * its Subscription Identifier. An encoded batch has only one packet per message, so it cannot be used then.
+   * The caller must send the messages one by one.
    */
   readonly hasCopies: boolean;
   /**
@@ -215,8 +215,9 @@ class Encoding implements EncodedPublishes {
 }
 
 /**
- * Counts the packets described by the end offsets `ends`, where the first packet begins at `start`. An
- * omitted message repeats the previous offset and is not counted.
+ * Counts the PUBLISH packets in an encoded batch that begins at the byte offset `start`. `ends` holds the
+ * offset at which each message ends. A message that was left out takes no bytes, so `[10, 10, 25]` is two
+ * packets.
  */
 export function packetsIn(ends: readonly number[], start = 0): number {
   let packets = 0;

@@ -1,7 +1,7 @@
 /**
- * Reads past messages for a SUBSCRIBE that asked for them. It reuses the mechanism by which lagging
- * subscribers catch up from the store. That mechanism gives priority to new messages, and reads no faster
- * than the client receives.
+ * Reads past messages for a SUBSCRIBE that asked for them. The request is served like a subscriber that has
+ * fallen behind: messages are read from the store no faster than the client receives them. Delivering newly
+ * published messages to other clients has priority.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
@@ -19,8 +19,9 @@ export interface ReplayRange {
   readonly after: number;
   readonly through: number;
   /**
-   * Whether the client has already received some of the past messages that it asked for. If not, it simply
-   * starts at the oldest message still stored, and older, deleted ones are not reported as lost.
+   * Whether this continues a replay of past messages that was interrupted, for example by a reconnect. If so,
+   * messages that retention has deleted meanwhile are reported as lost. A new replay simply starts at the
+   * oldest requested message that is still stored.
    */
   readonly isBegun: boolean;
   /** Tries to send a message to the client. Returns false if the message has to wait. */

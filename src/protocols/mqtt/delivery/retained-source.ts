@@ -1,11 +1,12 @@
 /**
  * Sends the retained messages for a client's new subscriptions, oldest first (MQTT-3.3.1-9). The work for one
  * SUBSCRIBE is called a "pass". Each message is looked up just before it is sent. A slow client therefore
- * holds no payloads, and never gets a deleted or replaced message.
+ * keeps no payloads in memory, and never gets a deleted or replaced message.
  *
  * A SUBSCRIBE may also ask for past messages. These are merged with the retained ones in publish order,
- * without duplicates. Nodes keep different amounts of history, so after a reconnect another node could not
- * work out what was sent. A persistent session therefore commits each such delivery before sending it.
+ * without duplicates. For a persistent session, each such delivery is recorded in the cluster before it is
+ * sent. The client may reconnect to a node that stores more or fewer past messages, and only that record
+ * tells the node what to retransmit.
  */
 
 import { firstIndex } from "../../../../common/search.js";
@@ -58,8 +59,9 @@ interface Pass {
 }
 
 /**
- * How many retained messages may be sent to a client in a row before checking whether to yield to other work.
- * It equals the limit on in-flight messages, so a client can get that many at once even on a busy node.
+ * How many retained messages are sent to a client in a row before the node considers yielding to other work.
+ * The value is the most messages that a client can have in flight, so even a busy node fills that allowance
+ * without a break.
  */
 const STEPS_MIN = limits.inflightMax;
 
@@ -69,15 +71,17 @@ const STEPS_MIN = limits.inflightMax;
  */
 const PASSES_MAX = 64;
 /**
- * While the node is out of memory, a client's request for retained messages fails only if its earlier,
- * unfinished requests already take more than this many bytes.
+ * A node that is out of memory disconnects a non-persistent session that keeps subscribing while its earlier
+ * SUBSCRIBE requests still await their retained messages. The client is spared if those queued requests take
+ * at most this many bytes.
  */
 const FEW_PASS_BYTES = 64 * 1024;
 
 export class RetainedSource {
   /**
-   * Counts the retained and replayed messages that were sent or skipped for this client. Its shared
-   * subscriptions watch this count to take turns with them.
+   * Counts the retained and past messages that were sent or skipped for this client. For fairness, these
+   * alternate with shared-subscription messages: a waiting shared subscription goes next once this count has
+   * risen.
    */
   turns = 0;
   readonly #options: DeliveryOptions;
@@ -111,24 +115,27 @@ export class RetainedSource {
     this.#clientNumber = clientNumberOf(options.clientId);
   }
 
-  /** The stream position at which the oldest pending SUBSCRIBE requested its retained messages. */
+  /**
+   * When the client made the SUBSCRIBE whose retained messages are to be sent next, given as the stream
+   * position of the newest message at that time. It is `undefined` if no SUBSCRIBE is waiting.
+   */
   get nextAsOf(): number | undefined {
     return this.#passes[0]?.asOf;
   }
 
   /**
-   * Whether the oldest unfinished SUBSCRIBE asked for past messages. Those are sent only once the client has
-   * caught up on its earlier subscriptions. Otherwise, catching up could deliver old messages after newer
-   * ones.
+   * Whether the next SUBSCRIBE to be served asked for past messages. If so, the backlog of the client's
+   * existing subscriptions must be sent first. Otherwise, an old message from that backlog could arrive after
+   * newer ones that the SUBSCRIBE asked for.
    */
   get isHistoryNext(): boolean {
     return (this.#passes[0]?.history ?? null) !== null;
   }
 
   /**
-   * Whether a persistent session is receiving the past messages that it asked for, and the end of that replay
-   * is not committed yet. No node sends newer messages before that commit, so none of them can need
-   * retransmitting.
+   * Whether a persistent session is in the middle of receiving the past messages that it asked for in a
+   * SUBSCRIBE. This lasts until the cluster has committed that all were sent. While it is true, no node can
+   * have sent the client an ordinary message published after that SUBSCRIBE.
    */
   get isInUncommittedReplay(): boolean {
     const pass = this.#passes[0];
@@ -187,8 +194,9 @@ export class RetainedSource {
         pass,
         pass.history?.subscriptions.filter(({ filter }) => names.has(filter)),
       );
-      // Drop a request for past messages if the client has unsubscribed from all its filters. Keep the first
-      // request in the queue, because a scheduled task may still use it. `pump` removes that one later.
+      // Drop a queued request for past messages if the client has unsubscribed from all its topic filters.
+      // The exception is the request at the front of the queue, because work on it may already be scheduled.
+      // It is removed later, when `pump` finds that it has nothing to send.
       const stays = index === 0 || pass.history?.subscriptions.length !== 0;
       if (!stays) this.#count(-bytesOf(pass));
       return stays;
@@ -233,9 +241,11 @@ export class RetainedSource {
   }
 
   /**
-   * Sends the client its pending retained messages, until one has to wait. Only SUBSCRIBE requests made up to
-   * the stream position `asOfMax` are served. Retransmissions of messages known to be in flight are exempt
-   * from that limit.
+   * Sends the client its pending retained messages, until one has to wait.
+   *
+   * `asOfMax` is a stream position that keeps them from overtaking older messages. If it is 100, a SUBSCRIBE
+   * made after message 101 was published is not served yet. Messages that the cluster has saved as
+   * unacknowledged are retransmitted regardless.
    */
   pump(asOfMax: number): void {
     const { scheduler } = this.#options.context.clock;
@@ -249,8 +259,9 @@ export class RetainedSource {
   }
 
   /**
-   * Stops reading past messages, and releases the memory reserved for unsent retained messages. Called when
-   * the client's connection closes.
+   * Cleans up when the client's connection closes. Releases the memory reserved for retained messages that
+   * were not sent yet. If a SUBSCRIBE also asked for the history of its topics, stops reading that history
+   * from the store.
    */
   close(): void {
     this.#releasePlan();
@@ -293,8 +304,9 @@ export class RetainedSource {
   }
 
   /**
-   * Sends the next message that the SUBSCRIBE `pass` asked for: a retained message from the list `plan`, or a
-   * past message. If none is left, the SUBSCRIBE is finished. Returns false if sending has to wait.
+   * Takes one step in serving the SUBSCRIBE request `pass`, whose retained messages are listed in `plan`. It
+   * sends the next retained message, or continues reading older messages if the client asked for history.
+   * When nothing is left, it removes the request from the queue. Returns false if sending has to wait.
    */
   #step(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
     if (pass.history !== null && this.#isStoredNext(pass, plan)) {
@@ -308,8 +320,9 @@ export class RetainedSource {
   }
 
   /**
-   * Returns the stream position up to which the past messages that a SUBSCRIBE asked for have been sent. If
-   * it asked for none, returns `asOf`, the position of the SUBSCRIBE itself, which means "finished".
+   * Returns the stream position up to which a SUBSCRIBE has been sent the past messages that it asked for.
+   * They end at `asOf`, the newest position when the client subscribed. A SUBSCRIBE that asked for none is
+   * already complete, so the result is then `asOf`.
    */
   #storedThrough({ history, cursor, asOf }: Pass): number {
     if (history === null || history.subscriptions.length === 0) return asOf;
@@ -341,9 +354,9 @@ export class RetainedSource {
     // Messages go out oldest first, and the next retained message (`planned`) is older than this past
     // message. Wait until `pump` has sent the retained one.
     if (planned < position) return false;
-    // Mark all earlier messages as handled, even if this one cannot be sent yet. An earlier message that
-    // still awaits retransmission must have been deleted. Giving up on it frees a packet identifier, which
-    // this message may need.
+    // Record that sending has passed all earlier positions, even if this message has to wait. That lets the
+    // connection give up retransmitting earlier messages that have been deleted. Doing so frees their packet
+    // identifiers, and this message may be waiting for one.
     pass.cursor = position - 1;
     const isRetained = planned === position;
     const match = filters.knownMatchOf(topic.name, publisher);
@@ -391,8 +404,10 @@ export class RetainedSource {
     const topic = plan.topicAt(next);
     const message = topic === null ? undefined : this.#lookUp(topic);
     // Skip a retained message that was deleted or replaced since the SUBSCRIBE. A replacement reaches the
-    // client as a normal publish. Still return the old QoS: if an earlier connection sent the message at QoS
-    // 2, the client needs a PUBREL.
+    // client as a normal publish.
+    //
+    // Tell the caller if the skipped message had QoS 2. The client may have received it before a reconnect,
+    // and then still needs a PUBREL.
     if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasQos2(next) ? 2 : 0);
     const match = filters.knownMatchOf(message.topic.name, message.publisher);
     if (match === null) return nothingAt(0);
@@ -409,9 +424,9 @@ export class RetainedSource {
     this.#passes = this.#passes.slice(1);
     if (pass.progress === null) return;
     const { exchanges } = this.#sender;
-    // Commit that all requested past messages were sent, before sending newer ones. Otherwise the client
-    // could reconnect to a node with a longer history, which would send more past messages. Their packet
-    // identifiers could collide with those of the newer ones.
+    // If the SUBSCRIBE asked for past messages, commit that they were all sent before sending anything newer.
+    // Otherwise, the client could reconnect to a node that stores more past messages, and be sent those too.
+    // They could get packet identifiers that the newer messages are still using.
     if (pass.history !== null && pass.progress.committed < pass.asOf) exchanges.persist(pass.progress);
     else exchanges.reporter.later();
   }

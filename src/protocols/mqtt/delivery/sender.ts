@@ -37,11 +37,13 @@ export interface DeliveryOffer {
   /** Whether an earlier connection may already have sent the message. */
   readonly again: boolean;
   /**
-   * Whether the message is next in the standard send order, which any node can reconstruct after a reconnect:
+   * Whether the message may be sent now. Nodes normally send a session's messages in the same fixed order, so
+   * that after a reconnect any node can work out what to retransmit.
    *
-   * - "canonical": it is, so it can be sent at once.
-   * - "noncanonical": it may not be, so a persistent session must first record the delivery in the cluster.
-   * - "later": it must not be sent yet, because other messages have to go first.
+   * - "canonical": the message follows that order, and can be sent at once.
+   * - "noncanonical": it may be out of order, so a persistent session must first record the delivery in the
+   *   cluster.
+   * - "later": it must wait for other messages.
    */
   readonly order: "canonical" | "noncanonical" | "later";
 }
@@ -95,8 +97,10 @@ export class Sender {
 
   /**
    * Sends a batch of messages using PUBLISH packets that were encoded once for all subscribers. Returns how
-   * many were sent; pass the rest to `offer` one by one. It commits nothing first, so use it only for
-   * messages that another node would retransmit in the same order after a reconnect.
+   * many were sent. The caller must pass the rest to `offer` one by one.
+   *
+   * Do not use this for messages that are sent out of their normal order. Those must first be recorded in the
+   * cluster, so that another node can retransmit them, and only `offer` does that.
    */
   sendBatch(batch: DeliveryBatch, progress: SourceProgress | null): number {
     const { outbox } = this;
@@ -117,9 +121,10 @@ export class Sender {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    // A message that matches several subscriptions can be sent once for each. Older releases sent only one
-    // copy if they all had the same Subscription Identifier. Do the same when retransmitting, since an extra
-    // copy could take a packet identifier that the client is still using.
+    // A message that matches several subscriptions can be sent once for each. But retransmit only one copy if
+    // they all have the same Subscription Identifier. The original may have come from an older release, which
+    // sent just one in that case. A second copy would need another packet identifier, which the client may
+    // still be using for a different message.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
     const copies =
       mayBeSingle || (session.isPersistent && !exchanges.hasInflightTable) ? undefined : match.copies;
@@ -210,9 +215,9 @@ export class Sender {
 }
 
 /**
- * Returns whether a batch is short and has a large payload, so that it is better sent message by message.
- * Encoding the batch would copy that payload once for each distinct set of subscriber filters. That often
- * means one copy per subscriber, as each device usually has a filter for its own topic.
+ * Returns whether a batch has few messages and at least one large payload. Such messages are better sent one
+ * by one, which lets all subscribers share the payload's buffer. Encoding them as a batch would copy the
+ * payload for each distinct set of topic filters, and often every subscriber has a different set.
  */
 function isMostlyLarge(messages: readonly StoredMessage[]): boolean {
   return (

@@ -25,8 +25,9 @@ interface SharedSubscriptionState {
   terms: Terms;
   waiting: SharedItem[];
   /**
-   * A client's shared and non-shared subscriptions take turns to send. This is how many turns the non-shared
-   * ones had taken when this subscription began to wait. It goes next once they have taken another.
+   * How many times the client's non-shared subscriptions had sent messages when this shared subscription
+   * joined the queue to send. The two kinds alternate for fairness. If this is 7, the shared subscription
+   * gets priority once their count reaches 8.
    */
   ownTurns: number;
   /** The next message to send, if it had to be read from disk. */
@@ -62,7 +63,10 @@ export class SharedSource {
     this.#windows = sender.exchanges.reporter.sharedWindows;
   }
 
-  /** The stream position at which the oldest waiting message was assigned to this client. */
+  /**
+   * When the client's oldest unsent shared-subscription message was assigned to it, given as the stream
+   * position of the newest message at that time. It is `undefined` if none is waiting.
+   */
   get nextAsOf(): number | undefined {
     return this.#oldest?.waiting[0]?.asOf;
   }
@@ -73,9 +77,11 @@ export class SharedSource {
   }
 
   /**
-   * Rebuilds a reconnected client's queue of shared-subscription messages from the replicated `session`.
-   * Messages that were in flight go first, as they already have packet identifiers. `session` never lists QoS
-   * 0 messages, so any that are already queued are kept.
+   * Rebuilds a reconnected client's queue of shared-subscription messages, in this order:
+   *
+   * 1. Messages that were in flight on the previous connection, which already have packet identifiers.
+   * 2. The other messages that the replicated `session` lists as assigned to the client.
+   * 3. Messages that were already queued here but are not in `session`, which never lists those at QoS 0.
    */
   resume(session: Session): void {
     const { shared } = session;
@@ -127,9 +133,9 @@ export class SharedSource {
   }
 
   /**
-   * A client's shared and non-shared subscriptions take turns to send. This sends the messages of the shared
-   * ones that have already waited through a turn of the non-shared ones. `ownTurns` is the number of
-   * non-shared turns so far.
+   * Sends messages for the shared subscriptions whose turn has come. For fairness, a client's shared and
+   * non-shared subscriptions alternate. `ownTurns` counts how often the non-shared ones have sent. It is a
+   * shared subscription's turn if that count has risen while it waited.
    */
   pumpBefore(ownTurns: number): void {
     this.#takeTurns(ownTurns - 1, ownTurns, ANY);
@@ -148,9 +154,11 @@ export class SharedSource {
   }
 
   /**
-   * Sends the client's shared-subscription messages in the order in which they were assigned, up to those
-   * assigned at the stream position `asOfMax`. It is used when the cluster does not store what is in flight,
-   * so that another node can repeat the same order after a reconnect.
+   * Sends the client's shared-subscription messages strictly in the order in which they were assigned. It
+   * stops at the first one assigned after the message stream had passed the position `asOfMax`.
+   *
+   * This is for sessions whose in-flight messages the cluster does not save. After a reconnect, another node
+   * can retransmit correctly only by repeating the same order.
    */
   pumpAsGiven(asOfMax: number): void {
     for (let share = this.#oldest; share !== undefined; share = this.#oldest) {
@@ -196,10 +204,11 @@ export class SharedSource {
 
   /**
    * Tries to send the next message that the shared subscription `share` has assigned to this client. Returns
-   * whether the message left the queue, because it was either sent or skipped.
+   * true if it was sent or skipped, and false if it has to wait or there is none.
    *
-   * A message must wait if it was assigned when the broker's message stream had already grown beyond the
-   * position `asOfMax`. That does not apply to the retransmission of a message that is known to be in flight.
+   * `asOfMax` is a stream position that keeps it from overtaking older messages. If it is 100, anything
+   * assigned after message 101 was published has to wait. Messages that the cluster has saved as
+   * unacknowledged are retransmitted regardless.
    */
   #offerNext(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;
@@ -254,9 +263,9 @@ export class SharedSource {
   }
 
   /**
-   * Removes from the client's queue the messages that the cluster took back after the client left the shared
-   * subscription `share`. If the client has rejoined, it may have been given the same message again, so
-   * duplicates are removed too.
+   * Called when the client has left the shared subscription `share`, and the cluster has taken back its
+   * unsent messages. Removes those messages from the local queue. If the client has resubscribed and was
+   * assigned one of them again, only the newer queue entry is kept.
    */
   #returned(share: SharedSubscriptionState): void {
     const { source, waiting } = share;

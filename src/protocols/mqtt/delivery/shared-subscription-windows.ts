@@ -2,9 +2,9 @@
  * Flow control for shared subscriptions. Each connection tells the cluster how many unacknowledged messages a
  * shared subscription may assign to it: its "window".
  *
- * The window starts at the client's Receive Maximum, so that a slow client does not hoard messages. Getting
- * more messages takes a Raft commit, during which a fast client would sit idle. Its window therefore grows by
- * as many messages as it handles in `limits.sharedAheadMs`.
+ * The window starts at the client's Receive Maximum, so that a slow client does not hoard messages. That is
+ * too small for a fast client, which would run out of messages while waiting for the Raft commit that assigns
+ * more. So the window is enlarged by as many messages as the client processes in `limits.sharedAheadMs`.
  *
  * When a client leaves a shared subscription, its unsent messages are reassigned.
  */
@@ -118,9 +118,9 @@ export class SharedSubscriptionWindows {
   readonly #options: DeliveryOptions;
   readonly #bySource = new Map<number, SharedSubscriptionWindow>();
   /**
-   * The shared subscriptions whose unsent messages the client is giving back after UNSUBSCRIBE. Maps each
-   * subscription's id to a callback that runs once this is committed. `#reported` lists the ids already
-   * submitted to the cluster.
+   * After UNSUBSCRIBE from a shared subscription, the client's unsent messages are handed back to the cluster
+   * for other subscribers. This maps the id of each such subscription to a callback that runs once the
+   * cluster has taken them back.
    */
   readonly #returning = new Map<number, () => void>();
   #reported = NONE;
@@ -174,9 +174,12 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Adds this client's shared-subscription requests to `entries`, which are about to be submitted to the
-   * cluster. A request either changes how many messages the client may be assigned, or gives its unsent
-   * messages back. `open` lists the messages in flight, which are not given back.
+   * Appends updates about this client's shared subscriptions to `entries`, which the caller submits to the
+   * cluster. There are two kinds:
+   *
+   * - A new limit on how many messages a subscription may assign to the client.
+   * - A request to reassign the client's messages, because it has unsubscribed or disconnected. It excludes
+   *   the messages in `open`, whose delivery has begun.
    */
   report(entries: SessionProgress[], open: ReadonlyMap<number, readonly OpenExchange[]>): void {
     const memberships = currentSession(this.#options)?.memberships ?? [];
@@ -198,9 +201,11 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Called when the cluster has committed the requests that `report` added. Returns true if the client gave
-   * messages back to a shared subscription, which stops further assignments to it. The caller must then
-   * report again, so that assignments resume if the client has resubscribed.
+   * Called when the cluster has committed this client's updates about its shared subscriptions. Returns true
+   * if one of them handed back unsent messages after an UNSUBSCRIBE.
+   *
+   * Handing back also sets the client's limit on assigned messages to 0. The caller must then submit another
+   * update, which restores the limit if the client has resubscribed.
    */
   commit(): boolean {
     const reported = this.#reported;

@@ -6,15 +6,19 @@ import type { SessionSubscription } from "../../../state-machine/sessions/sessio
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js";
 
-/** A subscription and the range of positions that it covers. */
+/**
+ * A subscription and the messages that it covers: those after the stream position `since`, up to and
+ * including `until`. `until` is Infinity while the subscription is active.
+ */
 export type SubscriptionRange = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
 
 /**
- * Returns a session's subscriptions, each with the range of stream positions that it must still deliver.
+ * Returns a session's subscriptions, adjusted so that UNSUBSCRIBE drops the unsent backlog. `sentThrough` is
+ * the stream position of the last message that may have been sent to the client.
  *
- * - An unsubscribed one ends at `sentThrough`, the last position that may have been sent. Only deliveries
- *   that have begun must be completed (MQTT-3.10.4-3).
- * - One that a new SUBSCRIBE replaced keeps its whole range (MQTT-3.8.4-4).
+ * - A removed subscription is cut off at `sentThrough`, since only deliveries that have begun must be
+ *   completed (MQTT-3.10.4-3).
+ * - A subscription that was replaced by a new SUBSCRIBE for the same filter keeps its backlog (MQTT-3.8.4-4).
  */
 export function pendingRanges(
   subscriptions: readonly SubscriptionRange[],
@@ -39,8 +43,9 @@ export function pendingRanges(
 }
 
 /**
- * Returns the stream position of the session's latest UNSUBSCRIBE, if sending had not reached that position,
- * and otherwise 0. `sentThrough` is the highest position that sending may have reached.
+ * Returns the stream position up to which UNSUBSCRIBE has dropped part of a session's backlog, or 0 if it
+ * dropped nothing. For example, if messages were sent up to 80 (`sentThrough`), and the client unsubscribed
+ * when message 100 was the newest, the result is 100.
  */
 export function removedThrough(subscriptions: readonly SubscriptionRange[], sentThrough: number): number {
   const pending = new Set(pendingRanges(subscriptions, 0));
@@ -82,9 +87,11 @@ function isInForce({ share, since, until }: SubscriptionRange, position: number)
 }
 
 /**
- * Returns the topic filters that a session had at the stream position `after`, and each later change to them.
- * If it had none, the result starts at its next SUBSCRIBE instead. The filters for each change are built on
- * demand, because there may be millions in total.
+ * Returns which topic filters apply to each part of a session's backlog, from the stream position `after` on.
+ * The result holds the initial filters, and a change for each later SUBSCRIBE or UNSUBSCRIBE. An initial
+ * stretch without any subscription is skipped.
+ *
+ * Each change builds its list of filters on demand, because all lists together could hold millions.
  */
 export function filterSequenceOf(
   subscriptions: () => readonly SubscriptionRange[],

@@ -32,9 +32,9 @@ export interface MemberEdgeGateOptions {
    */
   readonly isOpen: () => boolean;
   /**
-   * Returns whether the replicated state contains the key that signs cookies. If so, an edge server needs the
-   * cluster secret to connect. It receives the whole state, and could use that key to impersonate any user
-   * created later.
+   * Returns whether the replicated state contains the key that signs login cookies. If so, an edge server
+   * needs the cluster secret to connect, even while access control is off. An edge server receives the whole
+   * state, so an attacker could otherwise take the key now, and forge cookies once users exist.
    */
   readonly hasKey: () => boolean;
   /**

@@ -11,8 +11,9 @@ const LINGER_MS = 1_000;
 /**
  * Wraps the socket between a Raft member and an edge server as a `FeedSocket`.
  *
- * `isHeldBack` delays writes until the next tick, by when the member has applied the log entries that it
- * wrote. If an entry revokes the edge server's access, the socket is thus closed before that entry is sent.
+ * `isHeldBack` delays each write until the next tick. A member forwards log entries just before applying
+ * them, and an entry may revoke the edge server's access. The delay lets the member apply that entry and
+ * close the socket before the entry is sent.
  */
 export function feedSocketOf(socket: Duplex, isHeldBack = false): FeedSocket {
   let reason = "the connection was closed";
