@@ -59,9 +59,9 @@ export interface Deadline {
    */
   readonly atMs: number;
   /**
-   * If true, this batch of commands is rejected whenever the same node's previous batch missed its deadline.
-   * That keeps later commands from succeeding ahead of earlier ones that must be retried. It is set if
-   * callers were still waiting for the previous batch when this one was created.
+   * Whether this batch of commands must fail if the same node's previous batch missed its deadline. Suppose
+   * that a client publishes A and then B, and A times out. If B succeeded, the retry of A would be stored
+   * after B. The flag is set if callers were still waiting for the previous batch when this one was created.
    */
   readonly follows: boolean;
   /**

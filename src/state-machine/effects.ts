@@ -75,7 +75,10 @@ export interface Published {
    * are those of the original publish.
    */
   readonly replayed: boolean;
-  /** The result of each write in a transaction: its first offset, or its due time if it is delayed. */
+  /**
+   * For a transaction, one number for each of its publishes: the offset of the first message within its topic
+   * or, for a delayed publish, the time at which it is due.
+   */
   readonly places?: readonly number[] | undefined;
 }
 
@@ -278,9 +281,9 @@ export interface SharedItem {
   readonly topicId: number;
   readonly position: number;
   /**
-   * The newest stream position at the moment this message was assigned to its subscriber. It records where
-   * the message falls in the session's sending order. Before cluster version 3, packet identifiers are
-   * computed from that order, so every node must know it.
+   * The position of the stream's newest message when this message was assigned to its subscriber. It orders
+   * this message among those from the client's other subscriptions. Before cluster version 3, a node that
+   * resumes the session needs that order to work out the packet identifiers.
    */
   readonly asOf: number;
   /**
@@ -350,8 +353,8 @@ interface Assignee {
 
 /**
  * Collects, in order, the actions that a node must carry out after applying a batch of commands, such as
- * storing messages or closing a connection. Published messages are grouped into one "append" action. Removing
- * a topic or calling `atEnd` starts a new group.
+ * storing messages or closing a connection. Published messages are stored with a single action, unless
+ * something must happen between them, such as the removal of a topic.
  */
 export class EffectList {
   /** The total size of the retained messages that JSON merge patches have read in this batch. */

@@ -17,7 +17,10 @@ import type { State } from "./state.js";
 
 export interface Feature<Commands extends { readonly kind: string }, Queries = object> {
   readonly commands: { readonly [Kind in Commands as Kind["kind"]]: CommandRules<Kind> };
-  /** The fields of `State` that write this feature's records, in the order in which they are written. */
+  /**
+   * The names of the `State` fields that hold this feature's persistent data. They are saved to disk in this
+   * order.
+   */
   readonly stored: readonly StoredName[];
   /** Creates the loader that reads the feature's stored records, or `null` if the feature stores none. */
   readonly loader: ((state: State, loading: Loading) => Loader) | null;
@@ -45,8 +48,8 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
   /** Runs for a log entry without commands: a new leader's first entry, or a membership change. */
   readonly leaderChanged?: (state: State) => void;
   /**
-   * The views through which the rest of the node reads the feature. Each becomes a field of `Machine` and of
-   * `Broker.state`.
+   * Returns the objects and functions with which code outside the state machine reads this feature's data.
+   * Each property of the result becomes a field of `Machine` and of `Broker.state`.
    */
   queries?(state: State): Queries;
   /**
@@ -72,8 +75,8 @@ export interface CommandRules<Kind> {
   readonly since: (command: Kind) => number;
   readonly codec: CommandCodec<Kind>;
   /**
-   * Returns whether the client is still authorized for the command after the access rules have changed.
-   * `clientId` is that of the publishing MQTT session, or "".
+   * Returns whether a client may run the command. It is called if permissions changed while the command was
+   * on its way through the Raft log. `clientId` is the publisher's MQTT client id, or "" if there is none.
    */
   readonly isAuthorized: (state: State, identity: Identity, command: Kind, clientId: string) => boolean;
   readonly growth: GrowthRules<Kind>;

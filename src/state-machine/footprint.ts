@@ -27,7 +27,10 @@ export const COSTS = Object.freeze({
   key: 230,
   /** Bytes per topic that has idempotency keys, for the list of those keys. */
   keysOfTopic: 100,
-  /** Bytes per user for the queue of idempotency keys. `holding` is the cost of a user's usage counters. */
+  /**
+   * Bytes of memory for the list of one user's idempotency keys. The next entry, `holding`, is for one user's
+   * resource usage counters.
+   */
   keysOfUser: 400,
   holding: 200,
   session: 480,
@@ -62,8 +65,8 @@ export const COSTS = Object.freeze({
   /** Bytes per job in a consumer's table, and per waiting pull request. */
   job: 220,
   /**
-   * Bytes of memory for each per-topic job queue of a consumer that processes topics in order. The same
-   * estimate is used for a saved per-topic read position, and for a range of handled dead letters.
+   * Bytes of memory for one small bookkeeping entry of a consumer: a topic's job queue, the position at which
+   * to resume reading a topic, or a range of dead letters that were redelivered or discarded.
    */
   lane: 100,
   presence: 380,

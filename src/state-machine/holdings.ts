@@ -22,7 +22,10 @@ export class Holding {
    * create.
    */
   topics = 0;
-  /** The number of system topics charged to the user, which have a separate limit. See `TopicPool`. */
+  /**
+   * The number of broker-managed topics, such as client status topics under `$clients/`, that count against
+   * this user's quota. They are limited separately from ordinary topics; see `TopicPool`.
+   */
   systemTopics = 0;
   retained = 0;
   retainedBytes = 0;

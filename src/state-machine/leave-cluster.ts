@@ -39,10 +39,9 @@ export function leaveCluster(state: State): void {
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // Unregister all client connections from their presence topics. A connection is identified by its node's id
-  // and restart count, which a node of the new cluster may happen to share, so the client could otherwise
-  // stay online forever. From cluster version 7, the new cluster does this itself at startup
-  // (`applyGenesis`).
+  // Mark the old cluster's connections as closed, so that their retained "online" messages get cleared.
+  // Otherwise a new node with an old node's id and restart count would seem to still have those connections.
+  // From cluster version 7, the new cluster does this at startup instead (`applyGenesis`).
   if (state.clusterVersion < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;

@@ -88,8 +88,9 @@ export class Machine {
   }
 
   /**
-   * How far the cluster's replicated clock may be behind real time. After an outage, that clock moves forward
-   * only by the downtime that most nodes' wall clocks confirm, which may be too little. See `Envelope.lagMs`.
+   * How far the cluster's replicated clock may be behind real time. After an outage, it advances only by the
+   * downtime on which a majority of the nodes agree. If the outage may have lasted 60 seconds but they agree
+   * on only 50, this is 10 seconds. See `Envelope.lagMs`.
    */
   get lagMs(): number {
     return this.#state.lagMs;

@@ -30,9 +30,9 @@ export interface Growth {
   readonly kind: "lasting" | "passing" | "session";
   readonly bytes: number;
   /**
-   * Whether the command is an MQTT CONNECT that needs little memory, and only while the client is connected.
-   * For example, its will message must not create a topic. Such a CONNECT is exempt from the user's memory
-   * quota.
+   * Whether the command is an MQTT CONNECT that is exempt from the user's memory quota. That requires that it
+   * uses little memory and frees it on disconnect. A CONNECT whose will message would create a topic, for
+   * example, does not qualify.
    */
   readonly leavesNothing?: boolean;
 }
@@ -73,9 +73,9 @@ export interface Demand {
 }
 
 /**
- * A node that is out of capacity still lets a message replace one that is up to this many bytes smaller,
- * because a device's status updates vary slightly in length. The value is below the memory cost of any new
- * retained message, so it never lets a new one in.
+ * How many bytes a retained or delayed message may grow when it is replaced on a node that is out of
+ * capacity. Devices can thus keep updating a status whose length varies slightly. An additional retained
+ * message always needs more memory than this, so it is still rejected.
  */
 export const JITTER_BYTES = 128;
 
@@ -108,8 +108,9 @@ export class Needs {
    */
   mayBeRepeat = false;
   /**
-   * Whether the command contains other commands, as a transaction does. Such a command checks the resource
-   * limits itself, after its preconditions, and its error names the topic of the write that failed.
+   * Whether the command contains other commands, as a transaction does. If so, resource limits are checked
+   * only after the transaction's own conditions have passed. An error also names the topic that caused it,
+   * since there may be several.
    */
   hasParts = false;
   /**

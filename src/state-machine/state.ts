@@ -50,9 +50,9 @@ export interface MachineOptions {
 }
 
 /**
- * A safety margin that is added to timers while the leader runs the cluster's clock fast to catch up with
- * real time. The other nodes' clocks may then differ from the leader's by up to this much. The margin keeps a
- * timer from firing early if the leader changes.
+ * Extra time that is added to timers while the leader speeds up the cluster's clock to catch up with real
+ * time. The nodes' clocks may then differ by up to this much. Without the margin, a new leader whose clock is
+ * ahead could fire a timer early.
  */
 const SPREAD_MS = 1_000;
 
@@ -92,8 +92,9 @@ export class State {
    */
   timeMs = 0;
   /**
-   * How far the cluster's replicated clock may be behind real time. After an outage, that clock moves forward
-   * only by the downtime that most nodes' wall clocks confirm, which may be too little. See `Envelope.lagMs`.
+   * How far the cluster's replicated clock may be behind real time. After an outage, it advances only by the
+   * downtime on which a majority of the nodes agree. If the outage may have lasted 60 seconds but they agree
+   * on only 50, this is 10 seconds. See `Envelope.lagMs`.
    */
   lagMs = 0;
   /**

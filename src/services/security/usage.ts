@@ -93,22 +93,23 @@ export class UserAccount {
    */
   elsewhere = NONE;
   /**
-   * Whether this process reports the user's numbers of connections and subscriptions to the node's other
-   * processes, so that they can enforce the user's limits together. The flag is set once either number has a
-   * limit. It is never cleared, because limits can come from login tokens, and a token without limits does
-   * not lift those of the user's other tokens.
+   * Whether this process tells the node's other processes how many connections and subscriptions the user
+   * has, so that limits apply to the total.
+   *
+   * It is set when the user first has such a limit, and never cleared. A user may log in with one token that
+   * has a limit and then with one that has none, and the first token's limit must still be enforced.
    */
   isCountShared = false;
   readonly #usage: UsageTracker;
   /**
-   * The monotonic time by which the user's publishes so far would have been sent at exactly the allowed rate.
-   * For example, at 10 publishes per second, each publish moves it 100 ms later.
+   * The state of the user's rate limiter, as a monotonic time. Each publish moves it later, for example by
+   * 100 ms at a limit of 10 per second. The further it is in the future, the longer the next publish must
+   * wait.
    */
   #paidAtMs = 0;
   /**
-   * How much the user has published since the last report to the node's other processes. It is expressed as
-   * time at the allowed rate: 5 publishes at a limit of 10 per second are 500 ms. `#reportedLimits` holds the
-   * user's limits at the time of that report.
+   * How much of its publish rate limit the user has used on this process since the node's other processes
+   * were last told. The unit is time: at a limit of 10 per second, 5 publishes count as 500 ms.
    */
   #unreportedMs = 0;
   #reportedLimits: UserLimits;
@@ -177,8 +178,8 @@ export class UserAccount {
   }
 
   /**
-   * Returns whether the user may publish. Returns false and counts a rejection if the user is so far over its
-   * rate limit that delaying publishes has not helped.
+   * Returns whether the user may publish. Publishes above the user's rate limit are normally only delayed. If
+   * the delay would exceed its maximum, this returns false and counts a rejection.
    */
   mayPublish(): boolean {
     return this.waitMs <= this.#waitMsMax || this.#refuse();
@@ -226,9 +227,10 @@ export class UserAccount {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;
     const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
     this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
-    // The rate limiter rejects a publish that it would have to delay by more than `#waitMsMax`. With several
-    // processes, each may allow the user a full burst before it hears from the others, which makes the delay
-    // longer. Raise the maximum by one burst per extra process, so that this alone causes no rejections.
+    // A user that publishes too fast is delayed, and is rejected once the delay would exceed `#waitMsMax`.
+    // Each process lets an initial burst through, so a user on three processes can get three bursts ahead
+    // before being slowed at all. Allow one more burst of delay per extra process, so that this user is not
+    // rejected.
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
   }
 

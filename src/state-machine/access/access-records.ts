@@ -1,14 +1,18 @@
 /**
- * Stores the access rules as state records. Added in cluster version 4. The record of a user, group or issuer
- * holds the changes that recreate it (see codec.ts).
+ * Saves the users, permissions and token issuers as key-value records. Added in cluster version 4. Each row
+ * shows a key, and then the fields of its value in order.
  *
  *     a            revision closure key
  *     a/s/<name>   revision changes   (a user or group, with its limits and grants)
  *     a/i/<name>   revision changes   (a token issuer)
  *     a/o/<name>   endsBefore untilMs count (cookie revision)...   (logouts, since cluster version 6)
  *
- * `closure` is 0 if access control is off, 1 if it is on, and 2 if a login service is in use (since cluster
- * version 7).
+ * - `revision` is a version number of the access rules, and `key` is the cluster's signing key.
+ * - `closure` is 0 if access control is off, 1 if it is on, and 2 if a login service is in use (since cluster
+ *   version 7).
+ * - `changes` are the operations, such as "add-user" and "grant", that recreate the user, group or issuer
+ *   when it is loaded (see codec.ts).
+ * - A logout record says which of a user's login cookies are revoked (see `UserLogouts`).
  */
 
 import type { UserLogouts } from "../../base/access/logouts.js";

@@ -1,6 +1,7 @@
 /**
- * The binary encoding of access changes and client identities, used in commands (since version 5) and in
- * state records. Each change starts with the index of its operation in `OPS`.
+ * The binary encoding of changes to users and permissions, and of client identities. It is used in commands
+ * (since version 5) and in the saved state. Each row lists the fields of one item in order. `[x]` is
+ * optional, and `count x...` is a list preceded by its length.
  *
  *     change-access        count change...
  *     log-out              user cookie expiresAtMs
@@ -13,7 +14,11 @@
  *     login                proof user issuer revision count group... [count read... count write...]
  *     actor                revision kind [login [cookie]]
  *
- * The read and write filters are present only if a login service issued the identity (since version 7).
+ * - The first two rows are commands. The next six are the kinds of `change`, each of which starts with the
+ *   index of its operation in `OPS`. `to` is a user or group, and `right` is read or write.
+ * - `login` is a client's identity, and `proof` is its authentication method. The read and write filters are
+ *   present only if a login service issued the identity (since version 7).
+ * - `actor` is the client on whose behalf a command was submitted.
  */
 import {
   type AccessChange,

@@ -1,11 +1,20 @@
 /**
- * Encodes and decodes the state records of alarms. All record numbers come from one counter, and the byte
- * after the format version identifies the kind of record.
+ * Encodes and decodes the key-value records in which alarms are saved. Each row shows a key, and then the
+ * fields of its value in order.
  *
  *     w/0        0 turn uptime                  while there is a rule
  *     w/NUMBER   1 name settings revision isComplete setMs mutedUntilMs
  *                2 rule topic user phase sinceMs heardMs turn value isUnreadable
  *                3 topic user count [payload]...
+ *
+ * The leading digit is a byte that follows the format version and says what the record holds:
+ *
+ * - 0: the clock that alarm timers run on (`Uptime`).
+ * - 1: an alarm rule (`AlarmRule`).
+ * - 2: the alarm state of one topic under one rule (`Watch`).
+ * - 3: alarm notifications that are not published yet (`UnsentAlarms`).
+ *
+ * Kinds 1 to 3 take their NUMBER from the same counter, so their keys never collide.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

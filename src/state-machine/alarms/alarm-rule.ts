@@ -26,14 +26,14 @@ export class Watch {
   /** The alarm state of the topic. Change it only through `AlarmRule.move`. */
   phase: Phase = "normal";
   /**
-   * When the topic fell silent or began to meet the alarm's condition, on the cluster's replicated clock.
-   * `heardMs` is the same moment on a clock that stops while the cluster is down (`Uptime`).
+   * When the topic fell silent or began to meet the alarm's condition, on the cluster's replicated clock. The
+   * alarm's timer counts from `heardMs` instead, which is on a clock that stops during outages (`Uptime`).
    */
   sinceMs = 0;
   heardMs = 0;
   /**
-   * A sequence number that breaks ties between topics whose alarm timers started at the same time. It is 0 if
-   * the timer counts from a message that is older than the alarm rule.
+   * A sequence number that decides which topic's alarm is raised first if several timers started in the same
+   * millisecond. It is 0 if the timer was started from a stored message when the alarm rule was set.
    */
   turn = 0;
   /**

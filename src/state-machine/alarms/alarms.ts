@@ -57,9 +57,11 @@ const UPTIME_KEY = recordKey("w", 0);
  */
 const UNSENT_PER_TOPIC_MAX = 8;
 /**
- * How often the leader must write a log entry as a heartbeat while an alarm timer is running: `perWait` times
- * during the shortest timer, with an interval between `msMin` and `msMax`. A late heartbeat shows that the
- * cluster was down. An outage that ends before the next heartbeat is due goes unnoticed.
+ * How often the leader writes a heartbeat log entry while an alarm timer is running. Alarm timers must not
+ * count outages, and a late heartbeat reveals one. An outage that delays no heartbeat goes unnoticed.
+ *
+ * The interval is the shortest timer divided by `perWait`, kept between `msMin` and `msMax`. For example, a
+ * 5-minute timer gives a heartbeat every 30 seconds.
  */
 const BEATS = { perWait: 10, msMin: 1_000, msMax: 60_000 } as const;
 
@@ -92,9 +94,9 @@ export class Alarms {
   /** The alarm messages that are not published yet, keyed by alarm topic, oldest first. */
   readonly #unsent = new Map<string, records.UnsentAlarms>();
   /**
-   * The topics whose alarm keeps being raised and cleared within the current batch of commands. To save time,
-   * their alarms are no longer updated for every message. Each topic maps to the result of its latest message
-   * that would raise or clear the alarm, and `endFlapping` applies only that result.
+   * The alarms that are raised and cleared over and over within the current log entry, as when a batch of
+   * readings hovers around a threshold. To save time, only the latest reading that would raise or clear each
+   * alarm is kept here. `endFlapping` applies it afterwards.
    */
   readonly #flapping = new Map<Watch, AlarmReading>();
   /**
@@ -404,8 +406,8 @@ export class Alarms {
   }
 
   /**
-   * Rebuilds the rules and watches after the last record is loaded. Throws `FatalError` `store_corrupt` if
-   * the records are inconsistent.
+   * Rebuilds the alarm rules, and the alarm state of each monitored topic, once all records have been read
+   * from disk. Throws `FatalError` `store_corrupt` if the records are inconsistent.
    */
   loaded(): void {
     const { rules, watches, unsent } = this.#loading;
@@ -574,9 +576,10 @@ export class Alarms {
   }
 
   /**
-   * Adds the memory of one topic's alarm state to its user's usage (`sign` is 1), or subtracts it (`sign` is
-   * -1). A raised alarm also has a retained message under `$alarms/`. That message and its topic are excluded
-   * here, because they are already counted like any others.
+   * Adds the memory of one topic's alarm state to the usage of the topic's creator (`sign` is 1), or
+   * subtracts it (`sign` is -1). The amount normally includes a reserve for the retained message that
+   * announces the alarm. While the alarm is raised, that message is counted like any other, so the reserve is
+   * left out.
    */
   #chargeWatch({ rule, topic, user, phase }: Watch, sign: 1 | -1): void {
     this.#charge(

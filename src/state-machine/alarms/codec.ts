@@ -1,5 +1,6 @@
 /**
- * The binary encoding of the alarm commands. These fields follow the command code:
+ * Encodes the commands that manage alarm rules, for the Raft log. Each row lists the fields that follow a
+ * command's type code, and `count [x]...` is a list preceded by its length.
  *
  *     set      name filter count [where]... when until forMs
  *     watch    name revision troubleMs count [topic position sinceMs countedFromMs verdict value]... isLast
@@ -7,6 +8,9 @@
  *     mute     name forMs
  *     forget   name topic
  *     restart  count [user]...
+ *
+ * `name` is the alarm rule's name. `watch` starts monitoring existing topics, and `forget` stops monitoring
+ * one. `restart` restarts the timers that detect silent topics. commands.ts describes the fields.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

@@ -56,8 +56,8 @@ export interface LastReading extends AlarmReading {
    */
   readonly position: number;
   /**
-   * The timestamp of the topic's last stored message. The alarm timer counts from `countedFromMs`, which is
-   * this timestamp moved later by the time that the cluster has been down since.
+   * The timestamp of the topic's last stored message. The alarm timer must not count outages, so it starts at
+   * `countedFromMs` instead. For a message at 10:00 followed by a 5-minute outage, that is 10:05.
    */
   readonly sinceMs: number;
   readonly countedFromMs: number;

@@ -22,13 +22,13 @@ export function alarmRuleCost(name: string, { filter, where, when, until }: Alar
 }
 
 /**
- * Returns the bytes of memory that one alarm rule needs to monitor one topic. Any later message on the topic
- * may start the monitoring, and cannot be rejected for that reason. The memory is therefore reserved in
- * advance, as soon as the topic's name is known.
+ * Returns the bytes of memory that one alarm rule needs to monitor one topic. The broker reserves them as
+ * soon as it knows the topic's name. Monitoring may start with any later publish, and that publish must not
+ * fail for lack of this memory.
  */
 export function watchCost(rule: string, topic: string): number {
-  // Also reserve memory for one alarm notification that waits to be published. Removing an alarm rule clears
-  // all its raised alarms at once, and each of them then queues a notification.
+  // Also reserve memory for one queued alarm notification per topic. All topics can need one at the same
+  // moment: deleting an alarm rule queues a "cleared" notification for each of its raised alarms.
   const unsent = WATCH_BYTES + payloadBytes(rule, topic);
   return WATCH_BYTES + textCost(topic) + VALUE_CHARACTERS_MAX + unsent + raisedCost(rule, topic);
 }

@@ -55,8 +55,10 @@ export class Criteria {
   }
 
   /**
-   * Returns whether this alarm condition is met by `value`, a payload field that met the rule's previous
-   * condition (`before`). It decides whether a running alarm timer continues after the rule is edited.
+   * Returns whether a running alarm timer continues after its rule is edited. It does if the new condition
+   * tests the same payload field as the old one (`before`), and is true for the last reading, `value`. For
+   * example, a reading of 35 keeps the timer running when `temp > 30` becomes `temp > 32`. Timers that detect
+   * silent topics always continue.
    */
   stillHolds({ when: before }: Criteria, value: string): boolean {
     const { when } = this;
@@ -67,8 +69,8 @@ export class Criteria {
   }
 
   /**
-   * Evaluates a message against the rule. Returns `null` if the rule ignores the message, because it does not
-   * match `where` or only deletes a retained message.
+   * Evaluates a message against the alarm rule's conditions. Returns `null` if the message is to be ignored:
+   * either it fails the rule's payload filter (`where`), or it only deletes a retained message.
    */
   read(
     { payload, retain }: Pick<StoredMessage, "payload" | "retain">,

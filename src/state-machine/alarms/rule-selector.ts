@@ -14,8 +14,8 @@ import type { AlarmRule } from "./alarm-rule.js";
  */
 const INDEXED_RULES_MIN = 8;
 /**
- * The maximum total number of entries in the indexes that look up alarm rules by payload value. It bounds
- * memory: different topics can have different indexes, so one alarm rule can appear in many.
+ * Limits the memory of the indexes that look up alarm rules by payload value. It is the maximum number of
+ * entries in all indexes together. If a topic's index would not fit, its rules are tested one by one.
  */
 const INDEXED_RULES_MAX = 10_000;
 

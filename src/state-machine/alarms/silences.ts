@@ -6,9 +6,9 @@ import type { AlarmRule, Watch } from "./alarm-rule.js";
 import type { AlarmsView } from "./alarms.js";
 
 /**
- * The fraction of a "no message received" alarm timer that must have elapsed before the timer is restarted.
- * Such restarts prevent false alarms while a full disk rejects publishes. Every node must restart the same
- * timers, so the value must not change.
+ * While a full disk rejects publishes, the timers of "no message received" alarms are restarted to prevent
+ * false alarms. A timer is restarted only if it has run for more than this fraction of its length. Do not
+ * change the value: nodes of different releases must restart the same timers.
  */
 export const RESTART_AFTER_RATIO = 0.1;
 

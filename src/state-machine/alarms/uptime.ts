@@ -52,11 +52,12 @@ export class Uptime {
   }
 
   /**
-   * Advances the clock for alarm timers to `timeMs`, the timestamp of a new log entry.
+   * Advances the clock for alarm timers when a log entry with the timestamp `timeMs` is applied.
    *
-   * `expectedMs` is when the leader was due to write an entry, or 0 if it was not. A late entry indicates an
-   * outage, so the time since the previous entry is not counted. `slew` is how much faster than real time the
-   * timestamps may have run (0.05 for 5%); that excess is not counted either.
+   * - `expectedMs` is when the leader's next entry was due, or 0 if none was. An entry well after that means
+   *   that the cluster was down, so the time since the previous entry is not counted.
+   * - `slew` is how much too fast the leader's timestamps may be running. With 0.05, only 95% of the elapsed
+   *   time is counted, so that no alarm is raised early.
    */
   advance(timeMs: number, expectedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;
@@ -79,11 +80,10 @@ export class Uptime {
 
   /**
    * Returns when an alarm timer of `lengthMs` fires, on the cluster's replicated clock. `fromMs` is the value
-   * of `this.nowMs` when the timer started.
+   * of `this.nowMs` when the timer started. Cluster downtime does not count towards the length.
    *
-   * The timer is extended by any cluster downtime, and by a limited grace period for clients to reconnect.
-   * That limit counts from the timer's end, or from the alarm rule's last edit (`ruleSetMs`) if that is
-   * later.
+   * After an outage, the alarm also waits for clients to reconnect. It waits at most `HELD_MS_MAX` past the
+   * timer's normal end, or past the alarm rule's last edit (`ruleSetMs`) if that is later.
    */
   endOf(fromMs: number, lengthMs: number, ruleSetMs: number): number {
     const endMs = fromMs + lengthMs + this.#downMs;

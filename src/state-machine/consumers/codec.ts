@@ -1,6 +1,6 @@
 /**
- * The binary encoding of the consumer commands. An optional number is stored as its value plus one, or 0 if
- * it is absent. These fields follow the command code:
+ * Encodes the commands of consumers (work queues over topics) for the Raft log. Each row lists the fields
+ * that follow a command's type code. `[x]` is optional, and `count x...` is a list preceded by its length.
  *
  *     put      name revision settings seek pause redrives
  *     delete   consumer
@@ -13,6 +13,14 @@
  *     claim    consumer
  *     report   consumer revision endpoint reason
  *     receive  consumer topic autoCreate message
+ *
+ * - `fill` and `lanes` add stored messages to the queue as jobs.
+ * - `steer` retries or discards a job for an operator, and `bury` turns a failed job into a dead letter.
+ * - `claim` takes over pushing to the consumer's endpoint, and `report` gives that endpoint's status.
+ * - `receive` stores a message that arrived through an MQTT bridge.
+ *
+ * A number that can be `null` is stored as its value plus one, or 0 for `null`. commands.ts describes the
+ * fields.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

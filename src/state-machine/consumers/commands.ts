@@ -7,8 +7,9 @@ export interface ConsumerSettings {
   /** The user with whose permissions the consumer reads, or "" for unrestricted access. */
   readonly user: string;
   /**
-   * The users and groups that may pull jobs, in addition to `user` and administrators. If absent, read
-   * permissions on the filters decide. Added in cluster version 7.
+   * The users and groups that may pull this consumer's jobs, besides administrators and the consumer's own
+   * `user`. Without this list, a client needs permission to read all of the consumer's topic filters. Added
+   * in cluster version 7.
    */
   readonly workers?: readonly string[];
   /**
@@ -29,8 +30,9 @@ export interface ConsumerSettings {
    */
   readonly hasOwnRetries?: true;
   /**
-   * How long the endpoint may accept nothing before a message that it keeps rejecting becomes a dead letter.
-   * Added in cluster version 7.
+   * How long to keep retrying when the consumer's push endpoint rejects every message. After this long
+   * without a success, one message that has failed repeatedly becomes a dead letter. Added in cluster version
+   * 7.
    */
   readonly giveUpMs?: number;
   /**
@@ -100,8 +102,8 @@ export interface JobAcknowledgement {
   readonly lease: number;
   readonly outcome: (typeof ACK_OUTCOMES)[number];
   /**
-   * The delay before the next attempt. With "retry", `null` selects the consumer's backoff. With "failed", it
-   * is the minimum delay that the endpoint requested.
+   * How long to wait before the job is delivered again. If `outcome` is "retry", `null` means the consumer's
+   * configured retry delay. If it is "failed", this is the minimum wait that the push endpoint asked for.
    */
   readonly afterMs: number | null;
   /** The failure reason for the outcomes "retry", "dead" and "failed". It may be empty. */
@@ -126,7 +128,10 @@ export interface JobSource {
   readonly bytes: number;
 }
 
-/** Adds a page of backlog messages or dead letters to a consumer's job table. The leader submits it. */
+/**
+ * Adds a batch of stored messages to a consumer's work queue. The leader reads them from disk and submits
+ * this command when the consumer has fallen behind, or when dead letters are to be redelivered.
+ */
 export interface FillCommand extends OfConsumer {
   readonly kind: "fill";
   readonly revision: number;
@@ -138,15 +143,17 @@ export interface FillCommand extends OfConsumer {
   readonly after: number;
   readonly through: number;
   /**
-   * The stream position of the newest message that the consumer should have read but that retention had
-   * already deleted on the leader. It is 0 if no such message lies after position `after`.
+   * Tells the consumer that it has missed messages, because retention deleted them before the leader could
+   * read them for this command. It is the stream position of the newest such message, or 0 if there is none.
    */
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
   /**
-   * The value of `Consumer.nextNumber` when the leader read these messages. If it has changed since, the
-   * command is rejected as stale. The leader leaves out topics whose job queue is full, so a consumer that
-   * has resumed such a topic in the meantime would miss messages. Added in cluster version 7.
+   * The consumer's next job id at the time the leader read these messages. The command is rejected if that id
+   * has changed. Added in cluster version 7.
+   *
+   * This prevents lost messages. The leader leaves out a topic that is paused because it has too many queued
+   * jobs. If the topic has been resumed since, this command would move the consumer past its messages.
    */
   readonly asOf?: number;
 }
@@ -179,10 +186,11 @@ export interface FillLanesCommand extends OfConsumer {
 }
 
 /**
- * Identifies one dead letter to redeliver or discard, by its stream `position`. The whole range from `after`
- * (exclusive) to `position` is then recorded as handled, so it must contain no other dead letter of the
- * consumer. If `after` is the position of the previous dead letter, the ranges of the two can be stored as
- * one.
+ * Identifies one dead letter to redeliver or discard, by its stream `position`. The consumer must have no
+ * other dead letter between `after` and `position`.
+ *
+ * `after` lets handled dead letters be stored compactly, as ranges. With dead letters at 10 and 25, passing
+ * `after` = 10 for the second marks 11 to 25 as handled, which merges with a range that ends at 10.
  */
 export interface LetterSource extends JobSource {
   readonly after: number;

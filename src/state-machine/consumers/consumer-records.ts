@@ -1,17 +1,31 @@
 /**
- * Encodes and decodes the state records of consumers. At cluster version 6, one record holds a consumer and
- * its jobs. From cluster version 7, jobs are stored in separate page records, and the consumer's record has
- * format version 8. An empty `node` means that there is no owner.
+ * Encodes and decodes the key-value records in which consumers (work queues over topics) are saved. Fields
+ * are listed in stored order, and most are described in `ConsumerState` and `JobState`. `[x]` is optional,
+ * and `count x...` is a list preceded by its length.
+ *
+ * Each consumer has one main record, with its settings, read positions and counters:
  *
  *     c/<number>         name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError
  *                        [message atMs] cursor newest
  *                        trimmedThrough redriveCursor redriveThrough done retried lost buried dead nextNumber
  *                        (jobs | aside) count pull... [bridge]
+ *
+ * `jobs` are the messages that the consumer has read but not finished. At cluster version 6 they are in the
+ * main record. From cluster version 7 they are split over separate page records:
+ *
  *     j/<number>/<page>  jobs
  *     jobs               count (number flags position topicId lane bytes lease attempt dueMs [reason]
  *                        [blamedFrom])...
+ *
+ * The main record then has format version 8, and holds the state of failure handling (`aside`) instead. Its
+ * first list has the dead letters already handled, and its second those of jobs that timed out:
+ *
  *     aside              failingSinceMs probeAtMs leaderlessSinceMs isDoomed count (after through)... count
  *                        (job lease after through)...
+ *
+ * `bridge` is the status of an MQTT bridge, and `pull` is a worker's waiting request for jobs. `owner` names
+ * the broker process that pushes the jobs or holds that request; an empty `node` means none:
+ *
  *     bridge             received refused protocol [sinceMs]
  *     pull               owner pull max untilMs
  *     owner              node [incarnation]
@@ -44,8 +58,8 @@ const PLACES = ["cursor", "newest", "trimmedThrough"] as const;
 const COUNTS = ["done", "retried", "lost", "buried", "dead"] as const;
 const TIMES = ["failingSinceMs", "probeAtMs", "leaderlessSinceMs"] as const;
 /**
- * The flag bits of a stored job. The two lowest bits hold the index of the job's state, and `LATER_STATE`
- * adds 4 to that index.
+ * The flag bits of a consumer's job as saved on disk. The job's state is stored as an index into
+ * `JOB_STATES`. `STATE_BITS` can hold only 0 to 3, so `LATER_STATE` serves as the index's third bit.
  */
 const STATE_BITS = 0x03;
 const REDRIVEN = 0x04;
@@ -246,8 +260,8 @@ function readAside(reader: ByteReader, consumer: ConsumerState): void {
 }
 
 /**
- * Encodes a job. In the older format without pages, the failure reason is stored only for a job that is about
- * to become a dead letter.
+ * Encodes a consumer's job for saving to disk. `isInPage` selects the current format, which saves the failure
+ * reason of every failed job. The older format saves it only for a job about to become a dead letter.
  */
 function writeJob(writer: ByteWriter, job: JobState, isInPage: boolean): void {
   const state = JOB_STATES.indexOf(job.state);

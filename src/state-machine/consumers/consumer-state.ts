@@ -46,7 +46,10 @@ export interface WaitingPull {
   readonly untilMs: number;
 }
 
-/** The parts of the `Consumers` collection that a single consumer depends on. */
+/**
+ * What one consumer needs from the object that manages all consumers: common settings, and a way to look up
+ * another consumer by name.
+ */
 interface Others {
   /**
    * The maximum number of jobs that a consumer buffers in memory ahead of delivery. Jobs that are being
@@ -96,12 +99,17 @@ export class ConsumerState implements Consumer {
     refused: 0,
   };
   cursor = 0;
-  /** An upper bound on the stream position of the newest message that matches the consumer's filters. */
+  /**
+   * The stream position up to which the consumer must read to be caught up. No later message matches its
+   * topic filters.
+   */
   newest = 0;
   /**
-   * The newest stream position that the consumer knows retention to have deleted. Only deletions beyond it
-   * are reported as lost messages. After the consumer is rewound, it is `UNKNOWN` until the leader first
-   * reads the backlog.
+   * Retention is known to have deleted the consumer's messages up to this stream position. Remembering it
+   * keeps the same loss from being reported twice.
+   *
+   * Rewinding the consumer sets it to `UNKNOWN` until the next read, so that messages that were already gone
+   * are not reported as lost.
    */
   trimmedThrough = 0;
   /**
@@ -112,9 +120,9 @@ export class ConsumerState implements Consumer {
   failingSinceMs = 0;
   probeAtMs = 0;
   /**
-   * When the cluster lost its leader, taken as the timestamp of the last commands applied before the leader
-   * change. The first batch of commands under the new leader renews the consumer's leases and resets this to
-   * 0.
+   * When the cluster lost its leader, or 0 once the consumer has handled the leader change. Workers cannot
+   * extend their job leases without a leader, so a nonzero value makes the next batch of commands renew them.
+   * The time is that of the last commands applied under the old leader.
    */
   leaderlessSinceMs = 0;
   pulls: WaitingPull[] = [];
@@ -310,9 +318,9 @@ export class ConsumerState implements Consumer {
     if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
-      // Create a job for the new message only if the consumer's job buffer has space. Otherwise the leader
-      // adds the job later. The leader may overfill the buffer, because unlike the state machine it knows
-      // whether the nodes have spare memory.
+      // Queue the new message as a job only if the consumer is below its limit on buffered jobs. Otherwise
+      // the leader reads the message from disk and queues it later. Going over the limit is left to the
+      // leader, because the state machine cannot know whether the nodes have memory to spare.
       const hasCapacity = (this.capacity > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
       if (hasCapacity)
         this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
@@ -335,9 +343,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Adds jobs for a range of stored messages that the leader has read for this consumer. If retention deleted
-   * messages in that range, the consumer reports a loss. The exception is messages that were already gone
-   * when the consumer was rewound, because their delivery was never promised.
+   * Queues stored messages that the leader has read from disk as jobs of this consumer, and advances the read
+   * position. If retention deleted some messages before they were read, a loss is recorded. Rewinding the
+   * consumer to messages that are already deleted does not count as a loss.
    */
   fill({ isRedrive, after, through, trimmedThrough, jobs }: FillCommand, nowMs: number): void {
     for (const job of jobs) {
@@ -355,16 +363,16 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Resumes a topic that the consumer stopped reading when the topic's job queue was full. `bookmark` records
-   * where reading stopped; it is moved past the added `jobs`, or removed if the topic is now caught up.
-   * `newest` is the stream position of the topic's last message.
+   * Queues more `jobs` for a topic that the consumer had paused because too many of its jobs were queued.
+   * `bookmark` marks where the topic was paused. If skipped messages remain after stream position `through`,
+   * a new bookmark is set there. `newest` is the position of the topic's last message.
    */
   fillLane(bookmark: JobState, { through, jobs }: LaneFill, newest: number): void {
     const { table } = this;
     table.remove(bookmark);
-    // Advance the job counter even if no job is added, so that any `fill` command in flight is rejected as
-    // stale. The leader built such a command while this topic was being skipped, so applying it now would
-    // miss the topic's messages.
+    // Skip a job id, which invalidates any batch of jobs that the leader has read but not yet committed (see
+    // `FillCommand.asOf`). Such a batch leaves out this topic, which was paused until now. Applying it would
+    // move the consumer past the topic's messages without delivering them.
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
     if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
@@ -408,9 +416,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Returns the jobs that are queued behind a failed job in the same topic, for an MQTT bridge to send along
-   * with the retry. They show whether the remote broker rejects only that message or all messages. A bridge
-   * may have no other topic to test this with.
+   * Returns the next jobs of the same topic, which an MQTT bridge sends along when it retries the failed job
+   * `leased`. If the remote broker accepts them, the failed message is at fault rather than that broker. Jobs
+   * of the same topic are used because the bridge may forward no other topic.
    */
   #witnessesOf(leased: JobState): readonly JobState[] {
     const jobs: JobState[] = [];

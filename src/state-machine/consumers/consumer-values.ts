@@ -1,5 +1,7 @@
 /**
- * The binary encoding of the values that appear both in consumer commands and in consumer state records.
+ * Encodes a consumer's settings (`ConsumerSettings`) and a job's reference to its message (`JobSource`). The
+ * Raft log and the saved state use the same encoding. Each row lists the fields of one item in order. `[x]`
+ * is optional, and `count x...` is a list preceded by its length.
  *
  *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination
  *                [count worker...] [giveUpMs]
@@ -11,8 +13,8 @@ import type { ConsumerSettings, JobSource } from "./commands.js";
 
 const ORDERED = 1;
 /**
- * The flag bit that marks encoded consumer settings that include a `workers` list. This flag and the next two
- * were added in format version 7.
+ * The flag bit that is set if a consumer's encoded settings list the users who may pull its jobs (`workers`).
+ * This flag and the next two were added in format version 7.
  */
 const HAS_WORKERS = 2;
 const OWN_RETRIES = 4;

@@ -117,8 +117,8 @@ export interface Consumer {
   readonly setsAside: boolean;
 
   /**
-   * The stream position up to which the consumer has read. Each matching message up to here is finished, has
-   * a job, or was skipped for now because its topic's job queue was full.
+   * The stream position up to which the consumer has read messages into its work queue. A topic with too many
+   * queued jobs may lag behind this position; `bookmarks` records where each such topic resumes.
    */
   readonly cursor: number;
   /**
@@ -150,20 +150,21 @@ export interface Consumer {
    */
   readonly bookmarks: ReadonlyMap<number, ConsumerJob>;
   /**
-   * The topics that the consumer stopped reading when their job queue was full, and whose queue is now nearly
-   * empty. Each is a placeholder job with the position at which to resume. The leader should now read up to
-   * `laneMax` messages from each.
+   * The topics for which the leader should now read more messages from disk, up to `laneMax` each. A consumer
+   * stops reading a topic that has too many queued jobs, and the topic appears here once nearly all are done.
+   * Each entry gives the topic and the stream position at which to resume.
    */
   readonly hungry: ReadonlySet<ConsumerJob>;
   readonly laneMax: number;
   /**
-   * The id that the consumer's next job will get. It also serves as a version number that detects stale
-   * `fill` commands, so it sometimes increases without a new job.
+   * The id that the consumer's next job will get. When the leader reads messages from disk for the consumer,
+   * a change of this value shows that the read is out of date. An id is sometimes skipped just to signal
+   * that.
    */
   readonly nextNumber: number;
   /**
-   * Whether the consumer has reached its limit on jobs that are buffered in memory but not leased. More jobs
-   * are then added only if the nodes have spare memory.
+   * Whether the consumer has reached its normal limit on jobs that wait in memory for delivery. The leader
+   * adds jobs beyond that limit only if the nodes have spare memory.
    */
   readonly isPastWindow: boolean;
   /** The estimated memory use of the consumer's jobs, in bytes. See footprint.ts. */
@@ -209,10 +210,9 @@ export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason
 );
 
 /**
- * The MQTT user property that records when a request-reply request expires, after the request has become a
- * dead letter. The request must not be redelivered after that time. An ordinary message expiry is not used,
- * because operators must still be able to read the dead letter. This property precedes those listed in
- * `ORIGIN`.
+ * The name of the MQTT user property in which a dead letter keeps the deadline of a failed request-reply
+ * request. The request is not redelivered after that deadline. An ordinary message expiry would also hide the
+ * dead letter from operators. This property is written before the dead letter's `ORIGIN` properties.
  */
 export const EXPIRY = "jangada-expires-at";
 
@@ -267,9 +267,9 @@ export function publisherOf({ number }: Pick<Consumer, "number">): number {
 }
 
 /**
- * Returns the stream position of the oldest message that an MQTT bridge is sending or has yet to read. If
- * there is none, it returns the position after `head`, the newest message. A topic that is blocked by a
- * failed message may have older unsent messages; see `oldestOf`.
+ * Returns how far an MQTT bridge has got: the stream position of the oldest message that it is sending or has
+ * yet to read. If there is none, it returns `head + 1`, the position of the next message to be published.
+ * Messages that wait behind a failed one are not considered; `oldestOf` finds those.
  */
 export function unsentFrom({ open, backlog }: Consumer, head: number): number {
   let from = (backlog?.after ?? head) + 1;

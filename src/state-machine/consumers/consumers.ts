@@ -34,7 +34,10 @@ export class Consumers {
   readonly #byFilter = new TopicTrie<ConsumerState>();
   readonly #byTopic = new Map<number, readonly ConsumerState[]>();
   readonly #due = new DueTimes<ConsumerState>();
-  /** The consumers that the current batch of commands has changed, each with its previous `dueMs`. */
+  /**
+   * The consumers that the current batch of commands has changed. Each maps to when its next timer was due
+   * before the change, so that the timer is rescheduled only if that time has moved.
+   */
   readonly #touched = new Map<ConsumerState, number>();
   readonly #deletedTopics = new Set<number>();
   /** The consumers that were changed or deleted since the last checkpoint. */
@@ -185,8 +188,9 @@ export class Consumers {
     const due = new Set<ConsumerState>();
     for (let one = this.#due.take(nowMs); one !== undefined; one = this.#due.take(nowMs)) due.add(one);
     for (const consumer of due) {
-      // Mark the consumer as changed only if one of its timers really expired. Some nodes check the timers
-      // earlier than necessary. If the check alone counted as a change, the nodes' states could diverge.
+      // Mark the consumer as changed only if one of its timers really expired. The time of this check is not
+      // replicated, so one node may get here early while the others do not. Such a check must have no effect,
+      // or the nodes' states could diverge.
       if (expire(consumer, nowMs)) this.touch(consumer);
       this.#due.changed(consumer);
     }

@@ -19,16 +19,20 @@ export class DeadLetters {
   /** The stream position up to which every dead letter has been redriven or discarded. */
   cursor = 0;
   /**
-   * An operator has asked to redeliver the dead letters up to this stream position. Those after `cursor` have
-   * not been turned into jobs yet.
+   * The stream position up to which an operator has asked to redeliver all dead letters. They are queued in
+   * batches, and `cursor` shows how far that has got.
    */
   redrivenThrough = 0;
   /**
-   * The dead letters after `cursor` that were redelivered or discarded individually, as ranges of stream
-   * positions. The ranges are sorted, and adjacent ones are merged.
+   * The dead letters that were redelivered or discarded out of order, for example because an operator picked
+   * one from the middle of the list. They are kept as sorted ranges of stream positions, with adjacent ranges
+   * merged.
    */
   readonly settled: PositionRange[] = [];
-  /** The dead letters that a late acknowledgement can still withdraw, keyed by job number, oldest first. */
+  /**
+   * The dead letters of jobs that timed out, keyed by job id, oldest first. If a slow worker reports such a
+   * job as done after all, its dead letter is looked up here and discarded.
+   */
   readonly late = new Map<number, LateLetter>();
   /**
    * Whether the consumer's dead-letter topic is waiting to be deleted. Dead letters that are being
@@ -58,8 +62,8 @@ export class DeadLetters {
 
   settle({ after, through }: PositionRange): void {
     const { settled } = this;
-    // Start the range of handled dead letters no earlier than `this.floor`. Dead letters up to that position
-    // may be queued for redelivery, and marking them as handled would cancel it.
+    // An operator may have asked to redeliver all dead letters up to position `this.floor`. Leave those out
+    // of the range being marked as handled, because the redelivery skips handled dead letters.
     const range = { after: Math.max(after, this.floor), through };
     const first = this.#firstReaching(range.after);
     let end = first;

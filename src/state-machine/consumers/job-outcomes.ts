@@ -184,8 +184,8 @@ function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: n
 
 /**
  * Tests whether a consumer's failing endpoint has recovered, by queuing one failed message for another
- * delivery. Also marks the endpoint as down, because a successful delivery since the failures began would
- * have cancelled this test.
+ * delivery. It also marks the endpoint as down, because this runs only if no delivery has succeeded since the
+ * failures began.
  */
 function probe(consumer: ConsumerState, nowMs: number): void {
   const { table } = consumer;
@@ -196,9 +196,9 @@ function probe(consumer: ConsumerState, nowMs: number): void {
 }
 
 /**
- * Schedules a test delivery to a failing push endpoint, if a job is waiting for the endpoint to recover and
- * no test is scheduled. That can happen when a failed job moves to the front of its topic's queue after the
- * tests have stopped. Nothing else would ever retry that job.
+ * Restarts the periodic test deliveries to a failing push endpoint if a job is waiting for it to recover. The
+ * tests stop when no failed job is available to send. One may become available later, when the job ahead of
+ * it in its topic is gone, and without a test it would never be retried.
  */
 export function keepProbing(consumer: ConsumerState, nowMs: number): void {
   const isHeld = consumer.isPushed && (consumer.table.held.first?.blamedFrom ?? 0) > consumer.counts.done;

@@ -29,9 +29,11 @@ export class JobState implements ConsumerJob {
   /** Whether the job was last leased together with other jobs. */
   isInBatch = false;
   /**
-   * Decides whether a failed push is the fault of this job or of the endpoint. It is 0 until a push of this
-   * job fails, and is then set to the consumer's count of completed jobs plus 1. Once `counts.done` reaches
-   * that value, the endpoint evidently works, so the next failure counts against this job.
+   * Used to decide whether a failed push is the fault of this job's message or of the endpoint. It is 0 until
+   * the job fails.
+   *
+   * If the job fails when the consumer has completed 10 jobs, this becomes 11. Once 11 are complete, the
+   * endpoint has evidently accepted another message, so this job's next failure uses up one of its attempts.
    */
   blamedFrom = 0;
   /** The job's index in the `Heap` that contains it. */
@@ -152,9 +154,9 @@ export class JobTable {
   }
 
   /**
-   * Returns a topic's oldest job. If there is none, it returns the placeholder that records where reading of
-   * the topic stopped, if any. A consumer without per-topic ordering does not index jobs by topic, so it
-   * finds only the placeholder.
+   * Returns a topic's oldest queued job, which is tracked only if the consumer delivers each topic in order.
+   * If there is none and reading of the topic is paused, it returns the placeholder job that marks where to
+   * resume.
    */
   firstOf(topicId: number): JobState | undefined {
     return this.#lanes?.get(topicId)?.first ?? this.bookmarks.get(topicId);
@@ -210,9 +212,9 @@ export class JobTable {
   }
 
   /**
-   * Records that pushing a job to the endpoint has failed. `blamedFrom` is the consumer's count of completed
-   * jobs plus 1. When the count reaches that value, the endpoint has accepted another job. A further failure
-   * is then this job's fault, and uses up one of its attempts.
+   * Records that pushing a job to the endpoint has failed. The endpoint may be down, so the job's failures
+   * count against it only after another job has succeeded. `blamedFrom` is what the consumer's total of
+   * completed jobs will be at that point: the current total plus 1.
    */
   setBlamedFrom(job: JobState, blamedFrom: number): void {
     const isFirstFailure = job.blamedFrom === 0;
@@ -344,8 +346,8 @@ export class JobTable {
   }
 
   /**
-   * Returns the set or heap that holds the jobs in this job's state, such as leased or ready. Returns `null`
-   * if the job is in none of them, because an earlier job of its topic blocks it.
+   * Returns the collection in which a job belongs, given its state: for example, the set of leased jobs.
+   * Returns `null` for a job that must wait for an earlier job of the same topic.
    */
   #indexOf(job: JobState): Set<JobState> | Heap<JobState> | null {
     if (job.state === "leased") return this.open;

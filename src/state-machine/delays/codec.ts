@@ -1,12 +1,16 @@
 /**
- * The binary encoding of the commands for delayed publishes. These fields follow the command code:
+ * Encodes the commands for delayed publishes, for the Raft log. Each row lists the fields that follow a
+ * command's type code. `[x]` is optional, and `count x...` is a list preceded by its length.
  *
  *     delay     key delayMs atMs expiry clientId [0x60 schedule] publish
- *               expiry is 0 for never, else the seconds plus 1; the publish has its own code, and always its
- *               topic
  *     cancel    topic key
  *     recur     count (number dueMs nextMs)..., or 0 delaysThroughMs count (number dueMs nextMs lastMs)...
  *     schedule  startMs everyMs, or startMs 0 cron zone
+ *
+ * - `expiry` is the message expiry in seconds plus 1, or 0 for never.
+ * - `publish` is a complete publish command, with its own type code. Its topic is never omitted.
+ * - `schedule` is the part of `delay` that makes it repeat, at a fixed interval or by a cron expression.
+ * - `recur` runs the repeating publishes that are due. Its second form also publishes overdue one-time ones.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -14,11 +18,14 @@ import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec
 import { PUBLISH_CODEC } from "../topics/codec.js";
 import type { CancelDelayCommand, DelayCommand, Occurrence, RecurCommand, Schedule } from "./commands.js";
 
-/** The largest encoded expiry of a delayed publish: a 32-bit number of seconds, plus 1. */
+/**
+ * The largest valid value of a delayed publish's encoded message expiry. The expiry is a 32-bit number of
+ * seconds, and is stored with 1 added so that 0 can mean "never".
+ */
 const EXPIRY_MAX = 2 ** 32;
 /**
- * The byte that marks an encoded `delay` command as repeating; the schedule follows it. A one-time `delay`
- * command has the type code of its embedded `publish` command in this place.
+ * In an encoded delayed publish, this byte announces that a repeat schedule follows. Without a schedule, the
+ * next byte is the type code of a publish command, so the decoder can tell the two cases apart.
  */
 const HAS_SCHEDULE = 0x60;
 

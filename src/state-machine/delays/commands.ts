@@ -60,8 +60,9 @@ export interface Occurrence {
    */
   readonly nextMs: number;
   /**
-   * The time of the most recent run that a cron schedule has missed, if it missed more than the one at
-   * `dueMs`. It is encoded only if `RecurCommand.delaysThroughMs` is set.
+   * The time of a cron schedule's last missed run, if it missed several. If an hourly schedule was due at
+   * 09:00 and the cluster was down until 11:30, this is 11:00. It is written to the Raft log only if the
+   * command sets `delaysThroughMs`.
    */
   readonly lastMs?: number;
 }

@@ -1,12 +1,17 @@
 /**
- * Encodes and decodes the state records of delayed publishes. Added in cluster version 6.
+ * Encodes and decodes the key-value records in which delayed publishes are saved. Added in cluster version 6.
+ * Each row shows a key, and then the fields of its value in order. `[x]` is optional, and `count x...` is a
+ * list preceded by its length.
  *
  *     d/<number>   dueMs topic key body [schedule [hasOccurred lastDateMs]]
- *     d/0          the next number; missing before the first delayed publish
+ *     d/0          the number that the next delayed publish gets; missing before the first one
+ *
+ * `body` holds the publisher's identity (`login`), the publish options and the messages:
+ *
  *     body         login clientId publisher autoCreate expiry count (flags contentType properties payload)...
  *
- * `expiry` is the number of seconds plus 1, or 0 for no expiry. A pending publish also keeps its body encoded
- * in memory, which takes a fraction of the space that objects would.
+ * `expiry` is the message expiry in seconds plus 1, or 0 for none. The body stays encoded in memory too,
+ * which takes a fraction of the space that objects would.
  */
 import type { Identity } from "../../base/access/model.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
@@ -30,7 +35,10 @@ export interface DelayRecord {
   /** The messages and publisher details, as encoded by `encodeBody`. */
   readonly body: Uint8Array;
   readonly schedule?: Schedule | undefined;
-  /** Whether the schedule has had its first occurrence. See `RepeatingPublish` for this and `lastDateMs`. */
+  /**
+   * Whether this repeating publish has run at least once. `lastDateMs` is the wall-clock time of its last
+   * run, where that is tracked (see `RepeatingPublish`).
+   */
   readonly hasOccurred?: boolean;
   readonly lastDateMs?: number;
   /** Whether this is a one-time publish that is due at a date, rather than after a duration. */
@@ -56,8 +64,8 @@ const RETAIN = 0x04;
 const scratch = new ByteWriter(16 * 1024);
 
 /**
- * Caches the encoded length of the most recent identity, because all delayed publishes of a transaction have
- * the same identity.
+ * Caches the encoded size of the publisher identity that was measured last. A transaction can contain many
+ * delayed publishes from one publisher, and the identity then has to be measured only once.
  */
 let measured: { readonly identity: Identity; readonly length: number } | null = null;
 

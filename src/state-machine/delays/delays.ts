@@ -155,8 +155,9 @@ export class RepeatingPublish extends PendingPublish {
   /** Whether the schedule has had its first occurrence, so that `dueMs` is no longer its start time. */
   hasOccurred: boolean;
   /**
-   * The date of the last occurrence if the schedule is tied to calendar dates, otherwise 0. Added in cluster
-   * version 9.
+   * The wall-clock time of the schedule's last run, kept so that the run is not repeated if the clock is set
+   * back. It is 0 for a schedule such as "every 10 s", which ignores the wall clock. Added in cluster version
+   * 9.
    */
   lastDateMs: number;
   /** Whether the schedule's record is already queued for the next checkpoint. */
@@ -458,9 +459,8 @@ export class DelayedPublishes {
   }
 
   #tidySchedules(): void {
-    // Call `nextMs` only because it discards outdated entries from the top of the timer heap. The leader
-    // discards them as it looks for due schedules, but followers never look, so the entries would pile up
-    // there.
+    // Call `nextMs` for its side effect: it removes cancelled and rescheduled timers from the top of the
+    // heap. Otherwise only the leader calls it, so those entries would pile up on followers.
     this.dueSchedules.nextMs();
     this.dueSchedules.tidy(this.schedules.values(), this.schedules.size);
   }

@@ -9,9 +9,9 @@ const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;
  */
 const LATE_MS = 1_000;
 /**
- * When the wall clock is set back, a schedule skips the times for which it has already run, but only if its
- * last run is less than this far in the future. Otherwise a single run with a clock that was a year ahead
- * would suspend the schedule for a year.
+ * The longest time for which a schedule skips runs after the wall clock is set back. If the clock goes from
+ * 10:00 back to 08:00, the 09:00 run is not repeated. Without this limit, correcting a clock that was a year
+ * ahead would suspend the schedule for a year.
  */
 const REMEMBERED_MS = 3 * 3_600_000;
 
@@ -58,8 +58,9 @@ interface Timed {
 }
 
 /**
- * Returns whether a schedule asks to start later than now. `startMs` holds either a delay or a timestamp.
- * They are told apart by size: read as a timestamp, even the longest delay is before 1981.
+ * Returns whether a schedule asks to start later than `dateMs`, the current wall-clock time. `startMs` is
+ * either an initial delay or a Unix timestamp. A value up to the longest allowed delay is taken as a delay,
+ * because as a timestamp it would be before 1981.
  */
 function isPostponed({ startMs }: Schedule, dateMs: number): boolean {
   return startMs > dateMs || (startMs > 0 && startMs <= DELAY_MS_MAX);
@@ -81,9 +82,9 @@ export function continues(
   if (before.startMs === schedule.startMs) return true;
   const isPending = old.dueMs <= nowMs;
   if ("cron" in schedule) {
-    // The new schedule's first run became due while its command was being committed. The old schedule has the
-    // same cron expression, so it may already have published that run. If so, keep the old schedule's next
-    // due time, to avoid publishing the run twice.
+    // A client registered the same cron schedule again just before a run, say at 08:59:59 for 09:00, and the
+    // command is applied after 09:00. If the old schedule has run or is about to, keep its due time, so that
+    // the 09:00 message is not published twice.
     if (dueMs <= nowMs) return isPending || old.hasOccurred;
     return isPending && !isPostponed(schedule, dateMs);
   }

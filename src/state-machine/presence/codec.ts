@@ -1,9 +1,13 @@
 /**
- * The binary encoding of the presence commands. These fields follow the command code:
+ * Encodes the commands that track which clients are online, for the Raft log. Each row lists the fields that
+ * follow a command's type code; brackets mark an optional field.
  *
  *     hold      hold topic graceMs clientId autoCreate hasInfo [info]
  *     release   hold
  *     announce  isOn
+ *
+ * The `hold` command marks a connection as online on a topic, and `release` undoes that. The `hold` field is
+ * an id that pairs the two. `announce` turns the publishing of connect and disconnect events on or off.
  */
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import type { AnnounceClientsCommand, HoldPresenceCommand, ReleasePresenceCommand } from "./commands.js";

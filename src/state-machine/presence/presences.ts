@@ -1,9 +1,13 @@
 /**
- * Tracks presence topics and their client connections. A presence topic has a retained "online" message for
- * as long as any of its connections is open. Added in cluster version 6. The state records are:
+ * Tracks presence topics, which show whether a client is online. Such a topic has a retained "online" message
+ * while any connection registered on it is open. Added in cluster version 6. The state is saved in these
+ * key-value records:
  *
  *     v/<number>  topic endsAtMs count (node incarnation hold graceMs)...
  *     v/0         no fields; it exists while connect and disconnect events are turned on
+ *
+ * The group in parentheses repeats for each connection: its node, that node's restart count, its registration
+ * id, and the time it is given to reconnect. The "online" message is not cleared before `endsAtMs`.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import { DueTimes } from "../due-times.js";
@@ -80,8 +84,9 @@ export class PresenceTable {
   #announcesClients = false;
   readonly #byTopic = new Map<string, Presence>();
   /**
-   * The client connections that are registered as online in a presence topic, grouped by the node that serves
-   * them. The inner key combines the node's restart count with the id that the node gave the registration.
+   * The client connections that keep a retained "online" message in place, grouped by node so that all can be
+   * removed when a node fails. The inner key identifies a connection by the node's restart count and an id
+   * that the node assigned.
    */
   readonly #byNode = new Map<string, Map<string, Holder>>();
   readonly #due = new DueTimes<Presence>();

@@ -15,9 +15,9 @@ export interface RecordChange {
 
 const CAPACITY_HINT = 16 * 1024;
 /**
- * A batch of state records is limited by record count (`recordsMax`), and each time it grows by this many
- * bytes, one extra record is counted. Copying this many bytes takes about as long as encoding one small
- * record.
+ * Makes large records fill a batch sooner: every this many bytes count as one more record towards the batch's
+ * limit (`recordsMax`). The limit is meant to bound encoding time, and copying this many bytes takes about as
+ * long as encoding one small record.
  */
 const BYTES_OF_A_RECORD = 1024;
 

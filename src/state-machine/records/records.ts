@@ -1,14 +1,16 @@
 /**
- * Defines how the state is stored as key-value records. Keys are short and numbered, and names are inside the
- * values. Each value starts with a format version, so that records from several releases can coexist. The
- * metadata record is:
+ * Defines how the replicated state is saved as key-value records. To stay short, keys use numeric ids; a
+ * topic's name, for example, is in the value.
+ *
+ * Each value starts with a format version, so that records from several releases can coexist. Version 1,
+ * which had no sessions, can still be read. A record is written in the oldest version that can represent it,
+ * so that equal states always have equal bytes.
+ *
+ * Each feature documents its own records. The record with the key `m` holds the global values of `Meta` in
+ * this order, with optional fields in brackets:
  *
  *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag
  *                nextSessionNumber nextSource [count [former tag, through]...] [clusterVersion] [lagMs]
- *
- * Each feature documents its own records. Format version 1, which had no sessions, can still be read. A
- * record is written in the oldest version that can represent it, so that equal states always have equal
- * bytes.
  */
 import { DAMAGE_REMEDY } from "../../../common/errors.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
@@ -28,17 +30,19 @@ export const RECORD_VERSION = 2;
  * retained messages that were replaced or deleted while they were being sent to the client.
  */
 export const RECORD_VERSION_GONE = 3;
-/** The record format version for session progress with an in-flight table. Added in cluster version 3. */
+/**
+ * The on-disk format version of an MQTT session's delivery state if it lists the unacknowledged messages with
+ * their packet identifiers. Added in cluster version 3.
+ */
 export const RECORD_VERSION_INFLIGHT = 4;
 /**
- * The format version of session records that contain access control data. That is either the client's
- * identity, or topic filters that were restricted by permissions while retained messages were being sent.
- * Added in cluster version 4.
+ * The on-disk format version of an MQTT session's records if they contain access control data: the client's
+ * identity, or the parts of a topic filter that the client may read. Added in cluster version 4.
  */
 export const RECORD_VERSION_ACCESS = 5;
 /**
- * The record format version for session progress with an unfinished replay of history. Added in cluster
- * version 7.
+ * The on-disk format version of an MQTT session's delivery state while a new subscription is still receiving
+ * the older stored messages that it asked for. Added in cluster version 7.
  */
 export const RECORD_VERSION_HISTORY = 7;
 /**
@@ -62,8 +66,8 @@ const RECORD_VERSION_CLUSTER_VERSION = 4;
  */
 export const RECORD_VERSION_LAG = 5;
 /**
- * The record format version for a proposing node whose last batch missed its deadline. Added in cluster
- * version 7.
+ * The format version of the record that identifies a node's last Raft proposal, if that proposal missed its
+ * deadline. The version number itself stores that fact; the fields are the same. Added in cluster version 7.
  */
 export const RECORD_VERSION_LATE = 3;
 /**
@@ -154,9 +158,9 @@ export function isFirstVersion(value: Uint8Array): boolean {
 }
 
 /**
- * Checks the format version of a stored record, such as a topic or a retained message, and returns a reader
- * for the rest of it. It accepts the old formats without an owning user (versions up to `newestWithout`), and
- * the format with one (`RECORD_VERSION_USERS`).
+ * Checks the format version of a stored record that may name the user who owns it, such as a topic's record.
+ * Returns a reader for the bytes after the version. A record with a user has version `RECORD_VERSION_USERS`,
+ * and one without may have any version up to `newestWithout`.
  */
 export function openUsersRecord(value: Uint8Array, newestWithout = RECORD_VERSION): ByteReader {
   return openRecord(value, (value[0] ?? 0) < RECORD_VERSION_USERS ? newestWithout : RECORD_VERSION_USERS);

@@ -1,5 +1,6 @@
 /**
- * The binary encoding of the reply command. These fields follow the command code:
+ * Encodes the command that carries the reply to a request through the Raft log. The command's type code is
+ * followed by the request's Response Topic and the reply message:
  *
  *     reply     topic message
  */

@@ -1,9 +1,13 @@
 /**
- * The binary encoding of the retention commands. These fields follow the command code:
+ * Encodes the commands that set or remove a retention rule, or report the measured disk usage of its topics.
+ * Each row lists the fields that follow a command's type code:
  *
  *     set       filter flags [ageMs] [bytes] [last]
  *     remove    filter
  *     measure   count [filter usedBytes addedBytes]...
+ *
+ * `flags` says which limits follow: maximum age, bytes, and messages per topic (`last`). In `measure`, the
+ * group in brackets repeats `count` times, once per rule.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

@@ -6,9 +6,9 @@ export const WHEN_FULL = ["drop", "refuse"] as const;
 export interface RetentionRule {
   readonly filter: string;
   /**
-   * The maximum age of a message, or `Infinity` to keep messages forever. If an age is set, even `Infinity`,
-   * deleting a younger message to stay within `bytes` is reported as a problem. If the age is omitted, such
-   * deletions are normally expected.
+   * How long messages are kept, or `Infinity` for forever. The size limit `bytes` can force messages to be
+   * deleted sooner, which is reported to operators as a problem. If no age is set, deleting by size is
+   * normally expected and is not reported.
    */
   readonly ageMs?: number | undefined;
   /**
@@ -39,8 +39,8 @@ export interface BudgetUse {
   /** The bytes in use: the leader's last measurement, plus an estimate for each message published since. */
   readonly usedBytes: number;
   /**
-   * A running total of the estimated bytes published to the retention rule's topics. Its increase shows how
-   * much was published while the leader was measuring their disk usage.
+   * A running total of the estimated bytes published to the retention rule's topics. A disk measurement is
+   * out of date by the time it is committed, so the growth of this total in the meantime is added to it.
    */
   readonly addedBytes: number;
 }

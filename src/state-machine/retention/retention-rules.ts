@@ -1,6 +1,7 @@
 /**
- * Holds the retention rules, and the budget usage of the rules that reject publishes when full. Each member
- * applies the rules to its own disk. The state record is:
+ * Holds the retention rules. Each Raft member applies them to its own disk. If a rule rejects publishes at
+ * its byte limit, the disk usage of its topics is tracked here too. Each rule is saved as one key-value
+ * record, with that usage and a running total of the bytes published:
  *
  *     k/NUMBER   the rule as in codec.ts, usedBytes addedBytes
  */

@@ -1,21 +1,26 @@
 /**
- * The binary encoding of the session and node commands. These fields follow the command code, and a flag
- * indicates whether a field in brackets is present:
+ * Encodes the commands for MQTT sessions and nodes, for the Raft log. Each row lists the fields that follow a
+ * command's type code. A flag says whether a field in brackets is present, and `count x...` is a list
+ * preceded by its length.
  *
  *     open         flags clientId expirySeconds [will] [login] [arrivedMs] [seenMs]   (access/codec.ts)
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
  *     close        flags session epoch [expirySeconds] sentThrough [reason]
  *     displace     flags clientId
- *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [pastAfter]
+ *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [historyAfter]
  *     unsubscribe  session epoch count (filter share)...
  *     release      session epoch packetId
- *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...] [count
- *                  done...] [inflight]
- *                  [window] [count begun...])...
+ *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...]
+ *                  [count done...] [inflight] [window] [count begun...])...
  *     inflight     through count exchange...   (open-exchange.ts)
  *     node-up      mqtt
  *     node-down    node incarnation
  *     admit-edge   name
+ *
+ * - `open` is a CONNECT, `release` is a PUBREL, and `progress` carries clients' acknowledgements.
+ * - `displace` disconnects a client for an operator. `admit-edge` registers a node that is not a Raft member.
+ * - `will` and `inflight` are not commands, but parts of `open` and `progress`.
+ * - `session` and `epoch` together identify one connection. commands.ts describes the other fields.
  *
  * The decoder checks every count against the remaining bytes.
  */

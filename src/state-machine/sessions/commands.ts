@@ -79,10 +79,9 @@ export interface OpenSessionCommand {
    */
   readonly arrivedMs?: number;
   /**
-   * The timestamp of the last log entry that the node had applied when it submitted this CONNECT. It helps to
-   * keep a delayed CONNECT from taking over a newer connection of the same client. `arrivedMs` normally
-   * decides which is newer, but a new leader may restart the clock from an earlier time, and this timestamp
-   * is then used instead.
+   * The timestamp of the last log entry that the node had applied when it submitted this CONNECT. A
+   * connection made by then is older, so this CONNECT may take over its client id. This test still works when
+   * `arrivedMs` is unreliable, as after a new leader has restarted the cluster's clock from an earlier time.
    */
   readonly seenMs?: number;
 }
@@ -172,9 +171,9 @@ export interface SessionProgress extends OfSession {
    */
   readonly source: number;
   /**
-   * A cumulative acknowledgement: delivery to the client is complete for all messages up to this stream
-   * position. It is 0 if it has not advanced, and always 0 for a shared subscription. A delivery of retained
-   * messages is finished when this reaches its end position, `RetainedPass.asOf`.
+   * A cumulative acknowledgement: delivery is complete for all messages up to this stream position. It is 0
+   * if there is nothing new to report, and always 0 for a shared subscription. When it reaches the position
+   * at which the client subscribed, all retained messages for that SUBSCRIBE count as delivered.
    */
   readonly through: number;
   /**
@@ -195,8 +194,8 @@ export interface SessionProgress extends OfSession {
   readonly done: readonly number[];
   /**
    * The messages that were sent to the client and are not fully acknowledged, with their packet identifiers.
-   * The list replaces the one that the session has stored for the same `source` id. Added in cluster version
-   * 3.
+   * It is a complete list for the subscriptions that this report covers, and replaces the previous one. Added
+   * in cluster version 3.
    */
   readonly inflight?: InflightTable;
   /**
@@ -205,17 +204,17 @@ export interface SessionProgress extends OfSession {
    */
   readonly window?: number;
   /**
-   * Set to give unsent messages back to a shared subscription. It lists the stream positions of the messages
-   * that this connection has started to send, which the session keeps. Its other messages can then go to
-   * other subscribers. Added in cluster version 6.
+   * If set, the session gives its unsent messages back to the shared subscription, for other subscribers. The
+   * list has the stream positions of the messages to keep, because sending them has already begun. Added in
+   * cluster version 6.
    */
   readonly begun?: readonly number[];
 }
 
 /**
- * Lists the messages up to stream position `through` that an MQTT client has not fully acknowledged. Any
- * message up to there that is not listed counts as delivered. For a shared subscription, only QoS 2 messages
- * are listed, and `through` is 0.
+ * Lists the messages that an MQTT client has not fully acknowledged, up to stream position `through`. For
+ * example, if `through` is 10 and only message 7 is listed, the rest of the first 10 are delivered. For a
+ * shared subscription, only QoS 2 messages are listed, and `through` is 0.
  */
 export interface InflightTable {
   readonly through: number;

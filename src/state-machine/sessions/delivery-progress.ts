@@ -32,9 +32,8 @@ export class DeliveryProgress implements DeliveryState {
   }
 
   /**
-   * The stream position up to which the state of every message is known without the lists `done` and
-   * `received`. Each such message is either fully delivered or listed in `Session.inflight`, so those two
-   * lists hold only later positions.
+   * The stream position up to which the client's individual acknowledgements need not be remembered. Every
+   * message up to here counts as delivered, unless the session lists it as in flight.
    */
   protected get floor(): number {
     return Math.max(this.through, this.inflightThrough);
@@ -108,9 +107,9 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
    * Returns false if nothing had to be recorded.
    */
   lose(position: number): boolean {
-    // Record nothing if this subscription also replays older stored messages. A replay lists every sent,
-    // unacknowledged message in `Session.inflight`, which is enough to complete the QoS 2 handshake for a
-    // deleted message.
+    // A subscription that replays older messages needs no note that a retained message was deleted. Its
+    // unacknowledged messages are all listed in `Session.inflight`, so their QoS 2 handshakes can be
+    // completed from that list.
     if (this.historyAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;

@@ -66,7 +66,10 @@ export class Nodes {
     return state;
   }
 
-  /** Marks a node as up because one of its proposals was committed, even if it was declared down before. */
+  /**
+   * Marks a node that was declared dead as alive again. It is called when one of the node's Raft proposals is
+   * committed, which shows that the node is running.
+   */
   markUp(node: string, incarnation: number): void {
     const known = this.#byName.get(node);
     if (known === undefined || known.isUp || known.owner.incarnation !== incarnation) return;
@@ -131,13 +134,13 @@ export class Origins {
   readonly #changed = new Set<string>();
 
   /**
-   * Decides whether a Raft proposal from the node `origin` is next in that node's sequence, and records it if
-   * so. `incarnation` increases each time the node starts, and `sequence` then restarts at 1. Besides real
-   * retries, two cases count as duplicates:
+   * Decides whether to apply a Raft proposal from the node `origin`. It is accepted, and remembered, only if
+   * `sequence` is the node's next number. `incarnation` increases when the node restarts, and `sequence` then
+   * begins again at 1. Two more kinds of proposal are dropped as duplicates:
    *
-   * - Proposals from before the node's restart, because no caller is waiting for them.
-   * - Proposals from a non-member (edge) node that is not registered, because a delayed copy of its first
-   *   proposal would otherwise be applied again.
+   * - Those from before the node's restart, because no caller is waiting for them.
+   * - Those from an unregistered edge node (not a Raft member). Its sequence number is forgotten when it is
+   *   unregistered, so a late copy of its first proposal would look new.
    */
   admit(origin: string, incarnation: number, sequence: number): Applied["outcome"] {
     const known = this.#byName.get(origin);

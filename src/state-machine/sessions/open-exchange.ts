@@ -1,8 +1,11 @@
 /**
- * The binary encoding of an unfinished QoS 1 or 2 delivery, used in commands and state records. The `source`
- * field is not included:
+ * Encodes a QoS 1 or 2 delivery that the client has not fully acknowledged, for the Raft log and the saved
+ * state. The fields are, in order:
  *
  *     flags position packetId [subscriptionId]
+ *
+ * `flags` gives the QoS, whether PUBREC has arrived, and whether a Subscription Identifier follows.
+ * `position` is the message's position in the stream. The caller must store `OpenExchange.source` itself.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

@@ -73,8 +73,8 @@ export class OpenPasses {
   }
 
   /**
-   * Registers a loaded session's unfinished deliveries of retained messages. Call `loaded` afterwards to sort
-   * them.
+   * Resumes tracking the retained messages that are still to be sent to a session that was read from disk.
+   * Call `loaded()` once after the last session, to put these deliveries back in order.
    */
   load(session: SessionState): void {
     for (const pass of session.passes) this.#add(session, pass);
@@ -92,8 +92,8 @@ export class OpenPasses {
     if (message.qos < 2) return;
     const passes = this.#oldestFirst;
     /**
-     * Each session lists the retained QoS 2 messages that were deleted before its client acknowledged them.
-     * These are the sessions whose list turned out to be full, which the loop below then skips.
+     * The sessions that the loop below can skip, because they already remember the maximum number of deleted
+     * but unacknowledged retained messages.
      */
     const full = new Set<SessionState>();
     for (let i = firstIndex(passes, ({ pass }) => pass.asOf >= message.position); i < passes.length; i += 1) {
@@ -125,12 +125,11 @@ export class OpenPasses {
 }
 
 /**
- * Limits a session's list of retained QoS 2 messages that were deleted before the client acknowledged them.
- * If it has more than `unsettledMax` entries, the last is dropped. Returns the element of `passes` that held
- * that entry, or `null` if nothing was dropped.
+ * Limits how many deleted retained messages a session remembers. They are remembered in case they were
+ * already sent, and their QoS 2 handshake must be completed. Only the first `unsettledMax` can have been
+ * sent, because no more may be in flight, so an entry beyond that is dropped.
  *
- * This is safe, because the dropped message cannot have been sent yet. Messages are sent in order, and at
- * most `unsettledMax` are unacknowledged at a time.
+ * Returns the element of `passes` (one per unfinished SUBSCRIBE) that lost an entry, or `null` if none did.
  */
 function forgetBeyond({ passes }: SessionState): PassProgress | null {
   let count = 0;

@@ -1,24 +1,34 @@
 /**
- * Encodes and decodes the state records of sessions and nodes. Delivery progress changes with every
- * acknowledgement, so it has a separate record, which only persistent sessions have.
+ * Encodes and decodes the key-value records in which MQTT sessions and nodes are saved. Fields are listed in
+ * stored order; session-view.ts describes most of them. `[x]` is optional, and `count x...` is a list
+ * preceded by its length.
+ *
+ * Each session has one record, which includes its will message and subscriptions:
  *
  *     s/<number>   flags clientId epoch expirySeconds createdAtMs sinceMs openedAt closedAt [node] [endsAtMs]
- *                  [willAtMs] [will]
- *                  count subscription...
+ *                  [willAtMs] [will] count subscription...
  *     will         flags topic contentType expirySeconds delaySeconds properties payload
  *     subscription flags filter since end [share source] [subscriptionId]
- *     p/<number>   sentThrough state count (source asOf state count option... [count gone...])... count
- *                  packetId... [inflight]
- *     inflight     inflightThrough... count (source exchange)...   one inflightThrough for the live stream
- *                  and for each pass
+ *
+ * A persistent session's acknowledgements change often, so they have a separate record. `state` lists the
+ * acknowledged messages, and `inflight` the unacknowledged ones. The first `state` is for ordinary
+ * subscriptions. The group after it repeats for each SUBSCRIBE whose retained messages are still being sent:
+ *
+ *     p/<number>   sentThrough state count (source asOf state count option... [count gone...])...
+ *                  count packetId... [inflight]
+ *     inflight     inflightThrough... count (source exchange)...   one inflightThrough for each `state`
  *     state        through count done... count received...
  *     option       flags filter [subscriptionId]
- *     o/<origin>   incarnation sequence   version 3 says that this envelope was late
+ *
+ * A node has records for its last applied Raft proposal and its MQTT address. `incarnation` changes with each
+ * restart:
+ *
+ *     o/<origin>   incarnation sequence   format version 3 means that the proposal missed its deadline
  *     n/<node>     flags incarnation mqtt
  *
- * Version 5 adds the client's identity before the subscriptions, `flag [count part...]` after each
- * subscription and option, and a flag before `inflight`. Version 7 of the progress record adds
- * `flag [historyAfter]` after the options of each pass.
+ * Format version 5 adds the client's identity before the subscriptions, the permitted parts of the filter
+ * (`flag [count part...]`) after each subscription and option, and a flag before `inflight`. Version 7 adds
+ * the start of a replay of stored messages (`flag [historyAfter]`) after each list of options.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -324,7 +334,8 @@ function decodePositions(reader: ByteReader, through: number): number[] {
 }
 
 /**
- * The stored state of a node: its current incarnation, its MQTT address, and whether it is considered alive.
+ * What is saved about a node: a number that increases with each restart (`incarnation`), its MQTT address,
+ * and whether it is considered alive.
  */
 export interface NodeRecord {
   readonly incarnation: number;

@@ -68,8 +68,9 @@ export class SessionState implements Session {
   willAtMs = 0;
   subscriptions: readonly StoredSubscription[] = NONE;
   /**
-   * The bytes of memory that were last added to the usage totals for this session's subscriptions. The number
-   * is kept so that the same amount is subtracted later, even if their options have changed in place.
+   * The bytes of memory that this session's subscriptions currently contribute to the usage totals. Exactly
+   * this amount must be subtracted later. Recomputing it then could give another number, because a
+   * subscription may have been edited in between.
    */
   subscriptionsBytes = 0;
   live: DeliveryProgress;

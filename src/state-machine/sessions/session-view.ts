@@ -29,20 +29,21 @@ export interface DeliveryState {
    */
   readonly through: number;
   /**
-   * All messages up to this stream position have been delivered, except those that `Session.inflight` lists
-   * as unacknowledged. For example, if only message 7 of the first 10 is unacknowledged, this is 10 and
-   * `through` is 6. It is 0 whenever it would not be greater than `through`.
+   * Like the cumulative acknowledgement `through`, but it may pass over unacknowledged messages, which
+   * `Session.inflight` lists. If the client has acknowledged messages 1 to 10 except 7, `through` is 6 and
+   * this is 10. It is 0 unless it is ahead of `through`.
    */
   readonly inflightThrough: number;
   /**
-   * The stream positions of the messages that the client has acknowledged out of order, sorted ascending.
-   * Positions that the cumulative acknowledgements `through` and `inflightThrough` cover are left out.
+   * The stream positions of the messages that the client has acknowledged out of order, sorted ascending. For
+   * example, after acknowledgements for 1, 2 and 5, `through` is 2 and this is [5]. Only positions above both
+   * `through` and `inflightThrough` are listed.
    */
   readonly done: readonly number[];
   /**
    * The stream positions of the QoS 2 messages for which the client has sent PUBREC but not PUBCOMP, in the
-   * order of the PUBRECs. Positions that the cumulative acknowledgements `through` and `inflightThrough`
-   * cover are left out.
+   * order of the PUBRECs. After a reconnect, only PUBREL is resent for them. Only positions above both
+   * `through` and `inflightThrough` are listed.
    */
   readonly received: readonly number[];
 }
@@ -55,9 +56,9 @@ export interface RetainedPass extends DeliveryState {
   readonly source: number;
   readonly asOf: number;
   /**
-   * The subscriptions for which retained messages are being sent. If stored messages are being replayed too,
-   * an UNSUBSCRIBE removes its subscription from this list. The array is replaced on every change, never
-   * modified.
+   * The subscriptions of one SUBSCRIBE whose retained messages are being sent. The list changes only if the
+   * client also asked for a replay of older messages and then unsubscribes, which stops that filter's replay.
+   * The array is then replaced, not modified.
    */
   readonly subscriptions: readonly SubscriptionOptions[];
   /**
@@ -146,7 +147,7 @@ export interface Session {
    * were published before that moment are not sent to it.
    */
   readonly openedAt: number;
-  /** The newest stream position when the last connection ended. */
+  /** The position of the newest message in the stream at the moment the client last disconnected. */
   readonly closedAt: number;
   /**
    * Messages up to this stream position may already have been sent to the client, so at QoS 1 and 2 they are

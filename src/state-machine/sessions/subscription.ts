@@ -59,7 +59,10 @@ export class StoredSubscription implements SessionSubscription {
   readonly filter: string;
   readonly since: number;
   terms: SubscriptionTerms;
-  /** The last stream position that the subscription matches, or 0 while it is active. */
+  /**
+   * The position of the stream's newest message when this subscription was removed or replaced, or 0 while it
+   * is active. Messages up to that position are still delivered.
+   */
   end: number;
 
   constructor(filter: string, terms: SubscriptionTerms, since: number, end = 0) {

@@ -19,8 +19,9 @@ import {
 } from "./shared-records.js";
 
 /**
- * The number of unacknowledged messages that a shared subscription may have even when the global limit
- * `heldMax` is reached, so that other subscriptions cannot starve it. It applies from cluster version 7.
+ * Each shared subscription may always have this many unacknowledged messages, even when the limit for all of
+ * them together is reached. Otherwise a few stalled subscriptions could use up that limit and block the rest.
+ * It applies from cluster version 7.
  */
 const HELD_ALWAYS = 16;
 
@@ -83,7 +84,10 @@ export class SharedGroup {
    * subscriber can take immediately is dropped instead of queued.
    */
   #acknowledging = 0;
-  /** The numbers of the sessions whose member record the next checkpoint must update. */
+  /**
+   * The session ids of this shared subscription's subscribers whose state has changed since it was last saved
+   * to disk.
+   */
   readonly #changedMembers = new Set<number>();
 
   constructor(number: number, share: string, filter: string, tally: SharedTally) {

@@ -66,15 +66,16 @@ export class SharedGroups {
    */
   readonly #left = new Set<SessionState>();
   /**
-   * Whether all shared subscriptions together reached their limit on unacknowledged messages (`heldMax`)
-   * during the current batch of commands.
+   * Whether the limit on unacknowledged messages for all shared subscriptions together was reached during the
+   * current batch of commands. Any of them may then have messages waiting, so all queues are checked if there
+   * is room again at the end of the batch.
    */
   #wasFull = false;
 
   /**
-   * `takeNumber` allocates the id of each new shared subscription. It must use the same counter as the ids
-   * for deliveries of retained messages, because an acknowledgement names either one in the same field
-   * (`source`).
+   * `takeNumber` allocates the id of each new shared subscription. Replicated acknowledgements use one id
+   * field to name either a shared subscription or the retained messages of one SUBSCRIBE. Both kinds of id
+   * must therefore come from the same counter, so that they never collide.
    */
   constructor(ceilings: SharedGroupLimits, takeNumber: () => number, clusterVersion: () => number) {
     this.#tally = {
@@ -96,8 +97,8 @@ export class SharedGroups {
   }
 
   /**
-   * The estimated memory use of all shared subscriptions, in bytes (see footprint.ts). Members are counted
-   * with their sessions' subscriptions instead.
+   * The estimated memory use of all shared subscriptions, in bytes (see footprint.ts). The memory for each
+   * subscriber is left out, because it is counted as part of that subscriber's session.
    */
   get memoryBytes(): number {
     const { held, waiting } = this.#tally;
@@ -266,8 +267,8 @@ export class SharedGroups {
   }
 
   /**
-   * Drops the cached matches of a removed topic. Topic ids are never reused, so the entry would only waste
-   * memory.
+   * Drops the cached list of shared subscriptions that match a topic, after the topic was removed. This only
+   * frees memory: topic ids are never reused, so the entry would not be read again.
    */
   forgetTopic(topicId: number): void {
     this.#byTopic.delete(topicId);

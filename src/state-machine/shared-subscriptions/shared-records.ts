@@ -1,13 +1,18 @@
 /**
- * Encodes and decodes the state records of shared subscriptions, with their assigned and waiting messages.
- * Memberships are stored in the session records.
+ * Encodes and decodes the key-value records in which MQTT shared subscriptions are saved. Who is subscribed
+ * is saved with the sessions instead. Each row shows a key, and then the fields of its value in order. `[x]`
+ * is optional, and `count x...` is a list preceded by its length.
  *
  *     g/<share>               share filter lastGiven nextChunk
  *     g/<share>/m/<session>   [window] count (flags asOf behind topicId)...
  *     g/<share>/q/<chunk>     count (flags positionStep topicId [holder])...
  *
- * A member has a record while it has unacknowledged messages or a flow control window. Only a record with a
- * window has version 6, and only such a record may list no messages.
+ * - The first record is the subscription itself. `lastGiven` is the session that got the last message.
+ * - An `m` record has one subscriber's unacknowledged messages, and its limit on them (`window`). It exists
+ *   only while there is a message or a limit, and has format version 6 only with a limit. A message's stream
+ *   position is `asOf - behind`.
+ * - A `q` record has part of the queue of unassigned messages. `positionStep` is the distance from the
+ *   previous message's position, and `holder` is the session that last had the message.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

@@ -1,8 +1,10 @@
 /**
  * Converts between wall-clock dates and the cluster's replicated clock, which timestamps the Raft log
  * entries. The replicated clock never jumps while the cluster runs, so that durations keep their length.
- * Correcting the wall clock changes only the offset between the two, from that log entry on. Added in cluster
- * version 8. The state record is:
+ * Correcting the wall clock changes only the offset between the two, from that log entry on.
+ *
+ * Added in cluster version 8. The history is saved under the key `y`. For each period between outages or
+ * corrections, it has the start time, the downtime just before, and the offset:
  *
  *     y   count (fromMs idleMs offset)...
  *
@@ -26,24 +28,25 @@ interface Era {
    */
   readonly idleMs: number;
   /**
-   * Wall-clock time minus the cluster's replicated clock, according to what the nodes' wall clocks showed
-   * during this period.
+   * What to add to a timestamp of the cluster's replicated clock to get the time that the nodes' wall clocks
+   * showed. It applies to this period of uptime, and stays unchanged even if those clocks later prove wrong.
    */
   readonly offsetMs: number;
 }
 
 /**
- * One row of the table that converts stored timestamps to wall-clock dates. It covers a period without
- * outages or clock corrections, in which the date is the timestamp plus `offsetMs`. That offset takes later
- * corrections of the wall clock into account.
+ * One row of the table that converts Raft log timestamps to wall-clock dates. For the `runMs` milliseconds
+ * from timestamp `fromMs`, the date is the timestamp plus `offsetMs`. If the wall clock of that time later
+ * proved wrong, `offsetMs` is the corrected value.
  */
 interface Placed {
   readonly fromMs: number;
   readonly runMs: number;
   offsetMs: number;
   /**
-   * The wall-clock date at which the next period of the cluster's history begins. Dates in this period are
-   * capped at it, so that they never run backwards after a clock correction.
+   * The latest wall-clock date that a message from this period of uptime can be given. If the period ended
+   * with the clock being set back from 12:05 to 12:00, this is 12:00. Its last messages thus never appear
+   * newer than those that followed.
    */
   latestMs: number;
 }
@@ -69,7 +72,8 @@ const IDLE_MS_MIN = 120_000;
 const ERAS_MAX = 4_096;
 /**
  * When the history of outages and wall-clock corrections is full, old entries are merged. This many of the
- * newest entries are never merged, because the next correction may have to undo one of their clock jumps.
+ * newest entries are never merged. A recent clock change may still prove to be a mistake, and its entry is
+ * then needed to repair the dates of messages.
  */
 const ERAS_KEPT = 16;
 /**
@@ -254,17 +258,18 @@ function place(eras: readonly Era[]): Placed[] {
   const newestFirst = placed.toReversed();
   newestFirst.reduce((next, era, at) => {
     let overlapMs = endOf(era) - startOf(next);
-    // The wall clock was set back after this period, so the next period's dates overlap this one's. If
-    // setting it back was a mistake that was later undone, move the wrongly dated periods forward. Repeat
-    // while an overlap is left, because the mistake may have been undone in several steps.
+    // A positive overlap means that the wall clock was set back, say from 12:00 to 09:00. If it was soon set
+    // forward again, 09:00 was a mistake, so move the dates recorded in between forward. Loop, because the
+    // clock may have been put right in several steps.
     while (overlapMs > 0) {
       const behind = erasBehind(newestFirst, at, overlapMs);
       if (behind === null) break;
       for (const later of behind.eras) later.offsetMs += behind.byMs;
       overlapMs -= behind.byMs;
     }
-    // If this whole period is dated after the start of the next one, its wall clock was ahead, so move its
-    // dates back. If only its end is, the clock merely drifted, and its earlier dates stay.
+    // If the wall clock was set back by more than the length of this period of uptime, assume that it was
+    // ahead throughout, and move all of the period's dates back. A smaller step is taken as gradual drift, so
+    // the period is not moved.
     if (overlapMs > era.runMs) era.offsetMs -= overlapMs;
     return era;
   });
@@ -276,12 +281,12 @@ function place(eras: readonly Era[]): Placed[] {
 }
 
 /**
- * Finds the periods of cluster uptime during which the wall clock was wrongly behind. The clock jumped back
- * by `overlapMs` at the end of `newestFirst[at]`. That jump counts as a mistake if both of these hold:
+ * Decides whether setting the wall clock back was a mistake. `newestFirst` lists the cluster's periods of
+ * uptime, and the clock went back by `overlapMs` after the one at index `at`. A jump from 12:00 to 09:00, for
+ * example, was a mistake if both of these hold:
  *
- * - The clock later jumped forward by about as much or more.
- * - The cluster ran for less time between the two jumps than it had already run on the dates that the first
- *   jump went back over.
+ * - The clock later jumped forward by about 3 hours or more.
+ * - The cluster ran for less time between the two jumps than it had originally run after 09:00.
  *
  * Returns the periods between the jumps and how far to move their dates forward, or `null` if it was no
  * mistake.
@@ -294,9 +299,9 @@ function erasBehind(
   const eras = [] as Placed[];
   const [first] = newestFirst.slice(at - 1, at);
   let leftMs = 0;
-  // The wall clock was set back, say from 12:00 to 09:00. Add up how long the cluster had run with its clock
-  // past 09:00. Do not stop at the first earlier period that is dated before 09:00, because its clock may
-  // have been wrong too.
+  // The wall clock was set back, say from 12:00 to 09:00. Add up how long the cluster had already run with
+  // its clock past 09:00. Check every earlier period of uptime, because other clock changes may have left
+  // their dates out of order.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {

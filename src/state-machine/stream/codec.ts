@@ -1,11 +1,12 @@
 /**
- * The binary encoding of the commands that affect the whole stream. These fields follow the command code:
+ * Encodes the commands that affect the whole cluster, for the Raft log. Each row lists the fields that follow
+ * a command's type code, with optional ones in brackets, and then the command's purpose:
  *
- *     genesis   streamTag [renews] [through]
- *     tick
- *     adopt     behaviour
- *     correct   offset, as in calendar.ts
- *     downtime  stoppedMs lengthMs nextDelay
+ *     genesis   streamTag [renews] [through]   sets the random suffix of event ids
+ *     tick                                     advances the cluster's replicated clock
+ *     adopt     clusterVersion                 raises the cluster version
+ *     correct   offset, as in calendar.ts      records a change of the wall clock
+ *     downtime  stoppedMs lengthMs nextDelay   records an outage that was noticed late
  */
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { readOffset, writeOffset } from "./calendar.js";
@@ -17,7 +18,10 @@ import type {
   TickCommand,
 } from "./commands.js";
 
-/** The flag bits that indicate which optional fields of a `genesis` command are present. */
+/**
+ * The flag bits that say which optional fields are present in an encoded `genesis` command, the command that
+ * sets the cluster's random suffix for event ids.
+ */
 const RENEWS = 0x08;
 const THROUGH = 0x10;
 

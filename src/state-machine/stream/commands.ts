@@ -12,15 +12,16 @@ export interface GenesisCommand {
   /** The new stream tag: four characters from [a-z0-9] that become part of every event id. */
   readonly streamTag: string;
   /**
-   * The event id suffix to replace. The command is ignored unless this is the current suffix. A node that
-   * starts from an older copy of its data reuses message positions, so it needs a new suffix to keep event
-   * ids unique.
+   * The current suffix of event ids, if this command is to replace it. On a mismatch the command is ignored.
+   *
+   * An event id is a message's position plus the suffix. A node that starts from an older copy of its data
+   * assigns some positions a second time, so it needs a new suffix to keep the ids unique.
    */
   readonly renews?: string;
   /**
-   * The position of the newest message in the restored backup. Messages up to here keep the old suffix in
-   * their event ids. All later ones get the new suffix, even those published before this command, such as
-   * delayed messages that were due at startup. Added in cluster version 7.
+   * The position of the newest message in the restored backup. A restore changes the suffix of event ids, and
+   * the new suffix applies after this position. The command must state it, because the node may already have
+   * published more messages at startup, such as overdue delayed ones. Added in cluster version 7.
    */
   readonly through?: number;
 }

@@ -1,12 +1,12 @@
 /**
- * Tracks outages whose length the cluster learned only some time after restarting, because the nodes' wall
- * clocks stood still while they were off.
+ * Tracks outages that the cluster noticed only some time after restarting. For example, a computer without a
+ * battery-backed clock starts with the time at which it was switched off, and learns the real time later.
  *
- * Timers from before such an outage must count the missed time, but timers started since the restart must
- * not. The cluster's clock therefore stays as it is, and the older timers are shortened. Stored messages are
- * not rewritten; `current` shortens their expiry when they are read.
+ * Moving the cluster's clock forward at that point would also cut short the timers started since the restart.
+ * So the clock stays as it is, and only the timers from before the outage are shortened. Stored messages are
+ * not rewritten; their expiry is shortened when they are read.
  *
- * Added in cluster version 9. The state record is:
+ * Added in cluster version 9. One key-value record lists the start and length of each outage:
  *
  *     downtime   count (stoppedMs lengthMs)...
  */
@@ -27,8 +27,9 @@ const RECORD_VERSION = 9;
 const STOPS_MAX = 4_096;
 
 /**
- * Moves a timer's end time earlier by the length of an outage that the cluster's clock did not count. The
- * timer must have started before the outage. An end time of 0 means never, and is unchanged.
+ * Returns a timer's corrected end time after an outage during which the cluster's clock stood still. For
+ * example, a one-hour outage makes it up to an hour earlier. The timer must have started before the outage.
+ * An end time of 0 means never, and is unchanged.
  */
 export function shortened(endMs: number, { stoppedMs, lengthMs }: Stop): number {
   return Math.min(endMs, Math.max(stoppedMs + 1, endMs - lengthMs));
@@ -43,17 +44,18 @@ export class MissedDowntime {
   #isChanged = false;
 
   /**
-   * The start time of the latest outage that the cluster's replicated clock did not count, or 0 if there is
-   * none. Such an outage shortens message expiries, so cached messages are out of date when this value
-   * changes.
+   * The start time of the latest outage that the cluster noticed only after restarting, or 0 if there is
+   * none. Noticing such an outage makes older messages expire sooner. Code that caches messages watches this
+   * value to learn that its expiry times are out of date.
    */
   get lastStopMs(): number {
     return this.#stops.at(-1)?.stoppedMs ?? 0;
   }
 
   /**
-   * Returns stored messages with their expiry times moved earlier by the outages that the cluster's clock did
-   * not count. A message must not be adjusted twice.
+   * Corrects the expiry times of messages that were just read from disk. If the cluster's clock stood still
+   * during a one-hour outage, messages from before it must expire an hour earlier than stored. Do not pass
+   * the result in again, or the hour is subtracted twice.
    */
   current(messages: readonly StoredMessage[]): readonly StoredMessage[] {
     if (this.#stops.length === 0) return messages;

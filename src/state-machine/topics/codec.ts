@@ -1,5 +1,6 @@
 /**
- * The binary encoding of the topic commands. These fields follow the command code:
+ * Encodes the commands that publish messages and manage topics, for the Raft log. Each row lists the fields
+ * that follow a command's type code. `[x]` is optional, and `count x...` is a list preceded by its length.
  *
  *     publish   [topic] [key digest] [publisher [epoch packetId]] [count] message...   (message-codec.ts)
  *     create    topic [ageMs] [bytes]
@@ -7,8 +8,11 @@
  *     delete    topic
  *     end       count (topicId newestPosition)...
  *
- * A publish omits its topic if the previous publish has the same one. `publisher` is the session number times
- * 2, plus 1 if an epoch follows. A `packetId` of 0 means that `receipt` is `null`.
+ * - A publish omits its topic if the previous publish in the log entry has the same one.
+ * - `key` is an idempotency key, and `digest` is a hash of the request.
+ * - `publisher` is the MQTT session's id times 2, plus 1 if `epoch`, its connection counter, follows.
+ * - `packetId` is 0 except for a QoS 2 publish from a persistent session.
+ * - `ageMs` and `bytes` are retention limits. `end` removes topics that retention has emptied.
  */
 
 import type { ByteReader } from "../../base/codec/byte-reader.js";

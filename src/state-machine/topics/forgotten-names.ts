@@ -1,11 +1,12 @@
 /**
  * Remembers topics that were removed long ago for being empty. When a client reads a topic that does not
- * exist, this tells whether the topic once had messages or never had any. Only a hash of the name and the
- * position of the last message are kept; `PastTopics` keeps recently removed topics by name.
+ * exist, this tells whether the topic once had messages or never had any. Recently removed topics are kept by
+ * name in `PastTopics` instead.
  *
- * Added in cluster version 7. The state records are:
+ * Added in cluster version 7. Each bucket of the hash table is saved as one record. For each topic, oldest
+ * first, it has a 4-byte hash of the name and the 6-byte stream position of the last message:
  *
- *     f/<bucket>   (hash position)...   in 4 and 6 bytes, the oldest first
+ *     f/<bucket>   (hash position)...
  */
 import { ownedCopy } from "../../base/codec/owned-copy.js";
 import { COSTS } from "../footprint.js";
@@ -48,7 +49,10 @@ export class ForgottenNames {
     return this.outsideBytes + COSTS.buffer * this.#buckets.size;
   }
 
-  /** Returns the position of a removed topic's last message, or 0 if the name's hash is unknown. */
+  /**
+   * Returns the stream position of the last message that the removed topic `name` had, or 0 if no such topic
+   * is remembered.
+   */
   positionOf(name: string): number {
     const { number, hash } = placeOf(name);
     const bucket = this.#buckets.get(number) ?? EMPTY;

@@ -123,8 +123,9 @@ export class IdempotencyTable {
   }
 
   /**
-   * Inserts an entry, replacing any expired entry with the same key. Entries must be added in order of their
-   * numbers.
+   * Adds an idempotency key and the result of its request to the table. If a client reuses a key that has
+   * expired, the old entry is replaced. Add keys oldest first (by `entry.number`), because they expire in the
+   * order in which they were added.
    */
   add(entry: KeyEntry): void {
     this.#forget(this.#byName.get(entry.name));

@@ -1,7 +1,7 @@
 /**
- * Lists of idempotency keys in order of age: all keys, a user's keys and a topic's keys. They are intrusive
- * linked lists, so they use the same memory however the keys are distributed. Arrays and maps would grow as
- * their items are replaced.
+ * Lists of idempotency keys in order of age: all keys, a user's keys and a topic's keys. The links are stored
+ * in the keys themselves, so each key costs a fixed amount of memory. Arrays and maps would build up unused
+ * capacity as old keys are removed and new ones added.
  */
 import type { IdempotencyRecord } from "./topic-records.js";
 

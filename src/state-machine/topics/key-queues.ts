@@ -50,8 +50,8 @@ export class KeyQueues {
   }
 
   /**
-   * Returns the key to evict: the oldest key among the users with the most keys. The caller must then remove
-   * it.
+   * Chooses the idempotency key to evict from a full table: the oldest key of the user with the most keys.
+   * The caller must then remove it.
    */
   takeSurplus(): KeyEntry | undefined {
     return this.#ranks.take(0)?.queue.oldest;

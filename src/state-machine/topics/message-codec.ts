@@ -1,5 +1,6 @@
 /**
- * The binary encoding of a message within a command:
+ * Encodes a published message for the Raft log. The fields are written in this order, and the `flags` byte
+ * says which of those in brackets are present:
  *
  *     flags [contentType] [expiresAtMs] [properties] payload
  */

@@ -17,8 +17,8 @@ import { TopicTree } from "./topic-tree.js";
 export const PAST_TOPICS_MAX = 10_000;
 
 /**
- * The id of one special record on disk. It holds the highest message offset and stream position among all
- * topics that were removed too long ago to be remembered by name.
+ * The id of the on-disk record that summarizes old removed topics. Only recently removed topics have a record
+ * each. For all the others, this one keeps just the highest message offset and stream position.
  */
 const FORGOTTEN = 0;
 const NOTHING: PastTopic = Object.freeze({ name: "", nextOffset: 0, newestPosition: 0 });

@@ -16,8 +16,9 @@ import { encodeRetained } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
 /**
- * The estimated cost of matching one topic name against a trie of filters, where one step through the tree of
- * topic names costs 1. It is used to choose the cheaper way to find the retained messages for many filters.
+ * Decides when a search for retained messages changes strategy. It first walks the topic tree once per
+ * filter. After this many steps for each topic and each filter, it tests each topic against all remaining
+ * filters instead. One such test is estimated to cost this many steps.
  */
 const STEPS_PER_MATCH = 8;
 
@@ -38,9 +39,9 @@ interface Expiring extends Due {
 const FULL_SCAN_DIVISOR = 8;
 
 /**
- * Once retained messages reach this fraction of their count or byte limit, expired ones are deleted promptly
- * instead of when their space is needed. They would otherwise use up their users' quotas. That does not
- * matter earlier, because the quotas reject nothing below this fraction.
+ * Expired retained messages are deleted promptly once all retained messages together reach this fraction of
+ * their count or byte limit. Per-user quotas start to apply at that point, and expired messages should not
+ * count against them. Below it, they are deleted only when their space is needed.
  */
 const EAGER_EXPIRY_RATIO = 0.8;
 /**

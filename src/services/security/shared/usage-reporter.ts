@@ -66,9 +66,9 @@ export class UsageReporter implements UsageSharing {
   readonly #awaited = new Map<UserAccount, number>();
   readonly #lastElsewhere = new WeakMap<UserAccount, Counts>();
   /**
-   * Whether this process has sent usage reports to the node's main process and is waiting for the response.
-   * The response may allow new connections and subscriptions. The next reports must include those, so they
-   * are not sent until it arrives.
+   * Whether a batch of usage reports is waiting for the response of the node's main process. Only one batch
+   * is sent at a time. The response may let clients connect or subscribe, so a batch sent before it would
+   * report counts that are too low.
    */
   #isSending = false;
   #isUrgent = false;

@@ -71,8 +71,8 @@ function deletePinsOf(state: State, users: ReadonlySet<string>, effects: EffectL
 
 /** Restricts the session to its current permissions, and returns whether its connection may stay open. */
 function mayStayConnected(state: State, session: SessionState): boolean {
-  // Do not apply permissions to the subscriptions of a session that was created while access control was off.
-  // Such a session has no user yet, and keeps its undelivered messages until a user resumes it.
+  // Restrict the session's subscriptions to what its user may read. Skip a session from when access control
+  // was off ("open"): it has no user yet, and must keep its undelivered messages until a user resumes it.
   const hasLost = session.identity.by !== "open" && restrictToPermissions(state, session);
   return !hasLost && state.access.admits(session.identity);
 }

@@ -57,9 +57,10 @@ interface ConsumerRules<Kind extends OfConsumer> extends Omit<CommandRules<Kind>
 }
 
 /**
- * Wraps a command's `apply` function so that it is passed the consumer that the command names. The wrapper
- * also deletes the consumer's dead-letter topic if that deletion was waiting for redeliveries from the topic,
- * and they have now ended.
+ * Wraps a command's `apply` function so that it is passed the consumer that the command names.
+ *
+ * Afterwards, the wrapper completes a postponed deletion of the consumer's dead-letter topic. That topic
+ * cannot be deleted while its messages are being redelivered, and the command may have finished the last one.
  */
 export function withConsumer<Kind extends Exclude<ConsumerCommand, PutConsumerCommand>>(
   rules: ConsumerRules<Kind>,
@@ -191,9 +192,9 @@ export function applyFill(
 }
 
 /**
- * Adds jobs for topics that a consumer had stopped reading because their job queues were full. Each refill
- * names the placeholder job that records where reading stopped, and removes it. A repeated command therefore
- * adds no job twice.
+ * Adds jobs for topics that a consumer had stopped reading because too many of their jobs were queued. The
+ * command is safe to repeat. It refers to each topic's saved read position by an id that is valid only once,
+ * so a second copy adds no jobs.
  */
 export function applyFillLanes(
   { timeMs, topics }: State,
@@ -277,9 +278,9 @@ export function applyReceive(
     consumer.note(describeRejectedMessage(command.topic, problem).toWellFormed(), state.timeMs);
     return DONE;
   };
-  // Reject a bridge's incoming message if the bridge has lost its permissions, but not if it is merely
-  // paused. A brief pause could reject one message and accept the next, so the two would be stored out of
-  // order.
+  // Reject a message from the remote broker if the MQTT bridge has lost its permissions. Do not reject it
+  // just because the bridge is paused. After a brief pause, the next message could be stored before the
+  // rejected one is sent again, which would reorder them.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
   let result = applyPublish(state, bridgePublishOf(command), effects);
@@ -337,9 +338,9 @@ export function applyReport(
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
-  // A job that keeps failing eventually becomes a dead letter. Reset that timer if the endpoint is
-  // unreachable, which is not the job's fault. The exception is an MQTT bridge that has just lost its
-  // connection, because the job's message may have caused the disconnect.
+  // If pushes keep failing for too long after `failingSinceMs`, a message becomes a dead letter. Reset that
+  // time when the endpoint is unreachable, because no message is to blame. Do not reset it if an MQTT bridge
+  // was connected until now, because a message may have made the remote broker disconnect.
   if (endpoint === "down" && consumer.link === null) consumer.failingSinceMs = 0;
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;

@@ -29,8 +29,8 @@ export const BURY_GROWTH: GrowthRules<BuryCommand> = {
     const topic = consumers.byNumber(consumer)?.deadTopic;
     if (topic === undefined || letter === null) return;
     const messages = [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 } as const];
-    // Add only the write and its memory to `needs`, so that the node's `--max-topics` limit does not block
-    // the creation of the dead-letter topic.
+    // Pass `autoCreate: false` even though the dead-letter topic may have to be created. The `--max-topics`
+    // check counts only writes with that flag set, and it must not block a dead letter.
     needs.writes.push({ topic, autoCreate: false, messages, isBrokerInitiated: true });
     if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
   },

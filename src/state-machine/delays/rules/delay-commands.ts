@@ -97,9 +97,9 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
     if (state.clusterVersion >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
   }
   const endsMs = state.timeMs + state.stretched(delayMs);
-  // If the command has both `delayMs` and `atMs`, then `atMs` is only a small correction for clock
-  // differences, so cap its effect. If the cluster's clock has restarted from an earlier time since `atMs`
-  // was computed, `atMs` would otherwise postpone the publish far too long.
+  // With a relative delay (`delayMs`), the submitting node may also set `atMs` to make the publish slightly
+  // later, to allow for clock differences. Limit how much later. If the cluster's clock has since restarted
+  // from an earlier time, `atMs` could be far in the future.
   const isCorrection = delayMs > 0 && state.clusterVersion >= DEADLINES_SINCE;
   // Return at least 1, because a due time of 0 means "never".
   return Math.max(

@@ -14,10 +14,11 @@ import { nextOnGrid, UNTIMED } from "../schedule-times.js";
  */
 const RETIMED_FROM_MS = 60_000;
 /**
- * Schedules such as "every 10 s" normally ignore wall-clock corrections, but from cluster version 9 they
- * follow a forward correction of up to this size. The cluster's clock loses a few milliseconds in each
- * election, and such small corrections restore them. Ignoring those would make the schedules drift later with
- * every election.
+ * The largest forward clock correction that also moves the next run of a schedule such as "every 10 s". It
+ * applies from cluster version 9.
+ *
+ * Such schedules normally ignore corrections. But the cluster's clock loses a few milliseconds in each
+ * election, and if the corrections for that were ignored, the runs would drift later and later.
  */
 const CATCH_UP_MS_MAX = 1_000;
 
@@ -43,9 +44,9 @@ export function waitsForDate({ calendar }: State, waiting: PendingPublish, stepM
   if (!(waiting instanceof RepeatingPublish)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
-  // `startMs` is either a wall-clock start time or an initial delay, and no flag says which. A schedule with
-  // a start time runs at `startMs + n * everyMs` on the wall clock, so test whether its next run has that
-  // form.
+  // Tell "every hour from 09:00", which follows the wall clock, from "every hour, starting in 5 minutes",
+  // which does not. Both keep their start in `startMs`, and no flag says which is meant. Assume the first
+  // kind if the next run's wall-clock time is a whole number of intervals after `startMs`.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 

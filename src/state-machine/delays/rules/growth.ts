@@ -36,8 +36,8 @@ const DAY_MS = 86_400_000;
 export const DELAY_GROWTH: GrowthRules<DelayCommand> = { disk: () => "takes", check: checkDelay };
 
 /**
- * The resources needed to publish the occurrences of schedules. Only disk space is counted, because memory
- * for their topics and retained messages was reserved when the schedules were created.
+ * Estimates the resources for one run of the repeating publishes that are due. Only disk space is counted,
+ * because memory for their topics and retained messages was reserved when they were scheduled.
  */
 export const RECUR_GROWTH: GrowthRules<RecurCommand> = {
   disk: () => "takes",
@@ -123,9 +123,11 @@ function memoryOf(command: DelayCommand, bodyBytes: number, replaced: PendingPub
 }
 
 /**
- * Returns the extra bytes of memory to reserve for copies of a delayed publish's content. Large content needs
- * one copy, for when the state is saved (see `chargedBytesOf`). A repeating publish that also leaves a
- * retained message needs two more: that message, and its copy when saved.
+ * Returns the extra bytes of memory to reserve for copies of a delayed publish's content:
+ *
+ * - One copy if the content is large, because saving the state to disk copies it (see `chargedBytesOf`).
+ * - Two more if the publish repeats and has the retain flag (`hasRetainedCopy`). The content then also exists
+ *   as a retained message, which is copied for saving too.
  */
 function copiesOf(bodyBytes: number, hasRetainedCopy: boolean): number {
   return bodyBytes * (Number(bodyBytes > INLINE_BYTES_MAX) + 2 * Number(hasRetainedCopy));

@@ -1,4 +1,7 @@
-/** Publishes the occurrences of schedules. The leader proposes them in schedules/schedule-keeper.ts. */
+/**
+ * Applies the command that publishes the messages of repeating schedules when they are due. The leader
+ * proposes that command in src/services/schedules/schedule-keeper.ts.
+ */
 import { LAST_OCCURRENCE_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
@@ -70,9 +73,9 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
 function occur(state: State, waiting: RepeatingPublish, dueMs: number, effects: EffectList): void {
   const { clusterVersion, calendar, delays } = state;
   const { schedule } = waiting;
-  // Detect a schedule such as "every 10 s" that has no explicit start time. It does not follow the wall
-  // clock, so it must not skip runs when that clock is set back. `waitsForDate` alone is not enough, because
-  // it can return true for such a schedule by coincidence.
+  // After the wall clock is set back, a schedule such as "daily at 09:00" skips the runs that it has already
+  // made. A plain "every 10 s" must keep running. Exclude it explicitly, because `waitsForDate` guesses the
+  // kind of schedule from its due time and can be wrong.
   const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
   if (clusterVersion >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);
@@ -90,9 +93,9 @@ function pendingOccurrenceOf(
   const waiting = delays.schedules.get(number);
   if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) return null;
   const { schedule } = waiting;
-  // `nextMs` is the cron schedule's run after this one, as computed by the leader. If that run is overdue
-  // too, ignore this one: several missed runs should produce only one message. The leader then proposes the
-  // run again with an updated `nextMs`.
+  // Run a cron schedule only if its following run (`nextMs`, computed by the leader) is still in the future.
+  // Otherwise it would be due again at once, although several missed runs should produce only one message. In
+  // that case do nothing, and the leader tries again with a later `nextMs`.
   if ("cron" in schedule)
     return nextMs > timeMs ? { waiting, lastMs: Math.min(lastMs, timeMs), followingMs: nextMs } : null;
   const { everyMs } = schedule;
@@ -110,9 +113,9 @@ function hasExpired(waiting: RepeatingPublish, dueMs: number, nowMs: number): bo
 }
 
 /**
- * Returns whether overdue one-time delayed messages must wait for the leader's next `recur` command, which
- * runs the due repeating schedules. After an outage, both kinds must be published in order of due time. Only
- * the leader computes when the schedules' missed runs were due, so the order is not known until then.
+ * Returns whether overdue one-time delayed messages must wait for the leader to publish them together with
+ * the overdue repeating ones. That keeps them in order after an outage: a cron run missed at 09:00 must
+ * precede a message delayed until 09:05. Only the leader computes the times of cron runs.
  */
 export function holdsDelays({ clusterVersion, delays, timeMs }: State): boolean {
   if (clusterVersion < LATE_OCCURRENCES_SINCE || delays.schedules.size === 0) return false;
@@ -142,7 +145,7 @@ export interface SchedulesView {
   nextDueMs(): number;
   /**
    * Takes a schedule that is due at `nowMs` off this node's timer queue, and returns it. The schedule itself
-   * is not deleted. No run is missed, but the same run may be returned more than once.
+   * is not deleted. Every due schedule is returned at least once, but the caller must tolerate duplicates.
    */
   takeDue(nowMs: number): RepeatingPublish | undefined;
   putBack(schedule: RepeatingPublish): void;

@@ -19,8 +19,8 @@ export const HOLD_GROWTH: GrowthRules<HoldPresenceCommand> = {
     needs.writes.push({ topic: name, autoCreate, messages: [], isBrokerInitiated: true });
     const quotedBytes = Buffer.byteLength(JSON.stringify([actor?.identity?.user, info]));
     needs.causedBytes += quotedBytes;
-    // Count the payload of the retained "online" message twice, as for any large payload, because saving the
-    // state copies it. See `chargedBytesOf`.
+    // Reserve memory for the payload of the retained "online" message twice, because a second copy exists
+    // while the state is written to disk. See `chargedBytesOf`.
     needs.grow("session", MESSAGE_COST + 2 * quotedBytes);
     if (topic !== undefined) return;
     // Count the memory of the new topic as permanent, because the topic remains after the client disconnects.

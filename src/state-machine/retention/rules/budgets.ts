@@ -1,6 +1,6 @@
 /**
- * Enforces the byte budgets of retention rules that reject publishes when full: it charges messages to a
- * budget, and detects writes to a full one.
+ * Enforces retention rules that reject publishes once their topics reach a byte limit. It adds each publish
+ * to the rule's estimated disk usage, and tells whether a new publish must be rejected.
  */
 import type { OutgoingMessage } from "../../command.js";
 import { bodyBytes } from "../../effects.js";
@@ -31,8 +31,8 @@ export function exceedsBudget(state: State, write: TopicWrite): boolean {
   const topic = topics.byName(write.topic);
   const rule = topic === undefined ? retention.current.matching(write.topic)[0] : retention.current.of(topic);
   if (first === undefined || rule === undefined || !retention.isRefusing(rule)) return false;
-  // Allow an empty retained message despite the full budget, because it is the only way to delete the stored
-  // retained message.
+  // Accept an empty retained message even though the topic has reached its retention byte limit. It is the
+  // only way to delete the topic's retained message.
   const clears =
     write.delay === undefined && second === undefined && first.retain && first.payload.byteLength === 0;
   return !(clears && topic !== undefined && retained.has(topic.id, timeMs));

@@ -17,9 +17,9 @@ import { willPublishOf } from "./session-lifecycle.js";
 import { subscriptionKeyOf } from "./subscription-commands.js";
 
 /**
- * The memory that a session's repeated SUBSCRIBE packets may use before the node checks its memory limit.
- * Each SUBSCRIBE uses a little until its retained messages are acknowledged, so the total keeps growing only
- * if the client acknowledges nothing.
+ * A client may repeat its existing subscriptions even on a node that is out of memory, as long as that takes
+ * less than this many bytes in total. Each SUBSCRIBE uses memory until its retained messages are
+ * acknowledged, so without a limit, a client that never acknowledges could use ever more.
  */
 const FEW_PASSES_BYTES = 16 * 1024;
 
@@ -27,9 +27,9 @@ export const OPEN_SESSION_GROWTH: GrowthRules<OpenSessionCommand> = { disk: () =
 export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = { disk: () => "takes", check: checkSubscribe };
 
 /**
- * Adds to `needs` the memory, disk space and quota that an MQTT CONNECT requires. The will message's topic is
- * left out of `needs.writes`, because it is not created yet. It is therefore checked only against the user's
- * quota of topics, not against the node's topic limit.
+ * Adds to `needs` the memory, disk space and quota that an MQTT CONNECT requires. If the will message names a
+ * new topic, that topic counts against the user's quota. The node-wide topic limit is not checked, because
+ * the CONNECT does not create the topic yet.
  */
 function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): void {
   const { clientId, will, identity } = command;
@@ -46,9 +46,9 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
     { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
     { pool: "willBytes", more, used: sessions.willBytes, max: willBytesMax },
   );
-  // Apply the higher quota for routine operation (`isWork`) if the client resumes a persistent session. Its
-  // CONNECT may set a will message, which counts against the quota. A user at the normal quota could
-  // otherwise not reconnect to fetch its queued messages.
+  // Let a client that resumes a persistent session exceed its user's normal quota (`isWork` selects a higher
+  // one). Otherwise, once the quota is full, a CONNECT with a will message would be rejected, and the client
+  // could not fetch its queued messages.
   for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isPersistent === true });
 }
 
@@ -70,10 +70,9 @@ function memoryOfOpen(
   if (isNewlyPersistent) return { kind: "lasting", bytes };
   if (will === null || isHarmless(state, will))
     return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
-  // If the will message would create a new topic, count the memory as permanent ("lasting"), because the
-  // topic outlives the connection. A node that is low on memory rejects permanent data first, and saves the
-  // rest for connections. A client could otherwise use up that rest by reconnecting with ever new will
-  // topics.
+  // A node that is low on memory rejects permanent ("lasting") data, but keeps a reserve for connections.
+  // Count a will message for a new topic as permanent, because the topic outlives the connection. Otherwise a
+  // client could drain the reserve by reconnecting with a different will topic each time.
   const leavesTopic = !known?.isPersistent && state.topics.byName(will.topic) === undefined;
   const more = bytes - freedBytes(state, known?.will ?? null);
   return more > 0 ? { kind: leavesTopic ? "lasting" : "session", bytes: more } : null;

@@ -57,9 +57,9 @@ export class SessionLoader implements Loader {
   #takeSession(loaded: LoadedSession): void {
     const { clientId, subscriptions, will } = loaded.session;
     this.#sessions.push(loaded);
-    // The decoded session is buffered until all records have been read, so count its memory against the limit
-    // now. Leave out the will's payload: this call counts V8 heap memory, and the payload is outside the
-    // heap. It is counted when loading finishes.
+    // Count the session's memory now, so that loading fails cleanly if the state is too large. This call is
+    // for V8 heap memory, so subtract the will's payload, which is outside the heap. The payload is counted
+    // when loading finishes.
     this.#loading.waits(
       sessionCost(clientId) + subscriptionsCost(subscriptions) + willCost(will) - willBytesOf(will),
     );

@@ -62,8 +62,8 @@ export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): Comman
 }
 
 /**
- * Returns the state of the node that a client is connecting to. Registers the node if its `node-up` command
- * has not been applied.
+ * Returns the replicated state of a node, and registers the node if it is new or has restarted (`incarnation`
+ * has changed). A client's command can be applied before its node has announced its own startup.
  */
 export function ensureNode(state: State, node: string, incarnation: number, effects: EffectList): NodeState {
   const known = state.nodes.get(node);

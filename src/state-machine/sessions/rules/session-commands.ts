@@ -45,9 +45,9 @@ const TOO_MANY_WILLS: CommandResult = Object.freeze({
     "the will of this client's last connection has to come first, and too many wills are being published; connect again",
 });
 /**
- * The tolerance for deciding which of two CONNECT packets with the same client id is newer. It is larger than
- * the clock difference between two nodes. It is also shorter than any client waits before retrying a CONNECT,
- * so an abandoned attempt is still recognized as the older one.
+ * A CONNECT is rejected as outdated if a connection with the same client id arrived more than this much
+ * later. The value exceeds the clock difference between nodes, so that a newer CONNECT does not look
+ * outdated. It is below any client's retry delay, so that an abandoned CONNECT cannot displace its own retry.
  */
 const ARRIVAL_SLACK_MS = 500;
 
@@ -69,9 +69,9 @@ export function applyOpen(
   if (!state.access.admits(identity))
     return { kind: "failed", code: identity.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, identity, command.cleanStart)) return FOREIGN_SESSION;
-  // Reject a CONNECT whose arrival time is in the future. This happens if the cluster's clock restarted from
-  // an earlier time while the CONNECT was queued. Its arrival time cannot be compared with others then, so it
-  // might wrongly take over a newer connection of the same client.
+  // Reject a CONNECT whose arrival time is in the future, which happens if the cluster's clock restarted from
+  // an earlier time while it was queued. It would look newer than any connection that the client has made
+  // since, and would wrongly take that connection over.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
   const isSameClock = isSameOwner(known?.owner ?? null, node.owner);
@@ -112,14 +112,15 @@ export function applyOpen(
 }
 
 /**
- * Keeps a delayed CONNECT from taking over a newer connection of the same client on another node. Returns a
- * cutoff time: only a connection that arrived by then may be taken over. It is the later of two times:
+ * Returns a cutoff time for a CONNECT: it may take over the same client's connection on another node only if
+ * that connection arrived by then. This keeps a delayed CONNECT from displacing a newer connection.
  *
- * - The CONNECT's arrival time, minus how far its node's clock may be ahead, plus a tolerance. After a leader
- *   change the clock may be ahead by any amount, so this time is not used.
- * - `seenMs`, the timestamp of the last log entry that the node had applied, or the arrival time if that is
- *   earlier. From cluster version 8, no tolerance is added: if the cluster's clock stood still during an
- *   outage, a slightly later timestamp may be much later in real time.
+ * The cutoff is the CONNECT's arrival time plus a tolerance, minus how far its node's clock may be ahead.
+ * After a leader change, that clock may be ahead by any amount.
+ *
+ * A connection that the node had already seen in the Raft log is older in any case. The cutoff is therefore
+ * at least `seenMs` (or the arrival time, if earlier). From cluster version 8 this minimum gets no tolerance,
+ * because a whole outage can lie between two log timestamps that are close together.
  */
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
@@ -161,9 +162,9 @@ function mayTake(state: State, known: SessionState, identity: Identity, cleanSta
   // Anyone may take over an anonymous client's session. Otherwise an anonymous client could lock a real
   // device out by connecting first with the device's client id.
   if (known.identity.by !== "open" || known.subscriptions.length === 0) return true;
-  // The session was created before access control was turned on, so it belongs to no user. Its undelivered
-  // messages should not be lost to a client that may not read them. To resume it, a user must be allowed to
-  // read at least part of one subscription, and an anonymous client all of the subscriptions.
+  // The session dates from before access control was turned on, so it has no owner. A client without read
+  // permission must not resume it, because its queued messages would be lost. An anonymous client must be
+  // allowed to read everything that the session subscribes to. For a logged-in user, any part is enough.
   const permissions = state.access.permissionsOf(identity, known.clientId);
   if (identity.user === "") return known.subscriptions.every(({ filter }) => permissions.mayRead(filter));
   return cleanStart || known.subscriptions.some(({ filter }) => permissions.within(filter)?.length !== 0);

@@ -25,9 +25,9 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   const { historyAfter } = command;
-  // A subscription that asks for older stored messages (`historyAfter`) tracks their delivery in
-  // `session.inflight`, the list of unacknowledged messages. Reject the request if the cluster version is too
-  // old for this, or if the session dates from an older version and has no such list yet.
+  // Reject a request to replay older messages (`historyAfter`) until both the cluster and the session are
+  // upgraded. A replay needs the session's list of unacknowledged messages (`inflight`), which a session from
+  // an old cluster version does not have at first.
   if (historyAfter !== undefined && (state.clusterVersion < HISTORY_SINCE || session.inflight === null))
     return UPGRADE_PENDING;
   const change = new SubscriptionChange(state, session, historyAfter);
@@ -115,9 +115,9 @@ class SubscriptionChange {
    */
   readonly #dropped = new Set<StoredSubscription>();
   /**
-   * The index in the session's subscription list (`#records`) at which to resume searching for one to evict.
-   * Only QoS 0 subscriptions that the client has removed or replaced can be evicted, and there is none before
-   * this index.
+   * The index in `#records` at which the last search for a subscription to evict stopped. A full session
+   * makes room by evicting QoS 0 subscriptions that the client has already ended. One SUBSCRIBE may evict
+   * many, so each search continues here instead of starting over.
    */
   #droppableFrom = 0;
   readonly #standing = new Map<string, StoredSubscription>();
@@ -129,9 +129,9 @@ class SubscriptionChange {
   #droppable = 0;
   #isChanged = false;
   /**
-   * The total size of the extra topic filters that the session stores because of its permissions. For
-   * example, a subscription to `#` also stores `a/#` (in `within`) if the client may read only that. The
-   * copies kept for delivering retained messages count too.
+   * The bytes that the session uses to store which parts of its topic filters the client may read. For
+   * example, a subscription to `#` also stores `a/#` if only that is permitted. The total is limited, and
+   * includes the copies kept while retained messages are sent.
    */
   #narrowedBytes: number;
   /**
@@ -140,9 +140,9 @@ class SubscriptionChange {
    */
   readonly #asking = new Map<string, SubscriptionOptions>();
   /**
-   * How many of the session's earlier subscriptions are still receiving the retained or stored messages that
-   * follow a SUBSCRIBE. The number is used to enforce a limit. Each unfinished SUBSCRIBE counts at least
-   * once, even if the client has since unsubscribed from all its filters.
+   * How many of the session's subscriptions are still being sent their initial retained or replayed messages.
+   * Further subscriptions that need such messages are rejected when this reaches a limit. An unfinished
+   * SUBSCRIBE counts as at least 1 even after an UNSUBSCRIBE, because it still uses memory.
    */
   readonly #waiting: number;
   /**
@@ -152,8 +152,9 @@ class SubscriptionChange {
   #waitingFor: Set<string> | null = null;
   readonly #max: number;
   /**
-   * The maximum number of subscriptions that a session stores. It includes removed subscriptions that are
-   * kept to deliver earlier messages. At the limit, removed ones with QoS 0 are dropped.
+   * The maximum number of active and ended subscriptions that a session stores. After an UNSUBSCRIBE, a
+   * subscription stays stored until the messages published before then are delivered. At this limit, ended
+   * QoS 0 subscriptions are dropped early to make room.
    */
   readonly #recordsMax: number;
 
@@ -204,12 +205,13 @@ class SubscriptionChange {
   }
 
   /**
-   * Restricts a subscription to the topics that the client may now read.
+   * Updates a subscription after a permission change, so that it matches only topics that the client may
+   * read.
    *
-   * The previous version of the subscription is kept for messages that are already published. Packet
-   * identifiers can depend on which messages match, and must stay the same when the session resumes. If the
-   * session has no space for a second version, the subscription is edited in place, and topics are only
-   * removed from it, never added.
+   * Normally only future messages are affected, and a copy of the old subscription covers earlier ones.
+   * Packet identifiers can be derived from the sequence of matching messages, so changing that sequence could
+   * resend a message under another identifier. If the session has no room for the copy, the subscription is
+   * edited in place, and can then lose topics but not gain any.
    */
   narrow(present: StoredSubscription, permissions: Permissions): void {
     const options = permissions.narrow({ ...present.terms, filter: present.filter });
@@ -263,9 +265,9 @@ class SubscriptionChange {
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isPersistent) return "invalid_request";
-    // There is a limit on how many of a session's subscriptions may be waiting for their retained messages. A
-    // repeated subscription is accepted even at that limit if the retained messages for its filter are
-    // already being sent.
+    // Reject the subscription if too many of the session's subscriptions are still waiting for their retained
+    // messages. Make an exception if the client only repeats one of those, because the retained messages that
+    // it asks for are already on their way.
     const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
     if (!this.#mayAsk && this.#asksForPass(options, present !== undefined) && !isServed())
       return "too_many_subscriptions";

@@ -12,8 +12,8 @@ import type { CountDowntimeCommand } from "../commands.js";
 import { shortened } from "../missed-downtime.js";
 
 /**
- * Shortens the expiries and delays that were running during an outage. Anything that becomes due as a result
- * is processed with the next log entry.
+ * Accounts for an outage during which the cluster's clock stood still, by subtracting its length from the
+ * expiries and delays that were running. Anything that becomes due is processed with the next log entry.
  */
 export function applyCountDowntime(state: State, downtime: CountDowntimeCommand): CommandResult {
   if (state.clusterVersion < MAJORITY_TIME_SINCE) return UPGRADE_PENDING;

@@ -1,7 +1,7 @@
 /**
- * Registers the commands that affect the whole cluster: its clock, its cluster version and the tag in its
- * event ids. Clock corrections and outages are stored in records of their own. The rest of this state is in
- * the metadata record, which `Machine` itself writes and loads.
+ * Registers the commands that change cluster-wide values: the replicated clock, the cluster version and the
+ * suffix of event ids. `Machine` saves those values to disk, so this feature saves only the history of clock
+ * corrections and outages.
  */
 
 import {
@@ -49,9 +49,8 @@ export const STREAM = {
       apply: () => DONE,
     },
     "adopt-behaviour": {
-      // This command raises the cluster version, and was itself added in version 2. A cluster at version 1
-      // could thus never use it, so the leader skips the version check for it once every member can decode
-      // it.
+      // The command that raises the cluster version itself requires version 2. To get from version 1 to 2,
+      // the leader ignores this requirement once every member can decode the command.
       since: () => FIRST_CLUSTER_VERSION + 1,
       codec: ADOPT_CODEC,
       isAuthorized: isAdmin,

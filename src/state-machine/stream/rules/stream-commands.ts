@@ -1,4 +1,7 @@
-/** Applies the commands that raise the cluster version, correct the date and set the stream tag. */
+/**
+ * Applies the commands that raise the cluster version, record a change of the wall clock, and set the random
+ * suffix of event ids.
+ */
 import {
   CORRECTIONS_SINCE,
   DEADLINES_SINCE,
@@ -47,8 +50,8 @@ export function applyGenesis(
   }
   if (state.streamTag !== renews) return DONE;
   if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
-  // After a restore, treat all clients in presence topics as having just disconnected. Their grace periods
-  // for reconnecting then count from the startup of the new cluster.
+  // After a restore, treat every client that the backup shows as online as having just disconnected. Each
+  // then has its full grace period to reconnect before its retained "online" message is cleared.
   else if (state.clusterVersion >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   retireTag(state, through);
   state.streamTag = streamTag;
@@ -56,9 +59,9 @@ export function applyGenesis(
 }
 
 /**
- * Stops using the current stream tag, which is part of every event id and changes after a restore. The tag is
- * kept in `formerTags`, so that event ids up to position `through` stay valid. The stream has no tag until a
- * new one is set.
+ * Stops using the current suffix of event ids, as is needed after a restore from a backup. The suffix is
+ * remembered, so that the ids of messages up to stream position `through` stay valid. A new suffix must be
+ * set afterwards.
  */
 export function retireTag(state: State, through = state.head): void {
   if (state.streamTag === "") return;

@@ -77,9 +77,9 @@ function delaysFit({ delays }: State, { writes }: Needs): boolean {
     bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
     onlyReplaces &&= replaced !== undefined;
   }
-  // Will messages that could not be published at once are queued as delayed publishes. Count them against the
-  // byte limit but not the message limit, so that a mass disconnect of devices does not block new delayed
-  // publishes.
+  // Will messages that could not be published at once are queued as delayed publishes. Subtract them from the
+  // message count, so that a mass disconnect of devices does not use up the limit on delayed messages. Their
+  // bytes still count.
   return count + bytes === 0 || delays.hasCapacity(count - delays.wills.size, bytes, onlyReplaces);
 }
 
@@ -89,9 +89,9 @@ function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: 
     const message = delay === undefined ? lastRetained(messages) : undefined;
     if (message === undefined || message.payload.byteLength === 0) continue;
     const id = topics.byName(topic)?.id;
-    // A command that is not a transaction sets at most one retained message, so there is nothing to add up.
-    // Check that message alone. Unlike the sum below, this check counts the space of the retained message
-    // being replaced as free even if that message has expired.
+    // Outside a transaction, a command sets at most one retained message, so check it directly. It needs room
+    // only for its growth over the message that it replaces, even an expired one. For a transaction, the code
+    // below treats an expired message as absent.
     if (!hasParts) return retained.ensureCapacity(id, message, timeMs);
     const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
     if (presentBytes === 0) more.messages += 1;

@@ -28,8 +28,8 @@ interface TopicQueries {
   readonly retained: Pick<State["retained"], "count" | "bytes" | "matching" | "watch">;
   readonly idempotency: { readonly size: number };
   /**
-   * Information about removed empty topics. `forgottenThrough` is the highest message position of those whose
-   * names are no longer remembered.
+   * Topics are removed automatically when they become empty, and only the recent ones are remembered by name.
+   * None of the older ones had a message after the stream position `forgottenThrough`.
    */
   readonly pastTopics: { readonly forgottenThrough: number };
   /** Returns a topic's retained message, or `undefined` if there is none or it has expired at `nowMs`. */
@@ -39,8 +39,9 @@ interface TopicQueries {
   /** Returns whether a topic is removed automatically once retention has deleted all its messages. */
   mayEnd(topic: Topic): boolean;
   /**
-   * Returns the highest message position among the removed empty topics that match any of the filters, or 0
-   * if none matches. A wildcard filter finds only recently removed topics.
+   * Returns the stream position of the newest message that any removed topic matching `filters` had, or 0 if
+   * none matches. It covers topics that were removed automatically for being empty. Older ones are remembered
+   * only by a hash of their name, so a wildcard filter finds only recent ones.
    */
   pastThrough(filters: readonly string[]): number;
 }
