@@ -1,4 +1,4 @@
-/** The reason that a dead letter shows after the topic of its original message was deleted. */
+/** The text that replaces a dead letter's failure reason once the original message's topic is deleted. */
 
 import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";

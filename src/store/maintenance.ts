@@ -38,7 +38,10 @@ export type MaintenanceRunner = <Kind extends MaintenanceTaskKind>(
   pace?: Pace,
 ) => Promise<MaintenanceResult<Kind>>;
 
-/** Returns a runner that executes maintenance tasks in the caller's thread. */
+/**
+ * Returns a function that runs the message store's background tasks, such as compressing a file, in the
+ * calling thread instead of a worker thread.
+ */
 export function inlineMaintenanceRunner(ports: StorePorts): MaintenanceRunner {
   const jobs: {
     [Kind in MaintenanceTaskKind]: (

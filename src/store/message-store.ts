@@ -17,7 +17,7 @@ import type { AggregatedPage, ScanPlan } from "./series/scan.js";
 export interface StoreMark {
   /** Number of the segment that was written last, from 1; 0 in an empty store. */
   readonly segment: number;
-  /** The number of durable bytes in the last segment. */
+  /** How many bytes of the message file numbered `segment` have been synced to disk. */
   readonly bytes: number;
   /** The position of the last durable message, or 0 if there is none. */
   readonly position: number;
@@ -29,8 +29,8 @@ export type TopicSelection =
   | {
       readonly accepts: (topicId: number) => boolean;
       /**
-       * The topic filters that the predicate `accepts` tests. A process without a message store sends them to
-       * the cluster member that reads for it, which rebuilds the predicate.
+       * The MQTT topic filters from which the function `accepts` was built. A process without its own message
+       * store forwards its reads to a cluster member. It cannot send a function, so it sends these filters.
        */
       readonly filters?: readonly string[];
     };
@@ -107,10 +107,12 @@ export interface TopicStats {
 }
 
 /**
- * Tells retention which of a topic's messages a session, shared subscription or consumer still needs.
- * Messages of the given QoS are needed above the returned position, and Infinity means that none are.
+ * Tells retention which of a topic's messages a session, shared subscription or consumer still needs. For
+ * example, a result of 100 means that the messages after position 100 are needed. Infinity means that none
+ * are.
  *
- * A `qos` of 1 also covers QoS 2. A subscriber that needs the QoS 0 messages needs the others too.
+ * Pass a `qos` of 0 to ask about QoS 0 messages, or 1 to ask about QoS 1 and 2. Wherever QoS 0 messages are
+ * needed, those of QoS 1 and 2 are needed too.
  */
 export type HoldAbove = (topicId: number, qos: 0 | 1) => number;
 
@@ -191,9 +193,9 @@ export interface RetentionLimits {
   /** Returns the retention limits of a topic, or `null` if the topic no longer exists. */
   readonly topic: (topicId: number) => TopicLimits | null;
   /**
-   * The only topics of interest in a preview of what retention would remove (`MessageStore.survey`). The
-   * preview may then ignore all other topics and the node's disk limit. `survey` takes an array of
-   * `RetentionLimits`, and reads this field only from the first element.
+   * Restricts a dry run of retention (`MessageStore.survey`) to these topics. The dry run may then ignore all
+   * other topics and the node's disk limit. When passing several `RetentionLimits` to `survey`, set this
+   * field in the first.
    */
   readonly topicIds?: readonly number[] | undefined;
   /**
@@ -202,17 +204,19 @@ export interface RetentionLimits {
    */
   readonly heldBytesMax?: number;
   /**
-   * Whether the store may compress its segment files. Compression re-encodes each message, so it is also the
-   * only way to drop QoS 0 messages that lie between messages which offline sessions still need.
+   * Whether the store may compress its message files.
+   *
+   * This also lets it drop individual QoS 0 messages from the backlogs of offline sessions, which will not
+   * receive them. Only the compression code can leave single messages out when it copies a file.
    */
   readonly mayCompress?: boolean;
   /**
-   * Chooses which unread messages to drop first when sessions and consumers have more of them than their disk
-   * limit allows. By default the oldest go first. Called after `RetentionPolicy.holds`.
+   * Chooses which unread messages to drop first when the backlogs of sessions and consumers exceed their disk
+   * limit. Without this callback, the oldest go first. Called after `RetentionPolicy.holds`.
    *
-   * `table` has those messages' sizes, with a row per topic and a column per range of stream positions.
-   * Return an integer rank for each cell. The highest rank is dropped first, and the oldest cell on a tie.
-   * Within a topic, a newer cell must not rank higher than an older one.
+   * Each cell of `table` has the size of one topic's unread messages in one range of stream positions. Return
+   * an integer rank for each cell. Higher ranks are dropped first, and older messages on a tie. A topic can
+   * lose only its oldest messages, so its newer cells must not rank higher than its older ones.
    */
   readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
@@ -276,14 +280,17 @@ export interface RewritePolicy {
    */
   readonly freeSpaceBytes: number;
   /**
-   * The total size of the message files above which segments are compacted even for a small gain. It is
-   * usually the node's byte limit, or 0 to free space urgently.
+   * The total size of the message files above which disk space counts as scarce. A file is then compacted
+   * even if that frees only a small part of it. Usually this is the node's disk limit for messages. Pass 0 to
+   * treat space as scarce regardless of the size.
    */
   readonly bytesMax: number;
   /**
-   * Saves the messages and the state machine durably (a checkpoint), then runs `work`. Its argument `mark` is
-   * the segment and byte offset at which the saved messages end. Nothing may call `MessageStore.hold` or
-   * `MessageStore.open` until `work` has finished.
+   * Saves the messages and the state machine durably (a checkpoint), and then calls `work`. `mark` tells
+   * `work` the file and byte offset at which the saved messages end.
+   *
+   * `work` may replace message files. Until it finishes, nothing may reserve those files for a snapshot
+   * (`MessageStore.hold`) or reopen the store.
    */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
   /**
@@ -306,8 +313,11 @@ export interface RewriteOutcome {
 }
 
 /**
- * A request to physically erase the messages of all deleted topics from the files that cover a range of
- * positions. For the topics in `deleted`, the copies of their messages in dead letters are erased too.
+ * A request to erase the messages of deleted topics from disk. It applies to the files that cover the stream
+ * positions above `after` and up to `through`.
+ *
+ * A dead letter contains a copy of a failed message. Such copies are erased too, if the original's topic is
+ * listed in `deleted`.
  */
 export interface Erasure {
   readonly after: number;
@@ -318,7 +328,12 @@ export interface Erasure {
 export interface ErasureStep {
   /** The position up to which the erasure is complete. Pass it as `after` in the next step. */
   readonly erasedThrough: number;
-  /** The reason why the next file cannot be rewritten yet. "room" means too little free disk space. */
+  /**
+   * Why erasing deleted topics' messages cannot continue with the next file yet:
+   * - "busy": the file cannot be replaced right now, for example because a snapshot is using it.
+   * - "damage": the file has to be repaired first.
+   * - "room": there is too little free disk space to copy the file.
+   */
   readonly obstacle?: "busy" | "damage" | "room";
 }
 
@@ -327,14 +342,17 @@ export interface ErasureStep {
  * last time that the store's periodic cleanup ran.
  */
 export interface HeldBytes {
-  /** The bytes kept by the node's default retention. */
+  /**
+   * The disk space, in bytes, used by the messages of topics for which no retention is configured. The node's
+   * default limits decide how long those messages are kept.
+   */
   readonly retention: number;
   /**
    * The disk bytes of the topics whose retention is configured explicitly: on the topic itself, or by a
    * retention rule that has no disk limit of its own.
    */
   readonly topic: number;
-  /** The bytes kept within the disk budgets of retention rules. */
+  /** The disk space, in bytes, used by the messages of topics whose retention rule has its own disk limit. */
   readonly rule: number;
   /** The bytes that are beyond retention, but still needed by persistent sessions or shared subscriptions. */
   readonly sessions: number;
@@ -351,7 +369,10 @@ export interface MessageStoreStats {
 
 export interface DamageListener {
   onSuspect(): void;
-  /** Resolves when the damage is repaired, or when waiting for that is no longer worthwhile. */
+  /**
+   * Awaited by a read that has hit a damaged file, before it retries. Resolves when the repair attempt has
+   * ended or the wait has timed out, so the file may still be damaged.
+   */
   repaired(): Promise<void>;
 }
 
@@ -390,8 +411,11 @@ export interface MessageStore {
   read(query: ReadQuery): Promise<ReadPage>;
 
   /**
-   * Aggregates the topic's next pages for a time series, in a maintenance task. Returns an empty array if
-   * there is little data or it cannot be scanned. The caller then reads a page with `read`.
+   * Aggregates a topic's next stored messages into the time buckets of a time series, in a background task.
+   * Returns one result per page of messages.
+   *
+   * Returns an empty array if there are too few messages to justify the task, or if it cannot read them. The
+   * caller must then fetch the messages with `read` and aggregate them itself.
    */
   scan?(query: ScanQuery, plan: ScanPlan): Promise<readonly AggregatedPage[]>;
 
@@ -411,11 +435,12 @@ export interface MessageStore {
   stats(topicId: number): TopicStats;
 
   /**
-   * Checks whether a reader at the position `after` (default 0) has missed messages of these topics because
-   * retention removed them. Returns the highest missed position, or 0 if there is none.
+   * Checks whether a reader whose cursor is at the position `after` (default 0) has missed messages of these
+   * topics because retention removed them. Returns the highest missed position, or 0 if there is none.
    *
-   * A range of messages lost to disk damage counts too, unless it lies entirely above `through`. With
-   * `isBacklog`, removed QoS 0 messages need not count.
+   * Messages lost to disk damage count too, unless the lost range lies entirely above the position `through`.
+   * Set `isBacklog` for a session that was offline. It would not receive QoS 0 messages, so their removal may
+   * be ignored.
    */
   trimmedThrough(topics: TopicSelection, after?: number, through?: number, isBacklog?: boolean): number;
 
@@ -502,9 +527,11 @@ export interface MessageStore {
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];
 
   /**
-   * Verifies the checksums of a store file, from offset `from` to offset `bytes`, before a snapshot includes
-   * it. Rejects with `store_corrupt` if it is damaged, or with `not_ready` if `tolerateDamage` has enabled
-   * repairs.
+   * Verifies the checksums of a message store file before a snapshot includes it. Only the bytes from offset
+   * `from` up to offset `bytes` need checking.
+   *
+   * Rejects if the file is damaged. The error is `not_ready` if automatic repairs are enabled, and
+   * `store_corrupt` otherwise.
    */
   check(file: {
     readonly name: string;
@@ -573,8 +600,10 @@ export class PageBuilder {
   }
 
   /**
-   * Returns the finished page of messages, with `next` as the cursor for the next page. `gap` is the highest
-   * position that retention has removed. The page reports it only if the read started below it.
+   * Returns the finished page of messages, with `next` as the cursor for the next page.
+   *
+   * `gap` is the last position that retention has removed from the queried topics. If the read started before
+   * that position, the reader has missed messages, and the page says so in `trimmedThrough`.
    */
   finish(next: number, gap: number): ReadPage {
     return { messages: this.#messages, next, trimmedThrough: gap > this.#query.after ? gap : 0 };

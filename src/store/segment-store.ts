@@ -90,14 +90,14 @@ const SEGMENT_BYTES_MAX = 2 ** 31;
 const GROUPS_IN_CACHE = 4;
 
 /**
- * Indexing, decompression and verifying a snapshot's files move to a worker thread only for at least this
- * many bytes. Smaller tasks take no longer than starting the thread.
+ * The minimum number of bytes for which indexing, decompressing or verifying a file is done in a worker
+ * thread. Smaller tasks run in the main thread, because they take no longer than starting a worker.
  */
 const THREAD_TASK_BYTES_MIN = 1024 * 1024;
 
 /**
- * A time series query moves to a worker thread only if it has enough messages to read. This is the minimum,
- * in multiples of the size of one compressed chunk (`pieceBytes`).
+ * The minimum amount of message data for which a time series query uses a worker thread. The unit is the
+ * target size of one chunk of a compressed file (`pieceBytes`).
  */
 const SCAN_PIECES_MIN = 16;
 
@@ -236,9 +236,9 @@ export class SegmentStore implements MessageStore {
   /** Stops all file operations of the store that is open. */
   async #closeOpened(): Promise<void> {
     await this.#opened?.writer.close();
-    // Cancel the file deletions that are waiting for a snapshot to finish with the files. Once the store is
-    // reopened, they could delete new files with the same names. Do it before the next `await`, during which
-    // they could start.
+    // Cancel the pending deletions of obsolete files. If they ran after the store is reopened with a
+    // snapshot's files, they could delete new files that have the same names. This must come before the next
+    // `await`, during which a deletion could start.
     this.#removals = [];
     await this.#removing;
     await this.#opened?.catalog.close();
@@ -301,8 +301,8 @@ export class SegmentStore implements MessageStore {
       const found = await nextBlocks(catalog, range, bytesMin);
       return found === null ? [] : await runMaintenance("scan", { ...range, ...found, plan });
     } catch {
-      // An empty result makes the caller read these messages with `read` instead. The error may mean damage,
-      // or only that compaction replaced the file, and `read` can tell which.
+      // Ignore the error and return nothing, which makes the caller fall back to an ordinary `read`. If the
+      // file is damaged, that read reports it. If compaction merely replaced the file, that read succeeds.
       return [];
     }
   }
@@ -493,9 +493,9 @@ export class SegmentStore implements MessageStore {
     const parsed = parseStoreFileName(file.name);
     const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
     try {
-      // Reject a segment that was lost together with its index. Startup puts an empty file in its place,
-      // which has no checksum that could fail. A peer that installed a snapshot with that file would lose its
-      // own intact messages.
+      // Keep a segment out of the snapshot if both its file and its index were lost. Startup has put an empty
+      // file in its place, which the checksum test below would accept. A peer that installed the snapshot
+      // would then replace its own intact messages with that empty file.
       this.#opened?.catalog.suspects.assertWhole(number);
       const { disk, runMaintenance } = this.#options;
       await (file.bytes - file.from < THREAD_TASK_BYTES_MIN

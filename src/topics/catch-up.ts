@@ -29,9 +29,9 @@ export interface LaggingSubscriber {
 const PAGES_RATIO = 1 / 4;
 
 /**
- * Limits on the concurrent store reads for all subscribers that are catching up. The first limits their
- * memory, in pages of the maximum size. The second limits their number, and is higher because the store
- * combines small reads.
+ * Limits on the concurrent disk reads for all subscribers that are catching up. Together, the reads may use
+ * as much memory as `FULL_PAGES_IN_FLIGHT_MAX` full pages of messages. If they are small, up to
+ * `READS_IN_FLIGHT_MAX` may run at once, which lets the store merge them into fewer system calls.
  */
 const FULL_PAGES_IN_FLIGHT_MAX = 16;
 const READS_IN_FLIGHT_MAX = 128;

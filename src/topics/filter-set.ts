@@ -40,15 +40,19 @@ export interface Match {
    */
   readonly subscriptionIds: readonly number[];
   /**
-   * The delivery options for sending a separate PUBLISH for each of a client's overlapping subscriptions
-   * (MQTT-3.3.4-5). Set only if at least two matching subscriptions have a Subscription Identifier, whether
-   * equal or not. Each of those gets its own PUBLISH, unless there are more than `limits.copiesMax`. The
-   * subscriptions without an identifier share one PUBLISH.
+   * The options of each PUBLISH, when a message is sent to a client once per matching subscription
+   * (MQTT-3.3.4-5). Set only if at least two of those subscriptions have a Subscription Identifier.
+   *
+   * Each subscription with an identifier gets its own PUBLISH, provided that there are at most
+   * `limits.copiesMax` of them. All subscriptions without an identifier share one.
    */
   readonly copies?: readonly Match[];
 }
 
-/** The cache of matches by topic is cleared at this size. */
+/**
+ * The maximum number of topics for which a set of filters caches the result of matching. At this size, the
+ * whole cache is cleared.
+ */
 const CACHED_MATCHES_MAX = 1_024;
 
 /** The number of filters from which an indexed lookup is faster than testing each filter. */
@@ -86,20 +90,22 @@ export class FilterSet {
   /** The only topic this set can match, or `null` when it has several filters, none, or a wildcard. */
   readonly exactTopic: string | null;
   /**
-   * The delivery options for every matching message, if the set has one filter, or several with equal options
-   * and no Subscription Identifier. Otherwise `null`.
+   * The precomputed delivery options, such as the QoS, if they are the same whichever filter a message
+   * matches. That is so with a single filter, or with several that have equal options and no Subscription
+   * Identifier. Otherwise it is `null`, and the options are worked out per topic.
    */
   readonly #uniform: Match | null;
   readonly #isUniformlyNoLocal: boolean;
   /**
-   * Caches the results of `matchFor` by topic. The key has a leading NUL for the subscriber's own messages.
-   * It is created lazily, because most sets never need it.
+   * Caches the delivery options for each topic name, or `null` if no filter matches. No Local can give the
+   * subscriber's own messages a different result, so those are cached under the name prefixed with NUL. The
+   * map is created on first use, because most subscribers never need it.
    */
   #byTopic: Map<string, Match | null> | null = null;
   /**
-   * A trie for finding the filters that match a topic, built on first use. It holds only the filters that
-   * have wildcards or are narrowed by permissions, since the rest can be looked up by name. Its values are
-   * indexes into the array `asked`.
+   * A trie for finding which of the subscriber's filters match a topic, built on first use. It yields indexes
+   * into `asked`, the sorted list of those filters. A filter without wildcards is normally left out, because
+   * a binary search of that list finds it.
    */
   #wide: TopicTrie<number> | null = null;
 
@@ -133,7 +139,7 @@ export class FilterSet {
     return this.filters.some(({ filter }) => filterMatches(filter, topic));
   }
 
-  /** Returns the subscribed filters that match the topic, in the order of `asked`. */
+  /** Returns the subscriber's filters that match `topic`, sorted by their text. */
   #matching(topic: string): Filter[] {
     const { asked } = this;
     if (this.filters.length < SEARCHED_MIN)
@@ -218,9 +224,9 @@ function combined(filters: readonly Filter[]): Match | null {
   const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
   const copies = [...ids].flatMap((id) => {
     const alike = filters.filter(({ subscriptionId = 0 }) => subscriptionId === id);
-    // Give the same RETAIN flag to all copies of the message that have the same Subscription Identifier. The
-    // session's record of an unacknowledged copy does not tell which of those subscriptions it was for, so a
-    // retransmission could not choose between their flags.
+    // Subscriptions with the same Subscription Identifier may differ in Retain As Published. Use one combined
+    // setting for all of them. When a session retransmits a PUBLISH, it no longer knows which of these
+    // subscriptions it was for, and so could not choose between their settings.
     const copy = joined(alike);
     return id === 0 || identified > limits.copiesMax ? [copy] : alike.map(({ qos }) => ({ ...copy, qos }));
   });

@@ -5,9 +5,10 @@ import type { Cancel, Clock } from "../base/runtime/clock.js";
 const SOON_BELOW_MS = 0.25;
 
 /**
- * The maximum time counted for one socket write that Node.js performs after the delivery code has returned,
- * as with HTTP/2. Such writes can be timed only together with whatever else the event loop runs meanwhile.
- * The cap keeps that other work from inflating the measured delivery time.
+ * The maximum time that one deferred socket write adds to the measured duration of a delivery to subscribers.
+ *
+ * With HTTP/2, Node.js writes to the socket only after the delivery code has returned. Those writes are timed
+ * by how long the event loop takes to run a later callback. That can include unrelated work, hence the cap.
  */
 const LATER_WRITE_MS_MAX = 0.1;
 
@@ -54,9 +55,9 @@ export class FlushTimer {
   }
 
   /**
-   * Notes that Node.js will perform a socket write only after the current delivery to subscribers has
-   * returned, as with HTTP/2. The pause between deliveries is proportional to how long they take, so the
-   * timer has to measure that write too.
+   * Tells the timer that the current delivery to subscribers has caused a socket write that Node.js will
+   * perform later, as it does for HTTP/2. The timer then counts that write as part of the delivery's
+   * duration, from which it computes the pause before the next delivery.
    */
   wroteLater(): void {
     this.#laterWrites += 1;
@@ -115,9 +116,9 @@ export class FlushTimer {
     this.#restFor(endMs - startMs);
     const laterMsMax = this.#laterWrites * LATER_WRITE_MS_MAX;
     if (laterMsMax === 0) return;
-    // The callback below extends the pause before the next delivery, to account for socket writes that
-    // Node.js has yet to perform. It must not postpone a delivery that is already scheduled now. Otherwise
-    // each `requestUrgent` call could postpone that delivery again, and it might never run.
+    // The callback below measures the socket writes that Node.js has deferred, and postpones the next
+    // delivery accordingly. Do not let it postpone a delivery that is already scheduled at this point. Urgent
+    // deliveries also run this code, so a steady stream of them could postpone the regular one forever.
     const mayPutOff = this.#cancelTurn === null;
     clock.soon(() => {
       this.#restFor(Math.min(laterMsMax, clock.monotonicMs() - endMs));

@@ -64,9 +64,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   /** Whether delivery is paused by backpressure until the sink calls `resume`. */
   #isStalled = false;
   /**
-   * The number of times that the connection has called `resume` to signal that it is writable. If it does so
-   * while messages are being handed to it, this count changes, and delivery then does not wait for another
-   * signal.
+   * Counts the calls of `resume`, by which the connection signals that it is writable again. This prevents a
+   * lost wakeup. Delivery normally pauses when a write fills the connection, but not if this count changed
+   * during the write, because the signal has then already come.
    */
   #resumes = 0;
   /**
@@ -132,8 +132,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     const { flusher } = this.#fanout;
     const head = flusher.presentHead();
     if (this.#state === "live" && !flusher.isActive) flusher.now(() => this.#broker.flush());
-    // The calls above may have run the subscriber's callbacks, which can close or pause the subscription, or
-    // change its filters again. A newer filter change supersedes this one.
+    // The calls above may have run the subscriber's callbacks. If one of those changed the filters again,
+    // stop here, so that the newer filters win. A callback may also have closed or paused the subscription,
+    // so its state is checked again below.
     if (asked !== this.#changesAsked) return;
     if (this.#state === "live" && !flusher.isActive) this.#switchTo(filters, head);
     else if (this.#isOpen()) this.#switchLater({ at: head, filters });
@@ -216,9 +217,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #step(): "more" | "full" | "done" {
     for (let step = 0; step < STEPS_PER_TURN; step += 1) {
       if (!this.#canStep() || this.#join()) return "done";
-      // The subscriber has read all available messages, but its next change of filters lies at a later
-      // position. The messages in between are in a snapshot that is still being installed. Stop for now;
-      // `skipped()` resumes delivery when they arrive.
+      // There is nothing more to read, but the subscriber is not up to date yet. This happens while a
+      // snapshot is being installed: a pending change of filters can lie at a position whose messages have
+      // not arrived. `skipped()` resumes delivery when they have.
       if (this.#cursor >= this.#broker.flushedThrough) return "done";
       const page = this.#nextPage();
       if (page === "full") return "full";
@@ -277,25 +278,28 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   }
 
   /**
-   * Returns whether this subscriber has received all matching messages up to `position`. As a side effect, it
-   * may deliver the queued messages to the other subscribers with the same filters.
+   * Returns whether this lagging subscriber has received all matching messages up to `position`.
+   *
+   * Some may still be waiting in the queue that it shares with subscribers of the same filters. To find out,
+   * this method may flush that queue, which delivers messages to those other subscribers.
    */
   #isAt(position: number): boolean {
     const broker = this.#broker;
     if (this.#cursor < position && this.#isAheadOfStore(position)) return false;
     if (this.#cursor < position && this.#cursor >= broker.flushedThrough) {
       broker.flush();
-      // Flushing a non-empty queue would have moved `flushedThrough` past this subscriber's cursor. If it has
-      // not, no matching message was waiting, so the cursor can jump to `position`.
+      // `flushedThrough` is where the last batch sent from the shared queue ends. If it is still not ahead of
+      // this subscriber's cursor, the flush found the queue empty. There is then no matching message up to
+      // `position`, and the cursor can jump there.
       if (this.#isOpen() && this.#cursor >= broker.flushedThrough) this.#cursor = position;
     }
     return this.#isOpen() && this.#cursor >= position;
   }
 
   /**
-   * Returns whether the message at `position` has not reached this node's delivery queues yet. That can
-   * happen because a snapshot's state is installed before its messages. An empty queue then does not prove
-   * that a subscriber has received everything up to `position`.
+   * Returns whether `position` is beyond the newest message that this node can deliver so far. That can
+   * happen while a snapshot is being installed, because the state machine is restored before the messages
+   * that it refers to.
    */
   #isAheadOfStore(position: number): boolean {
     return position > this.#fanout.flusher.publishedThrough;
@@ -336,9 +340,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
       this.#gapReportedThrough = trimmedThrough;
       this.#guard(() => this.#sink.gap(after, trimmedThrough));
     }
-    // A batch with `skipped` set may omit QoS 0 messages. That is acceptable only for the period in which
-    // this session was offline, which ends at `backlogThrough`. The batch can extend further if it was read
-    // for another session, so ignore the rest.
+    // A batch with `skipped` set was read for a session that had been offline, and may lack QoS 0 messages.
+    // Use it only up to `backlogThrough`, where this session's own offline period ends. After that, the
+    // session must get QoS 0 messages too. The batch can extend further if it was read for another session.
     const usableThrough = batch.skipped === null ? batch.through : (this.#sink.backlogThrough ?? 0);
     const through = Math.min(batch.through, usableThrough, this.#changes[0]?.at ?? batch.through);
     if (!this.#isOpen() || this.#cursor >= through) return;
@@ -417,9 +421,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #enter(): void {
     this.#state = "behind";
     this.#broker.members.add(this);
-    // If the shared queue already has messages after this subscriber's cursor, let it catch up from the store
-    // instead. The queue may still hold messages of a topic that has just been deleted, and a new subscriber
-    // must not receive those.
+    // A joining subscriber gets messages straight from the shared queue only if nothing queued so far is
+    // newer than its cursor. Otherwise it first catches up from the store. The store omits the messages of a
+    // topic that was just deleted, whereas the queue may still hold them.
     const isUpToDate = this.#cursor >= this.#broker.queuedThrough;
     if (isUpToDate && !this.#isStalled && this.#changes.length === 0) this.#goLive();
     else if (!this.#isStalled) this.#fanout.catchUp.wake(this);

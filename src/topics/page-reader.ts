@@ -56,21 +56,23 @@ export class PageReader {
   /** The subscribers waiting for each read in flight, keyed by the cursor at which the read starts. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
   /**
-   * Caches which topics match `filters`. `at` is the number of topic creations so far when the result was
-   * computed. If that number has grown, the result may lack a new topic.
+   * Caches which topics match `filters`. `at` records how many topics had been created when the cache was
+   * filled. If more have been created since, a cached list of topics may be incomplete and is computed again.
    */
   #selection: { readonly filters: FilterSet; readonly topics: TopicSelection; readonly at: number } | null =
     null;
   /**
-   * The subscribers' QoS 1 and 2 filters, used to read what a persistent session missed while offline. QoS 0
-   * subscriptions get no such messages. It is `null` until a session has missed more than one page of
-   * messages.
+   * The subscribers' topic filters without those subscribed at QoS 0. They are used to read what a persistent
+   * session missed while offline, because a QoS 0 subscription receives none of that. It is `null` until a
+   * session has more than one page of messages to catch up on.
    */
   #backlogFilters: FilterSet | null = null;
   /**
-   * The position of the newest message of any matching topic that retention has emptied and that was then
-   * removed. A subscriber whose cursor is below it has missed messages. It is cached until another topic is
-   * removed, which `#endedAt` detects.
+   * Used to tell a lagging subscriber that it missed messages of topics that no longer exist. A topic can be
+   * removed automatically once retention has emptied it. This is the newest position at which such a topic
+   * had a message that matches the filters.
+   *
+   * The value is cached. `#endedAt` is the count of topic removals at the time that it was computed.
    */
   #endedThrough = 0;
   #endedAt = -1;
@@ -142,11 +144,11 @@ export class PageReader {
   }
 
   /**
-   * Returns the position up to which a read has missed messages because retention removed them, or 0 if it
+   * Returns the last position at which a reader has missed a message because retention removed it, or 0 if it
    * missed none.
    *
-   * `ofPresent` is that position as the store reports it, which covers only existing topics. This method also
-   * considers topics that lost all their messages and were then removed.
+   * `ofPresent` is the message store's answer, which covers only the topics that still exist. This method
+   * adds the topics that were removed automatically after retention had emptied them.
    */
   #trimmedThrough({ after, through }: ReadQuery, ofPresent: number): number {
     const { directory, departures } = this.#source.topics;

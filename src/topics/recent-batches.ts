@@ -28,8 +28,9 @@ export class BatchCache {
   }
 
   /**
-   * Returns the position at which the next cached batch above `cursor` starts, or Infinity. A store read can
-   * stop there.
+   * Returns the stream position at which the next cached batch of messages after `cursor` starts, or Infinity
+   * if there is none. A lagging subscriber needs to read from the store only up to there, and can then use
+   * the cache.
    */
   nextStart(cursor: number): number {
     return this.#ranges[this.#indexAfter(cursor)]?.batch.after ?? Number.POSITIVE_INFINITY;
@@ -72,7 +73,7 @@ export class BatchCache {
     for (const cached of this.#ranges.filter((it) => it.budget === budget)) this.remove(cached);
   }
 
-  /** Drops all batches and accepts no more. */
+  /** Empties this cache of message batches for good: later calls of `add` do nothing. */
   close(): void {
     this.#isClosed = true;
     this.clear();
@@ -98,8 +99,8 @@ export class BatchCache {
 }
 
 /**
- * The estimated memory of a message, excluding its payload and properties: its object, its array slots, or
- * its header in an encoding.
+ * The estimated memory that a cached message uses besides its payload and properties. It is counted once for
+ * the message's JavaScript object, and once more for its header in each wire format in which it is cached.
  */
 const MESSAGE_OVERHEAD_BYTES = 160;
 
@@ -119,8 +120,8 @@ const AGE_MS_MAX = 10_000;
 export interface CachedBatch {
   readonly batch: DeliveryBatch;
   /**
-   * The highest position that retention removed from the batch's topics, or 0 if there is no gap. See
-   * `ReadPage`.
+   * The last position at which retention had already removed a matching message when this batch was read, or
+   * 0 if the read missed nothing. A subscriber whose cursor is below it is told that it missed messages.
    */
   readonly trimmedThrough: number;
   readonly home: BatchCache;
@@ -133,8 +134,9 @@ export interface CachedBatch {
   /** The bytes that this batch counts against the cache's limit, excluding `buffers`. */
   bytes: number;
   /**
-   * The counter of topic removals when all topics in this batch were last verified to exist, or -1 before the
-   * first check. The check is repeated only when the counter has changed.
+   * How many topic removals the node had counted when this cached batch was last checked for messages of
+   * deleted topics, or -1 if it never was. While that count is unchanged, the batch can be delivered without
+   * another check.
    */
   topicsVersion: number;
   older: CachedBatch | null;

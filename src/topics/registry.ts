@@ -122,9 +122,9 @@ export class TopicBrokers {
   /**
    * Queues newly stored messages for their subscribers. Messages must be passed in position order.
    *
-   * Subscribers are normally called only after this method returns. The exception is when an installed
-   * snapshot has skipped positions and `restored` has not been called yet. They are then notified at once, so
-   * that they read the skipped messages from the store.
+   * Delivery happens later, so this normally runs no subscriber callback. The exception is a jump in
+   * positions, which means that a snapshot supplied the messages in between. Unless `restored` has already
+   * done so, subscribers are then told at once to read those from the store.
    */
   publish(messages: readonly StoredMessage[]): void {
     const first = messages[0];
@@ -197,8 +197,9 @@ export class TopicBrokers {
   }
 
   /**
-   * Yields the topics of the subscriptions that have exactly one filter, without wildcards. After a snapshot
-   * is installed, `restored` checks whether these topics were deleted.
+   * Yields the topic name of each subscription that is for one single topic, without wildcards. Such a
+   * subscription is closed when its topic is deleted, so these topics must be checked when a snapshot
+   * replaces the state.
    */
   *exactTopics(): Iterable<string> {
     for (const { filters } of this.#byKey.values()) if (filters.exactTopic !== null) yield filters.exactTopic;

@@ -31,8 +31,8 @@ interface Encoding {
   readonly encoder: BatchEncoder<unknown>;
   encoded: unknown;
   /**
-   * The length of the linked list from this entry on. In the first entry, it is the number of wire formats in
-   * which the batch of messages has been encoded.
+   * The number of entries in this linked list, counting this one and those after it. The list has an entry
+   * for each wire format in which a batch of messages has been encoded.
    */
   readonly count: number;
   readonly next: Encoding | null;
@@ -53,9 +53,9 @@ export class DeliveryBatch {
   readonly messages: readonly StoredMessage[];
   readonly filters: FilterSet;
   /**
-   * The estimated number of QoS 0 messages left out of this batch because it was read for a session that was
-   * offline. Such a batch must not be delivered to other kinds of subscriber. It is `null` for an ordinary
-   * batch.
+   * The estimated number of QoS 0 messages that were left out of this batch, or `null` if the batch is
+   * complete. They may be left out when reading what a session missed while offline. Other subscribers need
+   * those messages, and so must not be given such a batch.
    */
   skipped: number | null = null;
   /**

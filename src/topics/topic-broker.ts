@@ -37,12 +37,15 @@ export const FEW_READERS = 8;
  * have the same filters.
  */
 export interface BrokerMember {
-  /** Delivers a flushed batch. Called only for live subscriptions, not for those that are catching up. */
+  /**
+   * Delivers a batch of newly published messages to the subscriber. Called only while the subscriber is up to
+   * date, not while it is catching up on older messages.
+   */
   take(batch: DeliveryBatch): void;
   /**
-   * Notifies the subscription that its cursor has advanced past messages that do not match its filters.
-   * Called at the end of a delivery that took several turns of the event loop, if such messages were
-   * published meanwhile.
+   * Tells the subscription that its cursor has advanced although it received nothing, because the newest
+   * messages did not match its filters. Called if such messages were published while a long delivery to many
+   * subscribers was in progress.
    */
   moved(): void;
   /**
@@ -104,8 +107,8 @@ export class TopicBroker {
   goesLive(subscription: BrokerMember): void {
     this.live.add(subscription);
     if (this.live.size < this.members.size) return;
-    // If the subscriber that has caught up is the only one with these filters, drop the messages that were
-    // cached for it. Such filters are usually unique to one client, so nobody else will read them.
+    // All subscribers of these filters have now caught up. If there is only one, drop the old messages that
+    // were cached for it. Its filters are probably unique to that client, so nobody else would use the cache.
     if (this.members.size === 1) this.pages?.dropCached();
     this.pages = null;
   }
@@ -144,9 +147,9 @@ export class TopicBroker {
   /**
    * Queues a message for the subscribers, and schedules its delivery.
    *
-   * Set `isForMany` if the message has more than `FEW_READERS` subscribers on this node. Delivery is then
-   * delayed to collect a larger batch. After an idle period it is not delayed, because another message is
-   * unlikely to arrive in time.
+   * Set `isForMany` if the message has more than `FEW_READERS` subscribers on this node. Delivery then waits
+   * briefly for more messages, so that one socket write can carry several. The wait is skipped if the queue
+   * has been idle, because more messages are then unlikely to follow soon.
    */
   enqueue(message: StoredMessage, isForMany: boolean, nowMs: number): void {
     const flusher = this.#flusher;
@@ -249,7 +252,8 @@ export class TopicBroker {
     const queue = this.#queue;
     const { options, publishedThrough } = this.#flusher;
     const { flushBytesMax, flushMessagesMax } = options.limits;
-    // Split a very large queue into several batches. A single log entry can exceed the batch limits.
+    // Split the queued messages into several batches if they far exceed the limits of one batch. That can
+    // happen because all messages of a Raft log entry are queued at once.
     const isLarge = this.#queueBytes > 2 * flushBytesMax || queue.length > 2 * flushMessagesMax;
     const wasLive = this.live.size > 0;
     const queuedSinceMs = this.#sinceMs;
@@ -313,9 +317,9 @@ export class Flusher {
   readonly recent: RecentBatches;
   readonly timer: FlushTimer;
   /**
-   * The stream position of the newest message that has been made available to subscribers. Messages are
-   * either put in the subscribers' queues or, if they came in a snapshot, announced through `onSkipped`. The
-   * value is updated only after that callback returns.
+   * The stream position of the newest message that subscribers can receive, either from their queues or from
+   * the store. When a snapshot adds messages, this is raised only after `onSkipped` has told the subscribers
+   * about them.
    */
   publishedThrough = 0;
   /**
@@ -350,8 +354,8 @@ export class Flusher {
       // While clients are publishing, pause seven times as long as each delivery took, up to
       // `flushDelayMsMax`. Below that cap, these deliveries use at most an eighth of the time.
       restFactor: 7,
-      // Remove duplicate queues. A queue that is listed twice would deliver its next batch right after the
-      // previous one, and leave no CPU time for publishers.
+      // Deliver each waiting message queue only once, even if it was scheduled several times. Otherwise it
+      // could send two batches back to back, without the pause that leaves CPU time for publishers.
       turn: () => this.run(() => this.#flushInPieces([...new Set(this.#paced.splice(0))])),
       // Flush full queues without yielding. This applies backpressure to publishers, so that the queues
       // cannot grow without bound.
@@ -372,15 +376,17 @@ export class Flusher {
   }
 
   /**
-   * Returns the position of the newest message that is available to subscribers.
+   * Returns the position of the newest message that subscribers can receive.
    *
-   * At startup and after a snapshot, the store has messages that were never queued. Unless a delivery is
-   * running, this first tells subscribers to read those from the store, which may run their callbacks.
+   * It may run subscriber callbacks. Messages that were loaded at startup or from a snapshot bypass the
+   * delivery queues. If this method finds such messages, it tells the subscribers to read them from the
+   * store. That check is skipped when it is called during a delivery.
    */
   presentHead(): number {
     const head = this.options.head();
-    // Call `advance` with an empty range, only to run its check for stored messages that were never queued.
-    // If there are any up to `head`, it tells the subscribers to read them from the store.
+    // If a restart or a snapshot has put messages up to `head` into the store, tell the subscribers to read
+    // them. `advance` does that for any unseen messages before the range that it is given, so pass an empty
+    // range just after `head`.
     if (!this.isActive) this.advance(head + 1, head);
     return this.#head;
   }
@@ -395,9 +401,9 @@ export class Flusher {
   }
 
   /**
-   * Schedules the delivery of the messages queued in `broker` without the usual batching delay, because the
-   * queue is full. That delay is proportional to the time spent delivering, so this delivery still makes the
-   * next regular one wait longer.
+   * Schedules the delivery of the messages queued in `broker` as soon as possible, because the queue is full.
+   * This skips the pause between deliveries that leaves CPU time for publishers. To make up for that, the
+   * pause before the next regular delivery is lengthened.
    */
   flushFull(broker: TopicBroker): void {
     this.#full.push(broker);
@@ -425,8 +431,9 @@ export class Flusher {
   }
 
   /**
-   * Immediately runs a task that calls subscribers. If a delivery is in progress, the task becomes part of
-   * it. Otherwise it counts as a delivery of its own, and its duration delays the next one.
+   * Immediately runs `task`, which delivers messages or notifications to subscribers. Its duration lengthens
+   * the pause before the next batched delivery, which leaves CPU time for publishers. If a delivery is
+   * already in progress, `task` simply runs as part of that one.
    */
   now(task: () => void): void {
     if (this.isActive) task();

@@ -123,10 +123,12 @@ function nextCandidate(levels: readonly string[], name: string): string | null {
       // Otherwise the search is over.
       return isWild ? base.slice(0, -1) + AFTER_SEPARATOR : null;
     }
-    // The name has fewer levels than the filter. Continue with the very next name, which may have more.
+    // The topic name is too short for the filter, as `a/b` is for `a/+/c`. A longer name such as `a/b/c` may
+    // match, so skip nothing. Appending NUL gives the very next string in sort order.
     if (slash === -1) return `${name}\0`;
     start = slash + 1;
   }
-  // The name has more levels than the filter, so skip all names under the matched prefix.
+  // The topic name has more levels than the filter, as with `a/b/c` and `a/+`. Every other name that starts
+  // with `a/b/` is too long as well, so continue at the first string that sorts after all of them.
   return name.slice(0, start - 1) + AFTER_SEPARATOR;
 }

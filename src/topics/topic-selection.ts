@@ -13,16 +13,17 @@ export interface TopicDirectory {
   byId(id: number): TopicRef | undefined;
   all(): Iterable<TopicRef>;
   /**
-   * Returns the highest message position of the matching topics that were removed for being empty, or 0 if
-   * there are none. It may be an overestimate if very many topics were removed.
+   * Returns the position of the newest message that matched `filters` in any topic that has since been
+   * removed for being empty, or 0 if there is none. A subscriber whose cursor is below it has missed
+   * messages. Only recently removed topics are remembered by name, so the result may be too high.
    */
   endedThrough(filters: FilterSet): number;
 }
 
 /**
- * The maximum number of topic names to examine when listing the topics that match one wildcard filter. Topics
- * already found for the query's other filters count against it. If more names would be needed, the message
- * store is given a function that tests each topic, instead of a list of topics.
+ * Limits the work of listing the topics that match a subscriber's wildcard filters. Listing is abandoned if
+ * the names examined for one filter, plus the topics already found, would exceed this number. The message
+ * store then tests each topic that it encounters against the filters instead.
  */
 const LOOKS_MAX = 4_096;
 

@@ -1,16 +1,20 @@
 /**
- * Encodes and decodes the state records of topics (t), retained messages (r), idempotency keys (i, u) and
- * removed empty topics (e). Format version 1, which had no properties and no publishers, can still be read.
+ * Encodes and decodes the key-value records in which topics and their related data are saved to disk. Each
+ * kind of record is listed with its key and the fields of its value. Brackets mark optional fields.
  *
+ * A topic:
  *     t/<id>               flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
+ * A retained message:
  *     r/<topic id>         qos position offset timestampMs expiresAtMs contentType payload properties
  *                          publisher [user]
+ * An idempotency key, with the result of the first request that used it:
  *     i/<number>           topicId key digest count firstPosition firstOffset timestampMs [user]
  *     u/<group>/<number>   the same fields, for a key that has a user (since cluster version 8)
- *     e/<number>           nextOffset newestPosition name   (e/0 summarizes all forgotten topics)
+ * A topic that was removed for being empty (e/0 stands for all that no longer have their own record):
+ *     e/<number>           nextOffset newestPosition name
  *
- * The `publisher` of a retained message is a client number (`clientNumberOf`). Earlier builds stored the
- * session number, which matches no client.
+ * `publisher` is a hash of the client id. Earlier builds stored a session number there, which matches no
+ * client. Format version 1, which had no `properties` and no `publisher`, can still be read.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -155,20 +159,20 @@ export interface IdempotencyRecord {
   readonly timestampMs: number;
   readonly user: string;
   /**
-   * The results of a transaction's publishes, joined by commas, to return again on a retry. Each is an offset
-   * in a topic, or the due time of a delayed publish. With only one publish, `firstOffset` holds the value
-   * instead.
+   * The result of each publish in a transaction, saved so that a retry gets the same response. For example,
+   * "7,42" means that two publishes got the offsets 7 and 42 in their topics. A delayed publish has its due
+   * time instead of an offset. A transaction with only one publish uses `firstOffset` instead of this field.
    */
   readonly places: string | undefined;
 }
 
 const RECORD_VERSION_PLACES = 8;
 /**
- * The number of key prefixes under which idempotency keys are stored in LMDB. A hash of the user's name
- * selects the prefix, so this number is part of the stored format.
+ * The number of groups into which users are hashed when their idempotency keys are stored in LMDB. The group
+ * is a prefix of the record's key, so changing this number changes the stored format.
  *
- * Users share prefixes so that new records land on few pages. With a prefix for each of many users, nearly
- * every new record would modify a different page.
+ * New records with the same prefix are adjacent, and so share disk pages. If each of many users had its own
+ * prefix, a commit would have to write a separate page for nearly every new record.
  */
 const USER_GROUPS = 256;
 

@@ -125,7 +125,10 @@ export class Topics {
     return this.#memoryBytes;
   }
 
-  /** The id that the next topic gets; set once, after the topics are loaded. */
+  /**
+   * The id that the next created topic will get. Creating a topic increments it. The setter is used only to
+   * restore the saved value when the state is loaded from disk.
+   */
   get nextId(): number {
     return this.#nextId;
   }
@@ -339,8 +342,8 @@ export class TopicList {
 }
 
 /**
- * Merges two disjoint lists that are sorted by name. If `left` is long, most of its topics are copied without
- * being compared.
+ * Merges two lists of topics that are sorted by name and have no topic in common. It searches `left` for the
+ * place of each topic of `right`, so adding a few topics to a long list takes few name comparisons.
  */
 function merge(left: Topic[], right: Topic[]): Topic[] {
   if (left.length === 0) return right;

@@ -1,12 +1,18 @@
 /**
- * The binary encoding of the transaction command. These fields follow the command code:
+ * The binary encoding of a transaction in the Raft log. A transaction has a list of preconditions, a list of
+ * publishes (`writes`), and a list of work-queue jobs to acknowledge (`done`).
+ *
+ * The table gives the fields after the command's type code. `[]` marks optional fields, and `|` separates
+ * alternatives. Each list starts with its length.
  *
  *     transaction   clientId hasKey [key digest] conditions writes done
  *     condition     0 job | 1 topic isNegated hasVersions [(position tag)...]
  *     job           tag consumer job lease
- *     write         a delay with its code | a publish with its code and its topic, then expiry
- *                   patchedBytesMax
- *                   expiry is 0 for none, else the seconds plus 1
+ *     write         delayed publish command | publish command, expiry, patchedBytesMax
+ *
+ * `key` is the idempotency key. A condition of type 0 requires that a worker still has its lease on a job.
+ * Type 1 tests the version of a topic's retained message. The commands in `write` include their own type code
+ * and topic. `expiry` is the message's lifetime in seconds plus 1, or 0 for none.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";

@@ -16,8 +16,10 @@ export interface RetentionAccount {
 }
 
 /**
- * The classes of topics for retention. Ordinary and protected topics share the node's byte limit. Budgeted
- * topics count against the byte limit of their retention rule instead.
+ * The classes into which topics are divided when old messages must be evicted to free disk space:
+ * - "ordinary": topics without retention settings, which lose messages first at the node's disk limit.
+ * - "protected": topics with configured retention, which share that limit but lose messages last.
+ * - "budgeted": topics whose retention rule has its own disk limit, which applies instead of the node's.
  */
 export const TIERS = ["protected", "budgeted", "ordinary"] as const;
 export type Tier = (typeof TIERS)[number];

@@ -44,8 +44,9 @@ export async function readSegmentBytes(
 }
 
 /**
- * Passes a block's messages above `after` and up to `through` to `take`, oldest first. It may stop after
- * `wanted` messages.
+ * Decodes one stored block of a topic's messages, and calls `take` with each, oldest first. Only positions
+ * above `after` and up to `through` are included. If `wanted` is given, decoding may stop after that many
+ * messages.
  */
 export type Decode = (
   topic: TopicRef,
@@ -60,7 +61,7 @@ export interface BlockFile extends Pick<SegmentHandle, "path" | "reads" | "piece
   readonly index: { readonly isCompressed: boolean };
 }
 
-/** The number of compressed pieces that are read concurrently. */
+/** The maximum number of compressed chunks of a message file that one read fetches concurrently. */
 const PIECES_AT_ONCE = 8;
 
 /**
@@ -139,7 +140,9 @@ function checked(handle: BlockFile, bytes: Buffer | undefined, block: BlockEntry
 }
 
 /**
- * Returns whether the header `found`, read from a block or compressed piece, matches the index entry `row`.
+ * Returns whether data read from a message file is the block of messages that the file's index said would be
+ * there. `found` is the header that was read, and `row` is the index entry. In a compressed file, the header
+ * belongs to a chunk of several blocks, so its positions only have to include those of `row`.
  */
 export function hasBlock(found: BlockEntry, row: BlockEntry): boolean {
   if (found.length !== row.length) return false;

@@ -1,11 +1,15 @@
 /**
- * Encodes the index rows of a compressed segment as deflated pages.
+ * Compresses the index of a compressed message file (segment).
  *
- * A page is stored column by column. Each number is a signed varint with the delta from the previous row.
- * Adjacent topics are stored in the same compressed pieces, so most deltas repeat. The columns are:
+ * The index has a row for each block, which is a sequence of one topic's messages. The row points to the
+ * compressed chunk of the file that contains the block. Its columns are:
  *
- *     topic id | piece's offset | piece's length | messages | payload bytes | first position |
- *     span of positions | newest timestamp | other bytes of the records | block's bytes of the piece
+ *     topic id | chunk's offset | chunk's length | messages | payload bytes | first position |
+ *     last minus first position | newest timestamp | non-payload bytes | block's share of the chunk's bytes
+ *
+ * Rows are deflated in pages, column by column. Each value is stored as its difference from the previous row,
+ * in a signed varint. Neighbouring rows point to the same chunks, so most differences repeat and compress
+ * well.
  */
 import { type BlockEntry, RecordReader, VARINT_BYTES_MAX, writeVarint } from "./block.js";
 import { deflate, inflate } from "./piece.js";

@@ -27,8 +27,8 @@ interface Range {
   readonly records: RecordTable;
   readonly rows: Uint32Array;
   /**
-   * Whether the most recent reader has reached the end of this range. Finished ranges are evicted from the
-   * cache first.
+   * Whether the last reader of these cached, decompressed messages read them to the end. If so, they are
+   * evicted before the messages that a reader is still working through.
    */
   isFinished: boolean;
 }
@@ -73,11 +73,11 @@ export class CompressedScan {
   readonly #table: TopicTable;
   readonly #bytesMax: number;
   readonly #scheduler: Scheduler;
-  /** Runs `decompressRange` as a maintenance task. */
+  /** Decompresses a range of stored messages and sorts them by position, possibly in a worker thread. */
   readonly #decompress: (job: DecompressJob) => Promise<DecompressedRange>;
   /**
-   * The queue that decompresses ranges one at a time, because each decompression holds a whole group in
-   * memory.
+   * A promise chain that makes decompressions run one at a time. This bounds the memory, because each one
+   * loads a large section of a message file.
    */
   #queue: Promise<unknown> = Promise.resolve();
   /**
@@ -170,8 +170,9 @@ export class CompressedScan {
     const bytes = pieces.reduce((sum, piece) => sum + contentBytesOf(from, piece.offset), 0);
     const parts = Math.ceil((bytes + messages * TABLE_ROW_BYTES) / this.#rangeQuotaBytes());
     const width = Math.ceil((head.lastPosition - head.firstPosition + 1) / Math.max(1, parts));
-    // Start decompressing at a multiple of `width` instead of at the requested position. The cached result
-    // then also serves a reader that moves backwards through the stream.
+    // These messages are decompressed and cached in fixed slices of `width` positions. Take the whole slice
+    // that contains the requested message, including the messages before it. A reader that moves backwards
+    // then finds those in the cache.
     const after = wanted - ((wanted + 1 - head.firstPosition) % width);
     const through = Math.min(after + width, head.lastPosition);
     const { rows, ...columns } = await this.#decompress({

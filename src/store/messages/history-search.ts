@@ -70,9 +70,9 @@ export class HistorySearch {
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
         states = await table.accepted(catalog.scheduler, topics.accepts, lowest);
       const newest = states === null ? upper : newestUpTo(states, upper);
-      // Skip backwards over the positions at which the queried topics have no message. Then start again with
-      // a small range per read. The range was enlarged while reads found nothing, and may now contain too
-      // many messages.
+      // The queried topics have no message after `newest` in the part that is left to search, so jump back to
+      // there. Also reset `window`, the number of positions per read. It grew while reads found nothing, and
+      // could now cover far more messages than are needed.
       if (newest < upper) [upper, window] = [newest, new Window(missing)];
       if (upper <= lowest) break;
       const after = Math.max(lowest, upper - window.width);
@@ -111,9 +111,9 @@ export class HistorySearch {
 class Window {
   width: number;
   /**
-   * The position at which a read last stopped early because the search window had more messages than fit in a
-   * page. The window does not grow until the backward search reaches that position, because it would overflow
-   * again.
+   * Marks a dense stretch of messages that the backward search has run into. It is the position at which a
+   * read last stopped because its page was full, or Infinity if none has. Reads are not widened again until
+   * the search has moved back to this position, because they would overflow the page again.
    */
   #overflowedThrough = Number.POSITIVE_INFINITY;
 
@@ -122,9 +122,10 @@ class Window {
   }
 
   /**
-   * Makes the search's next read cover at least `width` stream positions. The caller estimates `width` by
-   * assuming that matching messages are evenly spread. If an earlier read found more than fit in a page, they
-   * are evidently clustered, so the estimate is ignored.
+   * Makes the next read of a "last N messages" search cover at least `width` stream positions.
+   *
+   * Does nothing once a read has found more messages than fit in a page. `width` is an estimate for evenly
+   * spread messages, and such a read shows that they come in bursts.
    */
   widenTo(width: number): void {
     if (!Number.isFinite(this.#overflowedThrough)) this.width = Math.max(this.width, Math.ceil(width));

@@ -25,8 +25,10 @@ export function qos0Hole(topicId: number, through: number): Hole {
 }
 
 /**
- * Removes redundant entries from a list of ranges of missing messages. Ranges of discarded QoS 0 messages all
- * start at position 0, so only the longest of each topic is kept. Ranges lost to disk damage are all kept.
+ * Removes redundant entries from a list of ranges of missing messages.
+ *
+ * An entry for discarded QoS 0 messages covers its topic from position 0. An entry up to position 200 thus
+ * makes one up to 100 redundant. Entries for messages lost to disk damage are all kept.
  */
 export function withoutCovered(holes: readonly Hole[]): Hole[] {
   const ends = new Map<number, number>();
@@ -36,8 +38,9 @@ export function withoutCovered(holes: readonly Hole[]): Hole[] {
 }
 
 /**
- * Returns the holes (ranges of missing messages) to report to a reader as gaps. Removed QoS 0 messages are
- * not a gap in a persistent session's backlog.
+ * Selects the ranges of missing messages that a reader must be told about. `isBacklog` means that the reader
+ * is a session catching up after being offline. It would not receive QoS 0 messages anyway, so ranges that
+ * lack only those are left out.
  */
 export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readonly Hole[] {
   return isBacklog ? holes.filter(({ messages }) => messages > 0) : holes;
@@ -50,8 +53,9 @@ export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readon
 export class HoleList {
   readonly #holes: Hole[] = [];
   /**
-   * Maps a topic id to the index in `#holes` of its latest range of missing messages, so that adjacent damage
-   * extends that range. Cleared when intact data lies in between.
+   * For each topic id, the index in `#holes` of the topic's latest range of lost messages. If the next part
+   * of the file is damaged too, that range is extended instead of adding another. The map is cleared after an
+   * intact part, so that later damage starts new ranges.
    */
   readonly #places = new Map<number, number>();
   #through = 0;

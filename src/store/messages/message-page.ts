@@ -9,9 +9,11 @@ import { encodedBytesMaxOf } from "./block.js";
 
 export const PAGE_MESSAGES = 256;
 /**
- * Recent messages with a body of up to this many bytes are copied into a shared buffer, which saves an object
- * for each. For a larger message that saving is negligible, so its object is kept. The kept payload is a view
- * of the Raft log entry's buffer, which then stays in memory too.
+ * The largest message body that is copied into a shared buffer while the message is kept in memory. Copying
+ * lets the message's JavaScript object be freed, which is a worthwhile saving only for small messages.
+ *
+ * A larger message keeps its object. Its payload points into the buffer of its Raft log entry, so that buffer
+ * stays in memory too.
  */
 const COPIED_BYTES_MAX = 2_048;
 
@@ -22,7 +24,10 @@ const COPIED_BYTES_MAX = 2_048;
 export const TIMESTAMP = 0;
 export const PAYLOAD_BYTES = 1;
 export const BODY_BYTES = 2;
-/** The index of the field with the upper bound on the message's encoded size. See `encodedBytesMaxOf`. */
+/**
+ * Each message in memory has a row of numbers. This is the column that holds an upper bound on the message's
+ * size on disk, as computed by `encodedBytesMaxOf`.
+ */
 export const ENCODED_BYTES_MAX = 3;
 /**
  * The index of the field with the position of the same topic's previous message, which is 0 if there is none.
@@ -38,8 +43,9 @@ export type MessageField =
   | typeof QOS;
 
 /**
- * The indexes of the fields stored only for messages that are copied into the page. `START` is the payload's
- * offset in the page's buffer, and the properties follow the payload.
+ * More columns in the row of numbers that describes each message in memory. They are filled only for small
+ * messages, whose bytes are copied into a shared buffer. `OFFSET` is the message's offset in its topic.
+ * `START` is where its payload begins in the buffer, followed by its properties.
  */
 const OFFSET = 6;
 const EXPIRY = 7;
@@ -54,8 +60,9 @@ export class MessagePage {
   readonly #numbers = new Float64Array(PAGE_MESSAGES * NUMBERS);
   readonly #topics = new Array<TopicRef | undefined>(PAGE_MESSAGES).fill(undefined);
   /**
-   * Each slot's content type if the message was copied into the page, or the message object if it was too
-   * large to copy.
+   * What is kept of each message besides its topic, numeric fields and copied bytes. For a small message,
+   * that is only its content type. A large message is not copied into `#bytes`, so its whole object is kept
+   * here.
    */
   readonly #rests = new Array<string | StoredMessage | undefined>(PAGE_MESSAGES).fill(undefined);
   #bytes = EMPTY;

@@ -1,10 +1,12 @@
 /**
- * The format of compressed messages.
+ * The file format of compressed messages.
  *
- * A compressed group covers a long range of positions. Its messages are sorted by topic and split into
- * pieces, which are compressed separately. A piece has the header and checksum of a block (block.ts), so code
- * that verifies, copies or salvages blocks also handles pieces. Its topic id is `MESSAGE_PIECE` or
- * `TIME_PIECE`, and its first offset field holds the uncompressed size of its content.
+ * A long range of consecutive messages (a group) is sorted by topic and split into chunks called pieces. Each
+ * piece is compressed separately. There are two kinds:
+ * - `MESSAGE_PIECE` has the content `messages` below. Each `head` describes consecutive messages of one
+ *   topic, and each `record` has the data of one message.
+ * - `TIME_PIECE` has the content `times`, which maps timestamps to positions. These pieces come first in
+ *   their group, and allow a search by time without decompressing any message.
  *
  *     piece     block header | first topic id u32 | last topic id u32 |
  *               content, deflated unless that saves too little
@@ -15,9 +17,11 @@
  *     times     position delta | time delta ...
  *               one pair for each millisecond with a message, in position order
  *
- * Heads and times are varints. Each head describes one block, and its deltas start from the piece's first
- * position and time. Time pieces come first in their group. They allow a search by time without decompressing
- * any message.
+ * Heads and times are varints. In each head, the deltas start from the piece's first position and time.
+ *
+ * A piece has the same header and checksum as an uncompressed block (block.ts), so the same code can verify,
+ * copy and salvage both. The header's "topic id" field holds the kind of piece, and its "first offset" field
+ * holds the content's uncompressed size.
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { assertInvariant } from "../../base/errors.js";
@@ -132,8 +136,9 @@ export interface OpenPiece {
   readonly timestampMs: number;
   readonly content: Buffer;
   /**
-   * Where the last `PieceCursor.seek` stopped in this decompressed data, just after a block of `topicId`. A
-   * seek to a higher topic id resumes there, which speeds up visiting all topics in order.
+   * Remembers where the last search for a topic stopped in this decompressed chunk of messages. The chunk is
+   * sorted by topic id, so a search for an id above `topicId` can resume there instead of starting over.
+   * `headsAt` and `end` are the byte offsets reached in the messages' metadata and in their data.
    */
   sought?: { readonly topicId: number; readonly headsAt: number; readonly end: number };
 }
@@ -169,7 +174,7 @@ export class PieceCursor implements EncodedRecord {
   readonly bytes: Buffer;
   start = 0;
   end: number;
-  /** The number of messages remaining in the current block. */
+  /** How many more messages follow the current one in its block, a sequence of one topic's messages. */
   left = 0;
   readonly #piece: OpenPiece;
   readonly #heads: RecordReader;
@@ -181,7 +186,10 @@ export class PieceCursor implements EncodedRecord {
     this.#heads = new RecordReader(this.bytes, HEADS_AT, this.end);
   }
 
-  /** Advances a new cursor past all blocks whose topic id is lower than `topicId`. */
+  /**
+   * Skips to the messages of the topic `topicId` in a decompressed chunk, which is sorted by topic id. Call
+   * it only before the first call of `next`.
+   */
   seek(topicId: number): void {
     const piece = this.#piece;
     const heads = this.#heads;
@@ -345,8 +353,8 @@ export function eachBlockInPiece(
 }
 
 /**
- * Returns the first position in a `TIME_PIECE` whose timestamp is `timeMs` or later, or Infinity if there is
- * none.
+ * Returns the position of the first message stored at `timeMs` or later, or Infinity if there is none. It
+ * searches one chunk of a compressed file's table of timestamps and positions (a `TIME_PIECE`).
  */
 export function positionSince({ position, timestampMs, content }: OpenPiece, timeMs: number): number {
   const reader = new RecordReader(content, 0, content.length);

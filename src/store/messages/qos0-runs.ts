@@ -10,9 +10,9 @@ import { firstIndex } from "../../../common/search.js";
 import type { ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 
 /**
- * The minimum size at which a topic's consecutive QoS 0 messages are skipped when reading for a reconnected
- * session, which would discard them. To bound the memory, shorter sequences are no longer tracked once a QoS
- * 1 or 2 message ends them.
+ * The size from which an unbroken sequence of QoS 0 messages in a topic is worth skipping. A session does not
+ * receive the QoS 0 messages published while it was offline, so reading its backlog can jump over them.
+ * Shorter sequences are forgotten once they have ended, to bound the memory.
  */
 const LONG_RUN_BYTES = 256 * 1024;
 
@@ -55,7 +55,11 @@ export class Qos0Runs {
    * because the index on disk does not record it.
    */
   readonly knownAbove: number;
-  /** The runs of QoS 0 messages that have reached `LONG_RUN_BYTES`, by topic id and oldest first. */
+  /**
+   * For each topic id, the long stretches in which the topic has only QoS 0 messages, oldest first. "Long"
+   * means at least `LONG_RUN_BYTES`. Reads for a session that was offline jump over these stretches, because
+   * it does not receive the QoS 0 messages that it missed.
+   */
   readonly #long = new Map<number, Run[]>();
 
   constructor(knownAbove: number) {

@@ -93,11 +93,12 @@ export class RecentMessages {
   }
 
   /**
-   * Makes readers look on disk for each topic's older messages, because a repair may have restored some.
+   * Makes readers check the disk for each topic's older messages. Call it after a repair has restored
+   * messages there.
    *
-   * Each message in memory links to the position of its topic's previous message, and those links would skip
-   * the restored messages. Every link that leads out of memory is therefore reset to the position just before
-   * the oldest message in memory.
+   * Each message in memory records the position of its topic's previous message. Suppose that message 900
+   * points to 100, and the repair restored 500: readers would skip 500. So every pointer to a message that is
+   * not in memory is moved up to the newest position that is only on disk.
    */
   linkToDisk(): void {
     for (let at = this.#first; at <= this.#last; at += 1)

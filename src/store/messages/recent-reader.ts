@@ -124,8 +124,8 @@ export class RecentReader {
 }
 
 /**
- * A read returns a topic's messages only above a per-topic threshold position. This threshold excludes all of
- * them, and is used for topics that are deleted or not part of the query.
+ * A value for "return this topic's messages only after position X" that hides all of them. Reads use it for
+ * topics that are deleted or not part of the query.
  */
 export const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
 

@@ -1,6 +1,6 @@
 /**
- * Holds the messages of a compressed group in memory, so that they can be sorted by topic or by position.
- * They are stored in typed arrays outside the heap, not as objects.
+ * Holds many messages in memory for sorting: by topic before they are compressed, and back into stream order
+ * after they are decompressed. They are stored in typed arrays outside the JavaScript heap, not as objects.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -192,7 +192,11 @@ export class RecordTable {
   }
 }
 
-/** Runs one stable pass of a radix sort, from `from` into `to`. The sort key of a row is `words[3 * row]`. */
+/**
+ * Runs one stable pass of a radix sort, which copies the row numbers in `from` to `to` in sorted order. A
+ * row's key is `words[3 * row]`. This pass compares the `DIGIT_BITS` bits of the key that start at bit
+ * `shift`.
+ */
 function sortByDigit(words: Uint32Array, shift: number, from: Uint32Array, to: Uint32Array): void {
   const ends = new Uint32Array(2 ** DIGIT_BITS);
   const mask = ends.length - 1;

@@ -68,7 +68,10 @@ export class SegmentRecovery {
   readonly #disk: Disk;
   readonly #mark: StoreMark;
   readonly #names: Record<StoreFileKind, Set<number>> = { seg: new Set(), idx: new Set(), trims: new Set() };
-  /** The positions up to which the topics are trimmed, in ascending order. */
+  /**
+   * The last position that retention has removed from each topic, sorted and without the topic ids. Startup
+   * uses it to tell whether any topic's removed messages end in the middle of a given segment file.
+   */
   #floors: Float64Array = NO_TRIMS.floors;
 
   constructor(catalog: SegmentCatalog, mark: StoreMark) {
@@ -114,9 +117,9 @@ export class SegmentRecovery {
   }
 
   /**
-   * Cleans up after a crash that came after segments were merged, but before the originals were deleted.
-   * Removes from the list of segments those whose positions the given merged segment covers, and returns
-   * their numbers.
+   * Takes the segment files that a merge has made obsolete off the list of segments, and returns their
+   * numbers. They are those whose positions the given segment also covers. Such files are left behind if the
+   * node crashes after merging segments, but before deleting the originals.
    */
   #takeCovered({ basePosition, lastPosition }: SealedSegment): number[] {
     const { sealed } = this.#catalog;
@@ -269,9 +272,9 @@ export class SegmentRecovery {
   /**
    * Returns whether startup must verify every entry in a segment's index file.
    *
-   * Doing so for a long compressed history would be slow. A compressed segment is therefore left to the
-   * background check, unless its entries are needed to count messages. They are needed if it is damaged, or
-   * if retention may have removed part of a topic's messages in it.
+   * It must for an uncompressed segment. Verifying all compressed segments would make startup slow, so they
+   * are normally checked later in the background. The exceptions are a damaged segment, and one from which
+   * retention may have removed part of a topic. Startup reads their entries to count the remaining messages.
    */
   #needsRows(index: SealedIndex): boolean {
     if (!index.isCompressed || index.summary(UNKNOWN_TOPIC) !== undefined) return true;
@@ -333,7 +336,10 @@ export class SegmentRecovery {
     return (await unlessDamaged(this.#intactIndex(number)))?.header.basePosition ?? null;
   }
 
-  /** Opens a damaged segment and runs `work` on it, like `#opened`. A missing file is created empty. */
+  /**
+   * Opens the file of a damaged segment, creating an empty one if it is missing. Calls `work` with the file
+   * and the position before the segment's first message. The file is closed only if an error occurs.
+   */
   async #openedDamaged<T>(
     number: number,
     work: (file: DiskFile, basePosition: number) => Promise<T>,
@@ -351,14 +357,15 @@ export class SegmentRecovery {
   }
 
   /**
-   * Opens the intact parts of a sealed segment that failed to open with `error`. Rethrows `error` unless the
-   * segment can be repaired, which requires its last position to be known.
+   * Loads what is still readable of a finished segment file that failed to open with `error`, so that the
+   * node can start and repair it later. Rethrows `error` if no repair is possible, for example because the
+   * position of the segment's last message cannot be determined.
    */
   async #salvagedSealed(number: number, trims: Trims, error: unknown): Promise<SealedSegment> {
     if (!this.#catalog.suspects.note(number, error)) throw error;
-    // Try once more to open the segment normally, in case the read error was transient. The fallback below
-    // trusts the index file on disk. After a crash during compaction, that index may still describe the
-    // segment's previous contents.
+    // Try once more to open the segment normally, in case the read error was transient. That is safer than
+    // the fallback below, which uses the index file without comparing it with the segment. A crash during
+    // compaction can leave an outdated index file.
     const again = await unlessDamaged(this.#sealed(number));
     if (again !== null) return again;
     const stored = await unlessDamaged(this.#intactIndex(number));
@@ -400,8 +407,8 @@ export class SegmentRecovery {
   }
 
   /**
-   * Truncates the checkpoint's last segment to its durable length, verifies it, and makes it the active
-   * segment.
+   * Reopens for appending the segment file that was being written at the last checkpoint. Verifies the part
+   * that the checkpoint covers, and truncates anything written later.
    */
   async #active(): Promise<void> {
     const { segment: number, bytes, position } = this.#mark;
@@ -468,9 +475,10 @@ async function countSegment(
     if (!isPreloaded) await index.preload();
     isPreloaded = true;
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
-      // Estimate the timestamp by which retention judges the age of this block. Normally that is its newest
-      // message's. A compressed block may span weeks, so its first messages may be due for removal much
-      // earlier; use the topic's oldest timestamp in the segment. Retention later looks up the exact time.
+      // Choose the timestamp that tells retention when these messages may be old enough to remove. An
+      // uncompressed block is normally removed whole, so its newest message decides. A compressed block may
+      // span weeks and is removed message by message, so use the topic's oldest timestamp in this file. That
+      // may be too early, which is harmless: retention checks the exact times before removing anything.
       const timestampMs = index.isCompressed ? summary.firstTimestampMs : block.newestTimestampMs;
       table.countBlock(state, await above(block, state.floor), timestampMs);
     }

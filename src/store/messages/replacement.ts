@@ -26,7 +26,10 @@ const READ_BYTES = 1024 * 1024;
 
 export interface ReplacementSource {
   read(name: string, offset: number, length: number): Promise<Uint8Array>;
-  /** Hard-links the durable file to `path`; false when it has to be copied. */
+  /**
+   * Tries to create `path` as a hard link to the snapshot's file `name`, which is already durable. Returns
+   * false if it cannot, and the caller must then copy the file.
+   */
   link(name: string, path: string): Promise<boolean>;
 }
 
@@ -77,9 +80,10 @@ async function writeFile(
 }
 
 /**
- * Completes or rolls back the installation of a snapshot's message files. `mark` is where the messages end
- * according to the committed state. The staged files become current if they end there, and the directory that
- * is not used is deleted.
+ * Completes or rolls back the installation of a snapshot's message files, which wait in a staging directory.
+ *
+ * `mark` is where the saved state machine expects the messages to end. If the staged files end exactly there,
+ * they belong to that state and replace the current files. Otherwise they are deleted.
  */
 export async function settleReplacement(disk: Disk, parent: string, mark: StoreMark): Promise<void> {
   const path = (name: string): string => `${parent}/${name}`;

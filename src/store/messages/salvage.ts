@@ -51,8 +51,9 @@ export interface IntactBlock {
 }
 
 /**
- * A part of a segment with its intact and missing blocks. It covers one group, or several groups whose
- * headers are damaged.
+ * The result of checking one section of a message file for damage: which blocks of messages are intact, and
+ * which are missing. A section is normally one group of blocks under a common header. It can span several
+ * groups if their headers are damaged.
  */
 export interface Extent extends GroupLocation {
   readonly end: number;
@@ -116,8 +117,9 @@ export class Salvage {
   }
 
   /**
-   * Builds an index of the segment that also lists the missing blocks, so that readers do not skip them
-   * silently.
+   * Builds an index for a message file that may be damaged. Unreadable blocks of messages get entries too, so
+   * that a read of them fails instead of silently omitting messages. Calls `onDamaged` for each damaged
+   * section.
    */
   async index(onDamaged?: (extent: Extent) => void): Promise<GrowingIndex> {
     const index = new GrowingIndex();
@@ -243,7 +245,9 @@ export class Salvage {
   }
 
   /**
-   * Follows the chain of valid, consecutive group headers that starts at `from`, and returns where it ends.
+   * Walks through the file from one group of messages to the next, using the length in each group's header.
+   * Starts at `from`, and returns the first location without a valid header that continues the message
+   * positions.
    */
   async #follow(from: GroupLocation): Promise<GroupLocation> {
     for (let place = from; ; ) {

@@ -41,8 +41,9 @@ interface Rows {
 }
 
 /**
- * Estimates the disk usage of compressed messages including their share of the index file, in which they have
- * `rows` block entries and `topics` topic entries.
+ * Estimates the disk usage of some compressed messages: their `compressedBytes` plus their entries in the
+ * index file. `rows` is the number of entries for their blocks, and `topics` the number of entries for their
+ * topics.
  */
 function listedBytes(compressedBytes: number, rows: number, topics: number): number {
   return compressedBytes + rows * COMPRESSED_ROW_BYTES + topics * TOPIC_BYTES;
@@ -56,15 +57,16 @@ export class SealedIndex implements SegmentIndex {
   readonly #view: DataView;
   #rows: Buffer | null = null;
   /**
-   * The most recently decompressed page of the index file. `#place` is the entry at which the last topic
-   * lookup ended. Both speed up visiting all topics in order, because the next topic is then in the next
-   * entry and usually on the same page.
+   * Caches the most recently decompressed page of the index file. `#place` likewise remembers where in the
+   * sorted list of topics the last lookup ended. Both help callers that visit all topics in order, because
+   * each lookup then lands next to the previous one.
    */
   #page: { readonly number: number; readonly rows: RowPage } | null = null;
   #place = 0;
   /**
-   * The ratio of a compressed segment's total size on disk to the sum of its blocks' sizes. Each block's size
-   * is multiplied by it, which spreads shared overhead such as headers over the blocks.
+   * The factor that spreads a compressed file's shared overhead, such as headers, over its blocks of
+   * messages. For example, if the blocks add up to 100 KB and the file with its index takes 110 KB, each
+   * block's disk usage is reported as 1.1 times its size.
    */
   readonly #scale: number;
 
@@ -231,11 +233,11 @@ export class SealedIndex implements SegmentIndex {
   }
 
   /**
-   * Reads up to `wanted` rows of the index file, starting at row number `row`. Each row describes one block
-   * of a topic's messages. Returns fewer rows if they do not fit in one read.
+   * Reads up to `wanted` rows of the index file, starting at row number `row`. Each row gives the location
+   * and size of one block of a topic's messages. Returns fewer rows if they do not fit in one read.
    *
-   * `topicRows` is the topic's total number of rows. It affects only the reported disk usage: each block is
-   * charged `1 / topicRows` of the topic's own entry in the index.
+   * `topicRows` is the number of blocks that the topic has in this segment. The index's fixed overhead per
+   * topic is divided by it, so that each block's reported disk usage includes an equal share.
    */
   async #read(row: number, wanted: number, topicRows = 1): Promise<Rows> {
     if (row + wanted > this.header.blocks) throw this.#damaged();

@@ -210,8 +210,9 @@ export class SegmentCatalog implements StorePorts {
   readonly #open = new Map<number, Promise<SegmentHandle>>();
   readonly #opening = new Set<Promise<SegmentHandle>>();
   /**
-   * The segments that a rewrite is replacing or has replaced, whose file names may now refer to other files.
-   * Each promise resolves when the replacement is complete.
+   * The segments that are being, or have been, replaced by a compacted or repaired copy. A reader must not
+   * open them, because the copy takes over one of their file names. Each promise resolves when the copy is in
+   * place.
    */
   readonly #replaced = new WeakMap<SealedName, Promise<void>>();
   /** Numbers of the segments that were read since the last `sweep`. */
@@ -339,8 +340,8 @@ export class SegmentCatalog implements StorePorts {
    */
   async replace(run: readonly SealedSegment[], copy: SealedSegment): Promise<void> {
     const { number } = copy;
-    // Wait for segments that are being opened. Opening one during the renames could pair the old index with
-    // the new file.
+    // Let readers finish opening segments before renaming the new files into place. A segment and its index
+    // are two files, so a reader could otherwise get the old index together with the new segment.
     const renamed = Promise.allSettled(this.#opening).then(async () => {
       await this.disk.rename(this.temporaryPath(number, "seg"), this.path(number, "seg"));
       await this.disk.rename(this.temporaryPath(number, "idx"), this.path(number, "idx"));
@@ -406,7 +407,9 @@ export class SegmentCatalog implements StorePorts {
       await index.close();
       throw error;
     });
-    // Key the cache by open file, not by segment number: a rewrite reuses the number.
+    // Give this open file a unique id, under which its decompressed data is cached. The segment number would
+    // not do: a compacted file keeps the number of the file it replaces, and would get that file's cached
+    // data.
     const opening = this.#openings++;
     const close = (): Promise<unknown> => Promise.all([file.close(), index.close()]);
     const handle = new SegmentHandle(path, file, index, index.bytes, close, {

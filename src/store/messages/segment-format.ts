@@ -1,11 +1,12 @@
 /**
- * Names, headers and errors of the store's files. A segment is a header followed by groups (block.ts):
+ * Defines the names, headers and errors of the message store's files. There are three kinds of file:
  *
- *     000000000001.seg   header, group, group, ...     append-only, until a rewrite replaces it (rewrite.ts)
- *     000000000001.idx   its index, once it is sealed  (sidecar.ts)
- *     000000000001.trims floors and dropped segments   (trims.ts; the highest number counts)
+ *     000000000001.seg    a segment: a header, followed by groups of messages (block.ts)
+ *     000000000001.idx    the segment's index, written once the segment is finished (sidecar.ts)
+ *     000000000001.trims  which messages and segments have been removed (trims.ts)
  *
- * Numbers are little-endian; positions are doubles that hold safe integers.
+ * A segment is append-only until compaction replaces it (rewrite.ts). Only the `.trims` file with the highest
+ * number is valid. Numbers are little-endian, and positions are doubles that hold safe integers.
  */
 import { crc32 } from "node:zlib";
 import { asError, DAMAGE_REMEDY, isDiskFull } from "../../../common/errors.js";

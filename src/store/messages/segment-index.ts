@@ -13,9 +13,11 @@ export interface TopicSummary {
   readonly firstPosition: number;
   readonly lastPosition: number;
   /**
-   * The timestamp that retention compares with the age limit to see whether it can remove any of the topic's
-   * messages in this segment. Uncompressed messages are normally removed in whole blocks, so it is the newest
-   * timestamp in the first block. In a compressed segment, it is the oldest message's timestamp.
+   * Once this timestamp is past the topic's age limit, retention can start removing the topic's messages from
+   * this segment.
+   *
+   * In a compressed segment, it is the oldest message's timestamp. Uncompressed messages are normally removed
+   * a whole block at a time, so there it is the timestamp of the last message in the first block.
    */
   readonly firstTimestampMs: number;
   readonly newestTimestampMs: number;

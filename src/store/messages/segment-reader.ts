@@ -24,9 +24,11 @@ const GROUPS_BYTES = 512 * 1024;
  */
 const SLOTS_MAX = 8_192;
 /**
- * Limits for reading with a wildcard filter. The read first scans at least `LEG_MIN` stream positions,
- * testing each message's topic. If that yields less than a page, it determines which topics match. If fewer
- * than `LISTED_MAX` do, it continues with just those topics.
+ * Thresholds for choosing how to read stored messages for a wildcard filter.
+ *
+ * A read starts by scanning at least `LEG_MIN` stream positions, which fills a page quickly if many messages
+ * match. Otherwise it lists the matching topics. If there are fewer than `LISTED_MAX`, it uses that list to
+ * skip the messages of other topics.
  */
 const LEG_MIN = 4_096;
 const LISTED_MAX = 4_096;
@@ -95,9 +97,9 @@ export class SegmentReader {
     let reading = this.#inMemory.begin(query);
     const { through, page } = reading;
     let next = reading.start;
-    // First scan the messages in order, for about as long as listing the matching topics would take. If that
-    // does not fill the page, few topics may match. Then list them, so that the index can skip all other
-    // messages.
+    // A wildcard read can either scan all messages, or list the matching topics and look those up in the
+    // index. Listing has to test every topic, so first spend a similar effort on scanning, which may already
+    // fill the page. If it does not, matches are rare, and listing is likely to pay off.
     for (let leg = Math.max(LEG_MIN, this.#table.size); "accepts" in topics; leg *= 2) {
       next = await this.#take(reading, next, Math.min(through, next + leg));
       if (next >= through || page.full) break;
@@ -178,8 +180,9 @@ export class SegmentReader {
         const above = Math.max(from, reading.visibleAbove(topicId));
         const before = messages.length;
         decode(state.ref, above, horizon, (message) => messages.push(message), wanted);
-        // If this block alone supplied the `wanted` messages, no later message can fit in the page. Lower
-        // `horizon`, the last position to decode, to save work in the remaining blocks.
+        // The page has room for `wanted` more messages. If this topic's block has just supplied that many,
+        // nothing newer than the last of them can get into the page. So decode the other blocks only up to
+        // that position.
         horizon = messages[before + wanted - 1]?.position ?? horizon;
       });
       if (ids.length > 1) messages.sort((a, b) => a.position - b.position);
@@ -368,10 +371,12 @@ function savesBytes(
 }
 
 /**
- * Selects the blocks to read for the next page of messages of the topics `ids`, sorted by file offset.
+ * Selects the stored blocks of messages to read for the next page of the topics `ids`. Returns them sorted by
+ * file offset.
  *
- * The blocks contain all of the topics' messages from `after` up to the returned position `horizon`. That is
- * at least one message, unless the topics have none up to `through`.
+ * The returned `horizon` says how far the selection is complete: it has every message of those topics above
+ * the position `after` and up to `horizon`. That range has at least one message, if any exists up to
+ * `through`.
  */
 async function pick(
   reading: PageReadState,

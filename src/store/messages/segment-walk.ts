@@ -93,7 +93,9 @@ function isIntactGroup(from: Scratch, at: number, head: GroupHead): boolean {
   return block === end && head.blocks > 0;
 }
 
-/** A byte range of a segment that starts and ends at group boundaries. */
+/**
+ * A byte range of a segment file that contains only whole groups, the units in which messages are written.
+ */
 export interface GroupRange {
   readonly from: number;
   readonly to: number;

@@ -88,8 +88,9 @@ export class SegmentWriter {
   #writtenThrough: number;
   #mark: StoreMark;
   /**
-   * The number and size of the last segment that was written to. It is tracked here because that segment may
-   * be dropped, and its number must not be reused.
+   * The number and size of the last segment file that was written to. The next file gets the following
+   * number. This cannot be taken from the list of existing files, because retention may have deleted the last
+   * one.
    */
   #end: { readonly segment: number; readonly bytes: number };
 
@@ -198,8 +199,9 @@ export class SegmentWriter {
    * Finishes the segment file that is being written and starts an empty one. Must be called within
    * `exclusive`.
    *
-   * This allows the finished segment to be compacted or repaired after the next checkpoint. The newest
-   * segment can never be replaced, because the checkpoint records its exact length.
+   * Use it before compacting or repairing the current file. A checkpoint records the length of the newest
+   * file, and a restart truncates the file to that length. A file can therefore be replaced only after a
+   * checkpoint has recorded a newer one.
    */
   async roll(): Promise<void> {
     await this.seal();
@@ -364,25 +366,27 @@ export function newActiveSegment(
 }
 
 /**
- * Encodes consecutive recent messages as one group with a block per topic. It sorts them by topic with linked
- * lists of indexes, to avoid an object per message or topic. Call `plan` first, which computes the buffer
- * size needed, and then `encode`.
+ * Encodes consecutive messages from memory for writing to disk. The output is one group: a header, followed
+ * by a block of messages for each topic.
+ *
+ * Call `plan` to select the messages and compute the buffer size, and then `encode`. Messages are sorted by
+ * topic with linked lists of array indexes, which avoids allocating an object per message or topic.
  */
 class GroupEncoder {
   readonly #recent: RecentMessages;
   readonly #bytesMax: number;
   #next = new Int32Array(1024);
   /**
-   * The start (`#heads`) and end (`#tails`) of each topic's linked list of messages. The values are indexes
-   * into the messages that `plan` selected for encoding.
+   * The messages about to be written are chained into one linked list per topic. `#heads` has the first
+   * message of each list, and `#tails` the last. Messages are numbered from 0 in stream order.
    */
   #heads: number[] = [];
   #tails: number[] = [];
   /**
-   * Maps a topic id to its index in `#heads` and `#tails`.
+   * Finds a topic's linked list of messages to write: maps the topic id to an index in `#heads` and `#tails`.
    *
-   * Assign a new `Map` instead of calling `clear()`. After `clear()`, V8's discarded hash table points to the
-   * new one, which keeps minor garbage collections from freeing the new one.
+   * To empty it, assign a new `Map`. With `clear()`, V8 links each discarded hash table to its successor, and
+   * minor garbage collections then fail to free those tables.
    */
   #places = new Map<number, number>();
   #first = 0;
@@ -390,8 +394,8 @@ class GroupEncoder {
   #encodedBytesMax = 0;
 
   /**
-   * Creates an encoder that ends a group once it has `bytesMax` bytes of records. A single message may be
-   * larger.
+   * Creates an encoder for the messages in `recent`. It stops adding messages to an encoded group once they
+   * reach `bytesMax` bytes, so the last message may take the group over that size.
    */
   constructor(recent: RecentMessages, bytesMax: number) {
     this.#recent = recent;
@@ -409,8 +413,8 @@ class GroupEncoder {
   }
 
   /**
-   * Plans a group that starts at position `first` and ends at or before `last`. It contains at least one
-   * message.
+   * Selects the messages that the next call of `encode` will write. It takes them from the position `first`
+   * on, until it reaches the position `last` or the size limit. It always takes at least one.
    */
   plan(first: number, last: number): void {
     this.#places = new Map();
@@ -435,8 +439,8 @@ class GroupEncoder {
   }
 
   /**
-   * Appends a message to its topic's linked list, and returns the topic's index in `#heads`. `place` is that
-   * index, or -1 for a new topic.
+   * Appends message number `index` to the linked list of its topic's messages. `place` is the number of that
+   * list, or -1 to start a new list. Returns the number of the list used.
    */
   #link(index: number, topicId: number, place: number): number {
     if (index >= this.#next.length) {
@@ -457,8 +461,8 @@ class GroupEncoder {
   }
 
   /**
-   * Encodes the planned group at `start`, and returns the end offset. The buffer must have `encodedBytesMax`
-   * free bytes there.
+   * Writes the messages that `plan` selected into the buffer `to` at offset `start`, and returns the end
+   * offset. The buffer must have `encodedBytesMax` free bytes there.
    */
   encode(to: Scratch, start: number): number {
     const first = this.#first;

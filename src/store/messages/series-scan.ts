@@ -1,6 +1,6 @@
 /**
- * Aggregates many blocks of one topic for a time series in a maintenance task, so that the main thread never
- * handles their messages.
+ * Reads a topic's messages from disk and aggregates them into the time buckets of a time series. This can run
+ * in a worker thread, so that the main thread receives only the aggregates and does not decode the messages.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { StoredMessage } from "../../state-machine/effects.js";

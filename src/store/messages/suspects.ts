@@ -73,11 +73,11 @@ export class SuspectSegments {
   }
 
   /**
-   * Returns the result of `read`, or `null` if it fails because of a damaged segment that will be repaired.
+   * Returns the result of `read`, or `null` if it fails on a damaged segment file that is queued for repair.
+   * Other errors are rethrown.
    *
-   * If `number` is given, this method reports that segment for repair. Otherwise the error must have been
-   * reported already. `SegmentCatalog.use` reports an error only after its callback has thrown, so pass
-   * `number` when calling from inside that callback.
+   * Pass the segment's `number` to have this method queue the file. Omit it if `read` is the result of
+   * `SegmentCatalog.use`, which queues a damaged file itself before it rejects.
    */
   unlessDamaged<T>(read: Promise<T>, number?: number): Promise<T | null> {
     return read.catch((error: unknown) => {

@@ -73,9 +73,9 @@ export async function positionBefore(
 }
 
 /**
- * Returns the position and timestamp at which a segment's first block starts, without verifying a checksum.
- * Throws `store_corrupt` if the position lies outside the segment. Such a value could keep the caller's
- * binary search from narrowing, so that it would never end.
+ * Returns the position and timestamp of the first message stored in a segment file, for a binary search by
+ * time. No checksum is verified, so the values may be corrupt. Throws `store_corrupt` if the position lies
+ * outside the segment, because such a position could make the search loop forever.
  */
 async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType<typeof startOf> {
   const start = await startOf(handle, 0);
@@ -84,8 +84,8 @@ async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType
 }
 
 /**
- * Returns the position and timestamp of the first message in a group's first block, which need not be the
- * group's oldest message.
+ * Returns the position and timestamp of the message that is stored first in group number `group` of a segment
+ * file. A group's messages are arranged by topic, so that need not be its oldest message.
  */
 async function startOf(
   handle: SegmentHandle,
@@ -98,9 +98,9 @@ async function startOf(
 /**
  * Returns the position of a segment's first message at `timeMs` or later, or `null` if there is none.
  *
- * The binary search reads timestamps without verifying checksums. If a corrupt timestamp sends it the wrong
- * way, it converges right next to that timestamp. The data at the final location is verified, so the damage
- * is still detected.
+ * This is a binary search that verifies checksums only where it ends. That suffices to detect a corrupt
+ * timestamp that has misled it: after a wrong turn, every later step moves back towards that timestamp, so
+ * the search ends next to it.
  */
 async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
   const { index } = handle;

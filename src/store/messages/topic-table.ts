@@ -21,9 +21,9 @@ export interface StoredTopicState extends TopicQos {
   /** The position of the oldest untrimmed message, or 0 if there is none. */
   firstPosition: number;
   /**
-   * The timestamp that retention compares with the topic's age limit to see whether anything can be removed.
-   * Messages are normally removed in whole blocks, so it may be as late as the newest timestamp in the
-   * topic's oldest block.
+   * Once this timestamp is past the topic's age limit, retention looks for messages to remove from the topic.
+   * It may be later than the oldest message's timestamp. Messages are normally removed a whole block at a
+   * time, so the newest message of the oldest block decides.
    */
   firstTimestampMs: number;
   /** The position of the topic's newest message, even if it is trimmed, or 0 if it never had one. */
@@ -85,10 +85,11 @@ export class TopicTable {
 
   /**
    * Restores at startup how far retention has removed each topic's messages. `floors` has the form
-   * `[topic id, last removed position, ...]`, and `position` is the last position in the checkpoint.
+   * `[topic id, last removed position, ...]`. `position` is that of the newest message in the last
+   * checkpoint.
    *
-   * A topic that does not exist, but had messages after `position`, was created after the checkpoint. Its
-   * entry is set aside until replaying the Raft log creates it again.
+   * A topic that was created after that checkpoint does not exist yet at startup. Its value is set aside
+   * until replaying the Raft log creates the topic again.
    */
   restoreFloors(floors: Float64Array, position: number): void {
     for (let i = 0; i < floors.length; i += 2) {
@@ -120,9 +121,11 @@ export class TopicTable {
   }
 
   /**
-   * Returns, for saving to disk, the position up to which offline sessions have lost messages of each topic.
-   * A topic is listed only if retention has also removed QoS 0 messages above that position. Offline sessions
-   * would not receive those, but without this list their removal would be reported as a loss after a restart.
+   * Returns the data to save so that, after a restart, offline sessions are not wrongly told that they lost
+   * messages. Such sessions do not receive QoS 0 messages, so removing those is no loss to them.
+   *
+   * For example, retention removed a topic's messages up to position 200, but those after 100 all had QoS 0.
+   * The result then has `[topic id, 100]`. Topics for which the two positions are equal are omitted.
    *
    * `moved` has the removals that are about to happen, by topic id. `onlyQos0` has the topics in which those
    * removals cost sessions only QoS 0 messages.
@@ -140,8 +143,8 @@ export class TopicTable {
   }
 
   /**
-   * Restores at startup the position up to which offline sessions have lost messages of each topic. Call it
-   * after `restoreFloors`, which would overwrite these values.
+   * Restores at startup, for each listed topic, the last position at which retention may have removed a
+   * message that an offline session needed. Call `restoreFloors` first, because it overwrites these values.
    */
   restoreBacklogFloors(floors: readonly BacklogFloor[] = []): void {
     for (const [topicId, position] of floors) {
@@ -151,8 +154,8 @@ export class TopicTable {
   }
 
   /**
-   * Returns the trim position (floor) of every existing topic, even if it is 0, as alternating topic ids and
-   * floors.
+   * Returns how far retention has removed each topic's messages, as `[topic id, last removed position, ...]`.
+   * A topic that has lost nothing is included, with position 0.
    */
   allFloors(): Float64Array {
     const floors = new Float64Array(2 * this.#states.size);
@@ -287,8 +290,9 @@ export class TopicTable {
   }
 
   /**
-   * Raises the position up to which a topic is trimmed. Set `sparesBacklogs` if no persistent session needs
-   * any of the trimmed messages, so that those sessions see no gap.
+   * Records that retention has removed a topic's messages up to the position `floor`, so that reads no longer
+   * return them. Set `sparesBacklogs` if no persistent session needed any of them. Reconnecting sessions are
+   * then not told that they missed messages.
    */
   setFloor(state: StoredTopicState, floor: number, sparesBacklogs = false): void {
     if (floor <= state.floor) return;
@@ -300,7 +304,10 @@ export class TopicTable {
     this.#version += 1;
   }
 
-  /** Subtracts from a topic's counts the payload bytes and untrimmed messages that a rewrite has removed. */
+  /**
+   * Lowers a topic's counts of payload bytes and messages after compaction has dropped QoS 0 messages or
+   * erased dead letters' payloads. Do not include messages that retention had already removed.
+   */
   shrink(topicId: number, bytes: number, messages = 0): void {
     const state = this.#states.get(topicId);
     if (state === undefined) return;
@@ -319,8 +326,9 @@ export class TopicTable {
   }
 
   /**
-   * Returns the highest position that retention has removed from any of `topics`, or 0 if it is not above
-   * `after`. With `isBacklog`, ignores removals in which persistent sessions lost only QoS 0 messages.
+   * Returns the highest position that retention has removed from any of `topics`, or 0 if that is not beyond
+   * the reader's cursor `after`. Set `isBacklog` if the reader is a session that was offline. Removals that
+   * cost it only QoS 0 messages are then ignored, because it would not receive those.
    */
   trimmedThrough(topics: TopicSelection, after: number, isBacklog = false): number {
     if (this.#floorMax <= after) return 0;

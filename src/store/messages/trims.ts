@@ -1,9 +1,8 @@
 /**
- * The format of the trims file, which records the position up to which each topic is trimmed (its floor) and
- * the dropped segments.
- *
- * The file is replaced as a whole, and is durable before anything is hidden or removed. A restart therefore
- * neither shows a trimmed message again nor reports a dropped segment as missing.
+ * The format of the `.trims` file, which records what has been removed from the message store:
+ * - `topics`: the position up to which retention has removed each topic's messages (`floor`).
+ * - `dropped`: the deleted segment files. All numbers up to `dropped through` are deleted too.
+ * - `holes`: other ranges of messages that are permanently missing, for example after disk damage.
  *
  *     header   magic u32 | version u32 | crc u32 of the rest | topics u32 | dropped u32 | holes u32 |
  *              dropped through f64
@@ -11,7 +10,8 @@
  *     dropped  version 1: segment number f64 ...   versions 2 and 3: first f64, last f64 ...
  *     holes    version 3: topic id f64, after f64, through f64, messages f64 ...
  *
- * The holes are the ranges of messages that are permanently missing.
+ * The file is replaced as a whole, and made durable before a removal takes effect. A restart therefore
+ * neither brings a removed message back nor mistakes a deleted segment for damage.
  */
 
 import { crc32 } from "node:zlib";
@@ -42,24 +42,25 @@ export interface Drops {
 }
 
 /**
- * A topic and the position up to which offline persistent sessions have lost its messages. Above that
- * position, retention has removed only QoS 0 messages, which those sessions would not get anyway.
+ * Records that the messages which retention removed from a topic after `position` were no loss to offline
+ * sessions. They had QoS 0, which such sessions do not receive.
  *
- * For compatibility, the file stores it in the list of missing ranges, as a range that ends at position 0.
- * Release 1.0.0 ignores such a range.
+ * The `.trims` file stores this pair in its list of missing ranges, as a dummy range that ends at position 0.
+ * Release 1.0.0 ignores such a range, and so can still read the file.
  */
 export type BacklogFloor = readonly [topicId: number, position: number];
 
 export interface Trims extends Drops {
   readonly version: 1 | 2 | 3;
   /**
-   * The ranges of messages that were lost to damage or removed as unneeded QoS 0, sorted by `after`. Only
-   * format version 3 has them.
+   * The ranges in which messages are permanently missing, sorted by start position. The messages were either
+   * lost to disk damage, or were QoS 0 messages that compaction dropped. Only format version 3 stores this
+   * list.
    */
   readonly lost?: readonly Hole[];
   /**
-   * Alternating topic ids and the non-zero positions up to which those topics are trimmed. It is a flat array
-   * because every topic may have an entry.
+   * How far retention has removed each topic's messages, as `[topic id, last removed position, ...]`. Topics
+   * that have lost nothing are omitted. A flat array avoids an object for each of possibly very many topics.
    */
   readonly floors: Float64Array;
   readonly backlogFloors?: readonly BacklogFloor[];

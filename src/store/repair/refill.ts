@@ -25,8 +25,8 @@ import type { TopicTable } from "../messages/topic-table.js";
 import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../repairs.js";
 
 /**
- * The approximate limit on the messages that a repair decodes into objects at once. A compressed group may
- * contain thirty times as many.
+ * The approximate maximum number of messages that the repair of a file decodes at once. This bounds its
+ * memory, because a single damaged section of a compressed file may contain thirty times as many.
  */
 const MESSAGES_AT_ONCE = 8_192;
 /**
@@ -36,7 +36,10 @@ const MESSAGES_AT_ONCE = 8_192;
  */
 const SHORTFALLS: readonly Shortfall[] = ["unanswered", "damaged", "removed"];
 
-/** A reconstructed group of blocks for the repaired segment, and the messages that it still lacks. */
+/**
+ * One section of a damaged message file, as a repair has rebuilt it. `blocks` has the encoded messages for
+ * the new file, and `holes` has the ranges of messages that could not be recovered.
+ */
 export interface Refilled {
   readonly after: number;
   readonly through: number;
@@ -157,9 +160,9 @@ export class Refill {
           await found.addBlocks(page.bytes, this.#scheduler);
           isDamaged ||= page.isDamaged;
           after = page.next;
-          // If the index is lost too, the affected topics are unknown and the damaged range may be a whole
-          // file. To bound the memory, end this step of the repair where the peer's response ends. The next
-          // step continues from there.
+          // If it is unknown which topics lost messages, those of all topics must be fetched, possibly for a
+          // whole file. To bound the memory, shorten the range being recovered to what this one response
+          // covers. The rest is recovered afterwards.
           if (found.topicIds === null) found.through = Math.min(found.through, after);
         }
       } catch {
@@ -176,9 +179,9 @@ class RecoveredMessages {
   readonly after: number;
   through: number;
   /**
-   * The ids of the topics that lost messages in the damaged range, or `null` if they are unknown. In that
-   * case the number of lost messages is unknown too, so recovery is complete only when every position in the
-   * range has a message.
+   * The ids of the topics whose lost messages this repair is recovering. It is `null` if the file's index is
+   * lost too, so that nothing tells which messages the damaged part held. The repair then looks for a message
+   * at every position in that part.
    */
   readonly topicIds: readonly number[] | null;
   readonly #topics: ReadonlySet<number> | null;
@@ -248,8 +251,9 @@ class RecoveredMessages {
       const own = byTopic.get(hole.topicId) ?? [];
       const found = own.filter(({ position }) => position > hole.after && position <= hole.through);
       if (found.length >= hole.messages) return [];
-      // A peer may have supplied only the newest of the missing messages, because its retention has removed
-      // the older ones. In that case, shorten the missing range to end just before those supplied.
+      // A peer may have supplied only the newest of the lost messages, because its retention has removed the
+      // older ones. For example, if 1 to 100 were lost and it supplied 61 to 100, report only 1 to 60 as
+      // still missing.
       const tail = found.findLast(({ offset }, i) => found[i - 1]?.offset !== offset - 1);
       const through = tail && found.at(-1)?.position === hole.through ? tail.position - 1 : hole.through;
       return [{ ...hole, through, messages: hole.messages - found.length }];
@@ -257,8 +261,8 @@ class RecoveredMessages {
   }
 
   /**
-   * Encodes the recovered messages as blocks. A block needs contiguous offsets, so a topic with missing
-   * messages gets several.
+   * Encodes the messages that a repair has recovered, normally as one block per topic. The messages in a
+   * block must have consecutive offsets, so a new block starts wherever a message is still missing.
    */
   blocks(): Buffer[] {
     const blocks: Buffer[] = [];

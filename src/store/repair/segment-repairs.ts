@@ -311,8 +311,9 @@ export class SegmentRepairs implements Repairs {
   }
 
   /**
-   * Checks that the missing messages can be recovered or discarded, and returns the reason if not. This runs
-   * before anything is written, so that a repair that has to wait does not copy the file on every attempt.
+   * Does a dry run of repairing a segment file. Returns `null` if every lost message can be recovered, or may
+   * be abandoned according to `givesUp`. Otherwise returns the obstacle, such as a peer that does not
+   * respond. This avoids copying the file on every attempt while the repair cannot succeed.
    */
   #shortfall(
     segment: Segment,
@@ -359,8 +360,8 @@ export class SegmentRepairs implements Repairs {
     }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isCompressed: boolean },
   ): Promise<void> {
     const { writer, catalog, compressionSizes } = this.#parts;
-    // Copy every message, even those that seem to be past retention or to belong to a deleted topic. Damage
-    // can leave an existing topic out of the store's table of topics, which makes it look deleted.
+    // Pass `() => 0` so that the repaired file keeps every message, even those that appear to be removed. The
+    // store's list of topics is built from the files, so damage can make an existing topic look deleted.
     const compressor = isCompressed
       ? new SegmentCompressor(copy, compressionSizes, catalog.scheduler, () => 0)
       : null;

@@ -1,5 +1,6 @@
 /**
- * Collects the messages of many groups, and writes them to a new segment as one compressed group (piece.ts).
+ * Compresses messages while they are copied to a new segment file. It collects a long range of messages,
+ * sorts them by topic, and writes them in separately compressed chunks. See piece.ts for the format.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -50,9 +51,10 @@ export interface CompressionSizes {
 
 export const COMPRESSION_SIZES: CompressionSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
 /**
- * Messages are collected, sorted by topic, and then compressed in chunks. Collecting stops before the maximum
- * size `groupBytesMax` once the messages fill `GROUP_RATIO_MIN` of it, and an average chunk would contain at
- * most `TOPICS_PER_PIECE` topics.
+ * These two constants decide when enough messages have been collected to sort them by topic and compress them
+ * in chunks. Both conditions must hold, unless the maximum size `groupBytesMax` is reached first:
+ * - The messages fill at least `GROUP_RATIO_MIN` of that maximum.
+ * - There is so much data per topic that an average chunk mixes at most `TOPICS_PER_PIECE` topics.
  */
 const GROUP_RATIO_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;
@@ -190,7 +192,10 @@ export class SegmentCompressor {
     return this.#records.recordBytes + this.#records.count * TABLE_ROW_BYTES;
   }
 
-  /** Copies an already compressed group unchanged, so that merging files does not recompress it. */
+  /**
+   * Copies a group of already compressed messages to the new file byte for byte. This saves compressing them
+   * again when files are merged.
+   */
   async #keep({ firstPosition, from, blocks }: SourceGroup): Promise<void> {
     await this.finish();
     this.#copy.endGroup(firstPosition - 1);
@@ -327,8 +332,8 @@ export class SegmentCompressor {
   }
 
   /**
-   * Returns the index in `rows` at which the block that begins at `start` ends. A block has one topic,
-   * contiguous offsets and non-decreasing timestamps.
+   * Finds how many messages from `rows[start]` on can be stored together as one block, and returns the index
+   * after the last. They must have the same topic, consecutive offsets and non-decreasing timestamps.
    */
   #endOfBlock(rows: Uint32Array, start: number): number {
     const records = this.#records;

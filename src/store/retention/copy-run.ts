@@ -52,8 +52,9 @@ export interface CopyJob extends MessageSegmentHeader {
     | { readonly topics: ReadonlyMap<number, string>; readonly deleted: DeletedNames }
     | undefined;
   /**
-   * Maps a topic id to the position up to which its QoS 0 messages are left out of the new segment. It has an
-   * effect only if the new segment is compressed and `letters` is not set.
+   * The QoS 0 messages to leave out of the new segment file: for each topic id, those up to the given
+   * position. Ignored if the new file is not compressed, or if this copy also erases dead letters
+   * (`letters`).
    */
   readonly qos0Through?: ReadonlyMap<number, number> | undefined;
 }
@@ -214,9 +215,9 @@ async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: Fl
   await visitTopics(
     scheduler,
     index,
-    // Choose the topics whose index entries are read. In an uncompressed segment, only topics that still have
-    // messages matter. In a compressed segment, all do, because compressed data may be copied unchanged only
-    // if it contains no removed message.
+    // In an uncompressed file, skip the topics whose messages are all removed, since only the data to keep
+    // has to be located. In a compressed file, locate removed messages too. They share compressed chunks with
+    // other topics, and such chunks must not be copied unchanged.
     (id) => index.isCompressed || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
     (id, blocks) => {
       const floor = floorOf(id);

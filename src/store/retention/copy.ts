@@ -47,8 +47,9 @@ export async function removeCopy(catalog: SegmentCatalog, number: number): Promi
 /**
  * Writes the new segment file for a compaction or a repair, one group of messages at a time.
  *
- * The groups' position ranges must be contiguous, even where messages were removed. Each group's range is
- * therefore extended to the start of the next, and its header is written only once that start is known.
+ * Each group's header states a range of positions, and the format allows no gaps between these ranges. If
+ * messages 11 to 19 were removed, the group with 1 to 10 must thus claim 1 to 19. A header is therefore
+ * written only once the start of the next group is known.
  */
 export class Copy {
   readonly index = new GrowingIndex();

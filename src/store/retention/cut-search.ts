@@ -26,13 +26,13 @@ const WIDEN_FACTOR = 4;
 interface CutQuery {
   readonly segment: Segment;
   /**
-   * The topics whose oldest messages may be evicted. A topic stops losing messages once it has shrunk to
-   * `threshold` bytes. None of them has messages in an older segment.
+   * The topics from which messages may be evicted to free disk space. None of these topics has messages in a
+   * file older than `segment`. Eviction leaves a topic alone once it has shrunk to `threshold` bytes.
    */
   readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
   readonly excessBytes: number;
-  /** The disk usage in this segment of all topics that share the byte limit. */
+  /** How many bytes of `segment` count against the disk limit that has been exceeded. */
   readonly bytes: number;
 }
 
@@ -84,9 +84,9 @@ export class CutSearch {
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;
   /**
-   * How much of the segment to read when looking for messages to evict: 0.25 means the oldest quarter of the
-   * positions not removed yet. It is increased if that part frees too few bytes. `#through` is the position
-   * at which the part ends.
+   * The fraction of a segment file to read when looking for old messages to evict. For example, 0.25 reads
+   * the oldest quarter of its remaining positions. The fraction is raised if evicting all of those would free
+   * too little. `#through` is the last position to read.
    */
   #searchRatio: number;
   #through = 0;
@@ -102,8 +102,9 @@ export class CutSearch {
   }
 
   /**
-   * Starts an attempt to find enough messages to evict in the oldest part of the segment. Calls `want` for
-   * each topic with messages in that part. The caller must then pass those topics' blocks to `add`.
+   * Starts one attempt to find enough old messages to evict from a segment file. Chooses how far into the
+   * file to look, and calls `want` for each topic that has messages up to there. The caller must then pass
+   * each such topic's index entries to `add`.
    */
   async begin(want: (state: StoredTopicState) => void): Promise<void> {
     const { segment, topics } = this.query;
@@ -150,9 +151,10 @@ export class CutSearch {
   }
 
   /**
-   * Checks whether the examined part of the segment has enough bytes to evict, or is the whole segment. If
-   * so, sets `cut` to the last position to evict and returns true. Otherwise enlarges the part to examine
-   * next and returns false.
+   * Ends one attempt to find enough old messages to evict from a segment file.
+   *
+   * If the messages read so far would free too little and the file has more, returns false. The next attempt
+   * then reads further. Otherwise sets `cut` to the last position to evict, and returns true.
    */
   async finishOrWiden(): Promise<boolean> {
     const { excessBytes } = this.query;

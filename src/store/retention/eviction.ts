@@ -19,7 +19,9 @@ import type { TrimPlan } from "./trim-plan.js";
  */
 const EXEMPT_RATIO = 1 / 8;
 
-/** Topics that compete for the same bytes on disk. */
+/**
+ * A disk limit of `capacity` bytes that several topics share. When they exceed it, old messages are evicted.
+ */
 export interface EvictionPool {
   readonly capacity: number;
   /**
@@ -28,8 +30,9 @@ export interface EvictionPool {
    */
   readonly bytesIn: (usage: SegmentDiskUsage) => number;
   /**
-   * Where eviction stops once the topics fit their disk limit again: at that very message, or at the end of
-   * its segment.
+   * How precisely old messages are evicted to meet the disk limit. With "message", eviction may stop in the
+   * middle of a segment file. With "segment", it continues to the end of the file, and so may free more than
+   * necessary.
    */
   readonly stopsAt: "message" | "segment";
 }
@@ -59,8 +62,8 @@ export async function evict(
     const searches = [...steps.values()].flatMap(({ search }) => search ?? []);
     await findCuts(catalog, searches);
     await takeSteps(scheduler, plan, steps.values());
-    // Stop evicting from each set of topics that needed only part of a segment removed, because it now fits
-    // its disk limit. The other sets may need another step.
+    // Keep only the evictions that went right up to the end of a segment file, since they may have more to
+    // free. One that stopped in the middle of a file did so because it had freed enough.
     evictions = [...steps].filter(([, step]) => cutOf(step) === step.end).map(([eviction]) => eviction);
     if (evictions.length > 0) usages = await plan.usages();
   }
@@ -74,8 +77,8 @@ interface Step {
   readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
   /**
-   * The last position that this eviction step may remove, which is the end of a segment. If only part of that
-   * segment has to go, `search` finds the exact position.
+   * The position up to which old messages are evicted in this step. It is always the last position of a
+   * segment file. If that would free too much, `search` is set and finds an earlier position to stop at.
    */
   readonly end: number;
   readonly search?: CutSearch;
@@ -114,8 +117,9 @@ class Eviction {
   readonly #blocked = new Set<StoredTopicState>();
   #threshold = 0;
   /**
-   * The topics that currently lose messages, because they are larger than `#threshold` bytes.
-   * `#trimmedThrough` is the last position that the previous eviction step removed from them.
+   * The topics from which old messages are currently being evicted: those larger than `#threshold` bytes.
+   * Eviction proceeds in steps, and `#trimmedThrough` is the position that the previous step was meant to
+   * reach.
    */
   #largest: readonly StoredTopicState[] = [];
   #trimmedThrough = 0;
@@ -203,8 +207,9 @@ class Eviction {
   }
 
   /**
-   * Returns the fraction of the topics' total size that should be evicted but cannot be, because a file is
-   * damaged. The caller treats it as already freed, so that other topics do not lose messages in its place.
+   * Returns the fraction of these topics' bytes that is due for eviction, but cannot be removed until a
+   * damaged file is repaired. The caller deducts that fraction from the disk usage. Otherwise it would evict
+   * more from the undamaged topics to make up the difference.
    */
   async #blockedRatio(): Promise<number> {
     if (this.#blocked.size === 0) return 0;

@@ -10,9 +10,9 @@ import type { Qos0Scans, ScanRange } from "./qos0-scan.js";
 import { visitTopics } from "./segment-usage.js";
 
 /**
- * Limits on the cells and columns of a `HeldTable`, which breaks down the bytes kept for sessions and
- * consumers by topic and by segment. Several segments share a column if the table would otherwise be too
- * large.
+ * Size limits for the table used to choose which unread messages to drop when backlogs take too much disk
+ * space. The table has a row per topic and a column (span) per segment file. If that would make it too large,
+ * several files share a column.
  */
 const CELLS_MAX = 1_000_000;
 const SPANS_MIN = 8;
@@ -43,7 +43,10 @@ export interface HeldRange {
    * them.
    */
   readonly qos0Through: number;
-  /** Whether all messages in the range are known to have QoS 0. */
+  /**
+   * Whether all of the topic's messages above the position `above` and up to `through` are known to have QoS
+   * 0.
+   */
   readonly isQos0: boolean;
 }
 
@@ -60,9 +63,9 @@ export interface HeldExcess {
 interface Measured {
   readonly table: HeldTable;
   /**
-   * The disk bytes freed per byte of messages dropped, for each range of segments (each column of `table`).
-   * It can exceed 1, because deleting a segment also frees its headers and the messages that were removed
-   * from it earlier.
+   * Factors that convert the message bytes in each column of `table` into the disk space freed by dropping
+   * them. A column stands for one or more segment files. For example, the factor is 10 if 1 MB of unread
+   * messages is all that keeps a 10 MB file from being deleted.
    */
   readonly worths: readonly number[];
   /**
@@ -113,9 +116,9 @@ async function cutsByRank(
         freed += (bytes[cell] ?? 0) * (worths[cell % spans] ?? 0);
     return Math.round(freed);
   };
-  // `orderOf` gives each range of messages a priority for being dropped. Find the highest threshold at which
-  // dropping everything of that priority or above frees `excessBytes`. Use a binary search, because a sort
-  // could not yield to the event loop.
+  // Unread messages are dropped in descending order of `orderOf` until `excessBytes` are freed. Find the
+  // value at which to stop by binary search. Sorting would also work, but could not pause to let the event
+  // loop run.
   let low = 0;
   let high = (RANK_MAX + 1) * spans;
   while (low < high) {

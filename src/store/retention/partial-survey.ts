@@ -1,6 +1,6 @@
 /**
- * Does a retention dry run for a few topics as if the store had no others, so that the cost depends only on
- * those topics.
+ * Previews which messages retention would remove from a few given topics, without removing any. All other
+ * topics are ignored, so that the preview stays cheap in a store with many topics.
  */
 import type { RetentionLimits, RetentionSurvey } from "../message-store.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
@@ -27,9 +27,8 @@ export async function surveyTopics(
   topicIds: readonly number[],
   all: readonly RetentionLimits[],
 ): Promise<RetentionSurvey[]> {
-  // Run the preview on copies of the topics' states. Planning records in each state which disk limit the
-  // topic counts against. Changing that in the real states would invalidate the store's cached usage per
-  // limit.
+  // Run the preview on copies of the topics' states, because planning modifies them: it assigns each topic to
+  // the disk limit being tried out. The store's real accounting of disk usage must not be affected by that.
   const table = new TopicTable((id) => whole.get(id)?.ref, 0);
   await catalog.scheduler.each(topicIds, (id) => {
     const copy = table.found(id);

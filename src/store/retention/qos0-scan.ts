@@ -24,9 +24,9 @@ const ROUND_BYTES = 128 * 1024 * 1024;
  */
 const CHANGE_MAX = 1 / 8;
 /**
- * Limits the memory for the result of scanning a segment for QoS 0 messages. A topic with at least this
- * fraction of the scanned bytes gets its own QoS 0 percentage. For all smaller topics, only one average is
- * stored.
+ * A scan of a segment file measures what percentage of each topic's bytes has QoS 0. The percentage is stored
+ * individually only for topics that make up at least this fraction of the scanned bytes. All smaller topics
+ * share one average, which bounds the memory.
  */
 const OWN_RESULT_MIN = 1 / 1024;
 
@@ -91,9 +91,9 @@ export class Qos0Scans {
     for (const range of ranges.values()) diskBytes += range.diskBytes;
     const known = this.#results.get(segment);
     if (known !== undefined && Math.abs(diskBytes - known.diskBytes) <= known.diskBytes * CHANGE_MAX) {
-      // The earlier scan of this segment may have covered fewer bytes than are asked about now. Count the
-      // unscanned bytes as QoS 0 messages, which can be dropped harmlessly. Counting them as QoS 1 or 2 could
-      // overstate the sessions' backlogs, and cause needed messages to be evicted.
+      // Reuse the earlier scan of this file, although the sessions' backlogs in it may have grown a little
+      // since. Assume that the additional bytes have QoS 0, which sessions do not need. The opposite guess
+      // could make the backlogs seem to exceed their disk limit, so that needed messages would be evicted.
       const scanned = Math.min(1, known.diskBytes / diskBytes);
       return (topicId) => 1 - scanned * (1 - known.ratioOf(topicId));
     }

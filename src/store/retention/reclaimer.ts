@@ -44,8 +44,9 @@ export class Reclaimer {
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
   /**
-   * Whether the `.trims` file, which records what retention has removed, may be written in format version 3.
-   * All members can read that format once they support compressed segments.
+   * Whether the `.trims` file, which lists what retention has removed, may also record which removals cost
+   * offline sessions only QoS 0 messages. That needs version 3 of the file's format. Any member that supports
+   * compressed message files can read that version, so it is allowed once all members do.
    */
   #mayWriteHoles = false;
   #lastRewrite: RewriteRound | null = null;
@@ -197,9 +198,9 @@ export class Reclaimer {
   }
 
   /**
-   * Runs `work`, a step of retention, while message writes are paused. Returns `otherwise` if the step fails
-   * on a damaged file that it could not skip. Abandoning the step is safe, because such a failure comes
-   * before it has changed anything.
+   * Runs `work`, a step of retention, while message writes are paused. If `work` fails on a damaged file,
+   * returns `otherwise` instead of throwing. Nothing has to be undone then, because such a failure happens
+   * before `work` makes any change.
    */
   #unlessDamaged<T>(otherwise: T, work: () => Promise<T>): Promise<T> {
     const { writer, catalog } = this.#parts;

@@ -121,9 +121,11 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Takes the messages that sessions and consumers still need out of the removals that `propose` has planned.
-   * `holdAbove` returns the position above which a topic's messages are needed. If keeping them all would
-   * take more disk space than `heldBytesMax` plus the unused part of `bytesMax`, some are removed anyway.
+   * Changes retention's plan so that it keeps the messages that sessions and consumers have yet to read.
+   * `holdAbove` returns the position after which a topic's messages are still needed.
+   *
+   * These messages may use the disk space reserved for them (`heldBytesMax`), plus whatever is unused of the
+   * node's limit (`bytesMax`). If they need more, some are removed anyway.
    */
   async spare(holdAbove: HoldAbove): Promise<void> {
     const { catalog, usage } = this.#segments;
@@ -173,9 +175,9 @@ export class RetentionRound implements RetentionOutcome {
    */
   #endOfQos0(state: StoredTopicState, after: number): number {
     const { catalog, table } = this.#segments;
-    // Find the position up to which the topic certainly has no stored message. Normally that is just before
-    // its oldest known message. A damaged file without an index may hide older ones, so in that case use the
-    // last position that retention removed.
+    // Start looking just before the topic's oldest stored message. If a file is damaged and has lost its
+    // index, it may hold even older messages that the store does not know of. In that case, start at the last
+    // position that retention removed (`floor`).
     const emptyThrough = catalog.suspects.unlisted.length > 0 ? state.floor : state.firstPosition - 1;
     return table.qos0.endOfRun(state, Math.max(after, emptyThrough));
   }
@@ -253,12 +255,14 @@ export class RetentionRound implements RetentionOutcome {
         state.messages - messages - portion.messages >= (limits.last ?? Number.POSITIVE_INFINITY)
       );
     };
-    // Plan the topics over their age limit (`old`) separately from those over their size limit (`large`).
-    // Each call looks for all of its topics in every segment from their oldest message on. The large topics
-    // usually have only recent messages, so a separate call lets them skip the old segments.
+    // Handle the topics over their age limit (`old`) and those over their size limit (`large`) in two calls,
+    // for speed. `advance` starts at the oldest file that any of its topics uses, and looks for all of them
+    // in each file. Large topics usually have only recent messages, so one call would search the old files
+    // for them in vain.
     for (const states of [old, large]) await this.plan.advance(states, shouldTrim);
-    // Remember the removals planned so far, before eviction adds more. A shallow copy suffices, because later
-    // planning replaces the map's values instead of modifying them.
+    // Remember what the topics' own limits remove, to tell it apart later from what is evicted for lack of
+    // disk space. A shallow copy suffices, because later planning replaces the map's values instead of
+    // modifying them.
     this.#due = new Map(this.plan.trims);
     return hasRules;
   }

@@ -1,4 +1,6 @@
-/** Chooses the runs of neighbouring segments that are each rewritten into one file. */
+/**
+ * Chooses which segment files to compact or compress, and which adjacent ones to merge into a single file.
+ */
 import type { SealedSegment } from "../messages/segment-catalog.js";
 import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 

@@ -71,7 +71,10 @@ export interface RewriteParts extends Segments {
    * Returns whether a snapshot or backup is accessing the files by name, so that they must not be replaced.
    */
   readonly isHeld: () => boolean;
-  /** Records segments as dropped and removes their files. */
+  /**
+   * Deletes the segment files with these numbers. The deletion is first recorded durably, so that a restart
+   * does not mistake the missing files for damage.
+   */
   readonly drop: (numbers: ReadonlySet<number>) => Promise<void>;
   /**
    * Durably records which ranges of messages (`holes`) and which segments (`dropped`) were removed, so that
@@ -284,8 +287,8 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Copies a run of segments and replaces them with the copy. Returns false if the segments were left
-   * unchanged.
+   * Replaces the adjacent segment files in `run` with one compacted copy. `edits` names any QoS 0 messages to
+   * drop or dead letters to erase while copying. Returns false if the files were left unchanged.
    */
   async #rewrite(run: SegmentRun, edits: Edits = {}): Promise<boolean> {
     const { catalog, table, writer } = this.#parts;
@@ -296,8 +299,8 @@ export class RewriteRound implements RewriteOutcome {
       .catch((error: unknown) => {
         if (error instanceof CopyCancelled || isDiskFull(error) || this.isOvertaken) return null;
         if (isIntactRun(run)) throw error;
-        // Report the damage instead of throwing. A node that stopped here would stop again after every
-        // restart.
+        // A file being compacted is damaged. Report that instead of throwing, which would stop the node.
+        // After each restart, it would try to compact the same file and stop again.
         this.#policy.onDamaged?.(asError(error));
         this.isUnfinished = true;
         return null;
@@ -309,14 +312,14 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Replaces the adjacent segments in `run` with their compacted copy, and returns whether it did.
+   * Replaces the adjacent segment files in `run` with their compacted copy, and returns whether it did.
    *
-   * The state machine is checkpointed first, because the copy omits the messages of deleted topics. A restart
-   * from an older checkpoint would bring such a topic back without its messages.
+   * The copy omits the messages of deleted topics. So the state machine is saved first, or a restart could
+   * bring such a topic back without its messages.
    *
-   * For each topic whose QoS 0 messages the copy drops, `floors` has the last position that retention had
-   * removed when copying began. If one has changed, the copy is discarded. Retention and the copy may have
-   * dropped the same messages, and both would subtract them from the topic's count.
+   * The copy may also omit some topics' QoS 0 messages. It is discarded if retention has removed messages
+   * from one of those topics meanwhile, because a message could then be subtracted twice from the topic's
+   * count. To detect that, `floors` has each such topic's last removed position from before the copying.
    */
   #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;

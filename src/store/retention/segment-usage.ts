@@ -37,17 +37,20 @@ export const PRELOAD_TOPICS_MIN = 64;
 const RECORD_WEIGHT = 8;
 
 /**
- * The disk usage of a segment and its index, in bytes.
+ * The disk usage of a segment file and its index, in bytes. `total` is their current size.
  *
- * The inherited fields divide the bytes that compaction would keep, including headers, by kind of topic:
- * evicted first (`ordinary`), evicted last (`protected`), or under a retention rule with its own disk limit
- * (`budgeted`). The headers' size is an upper bound.
+ * The bytes that would remain after compaction, including an upper bound for headers, are split by kind of
+ * topic:
+ * - `ordinary`: topics that lose messages first when the node's disk limit is exceeded.
+ * - `protected`: topics that lose messages last.
+ * - `budgeted`: topics whose retention rule has its own disk limit.
  */
 export interface SegmentDiskUsage extends Readonly<Record<Tier, number>> {
   readonly total: number;
   /**
-   * The bytes of the segment's remaining messages and their index rows, for each set of topics that shares a
-   * disk limit. Headers that belong to no single topic are excluded.
+   * How many bytes of this segment file each set of topics uses. Topics form a set if they have the same
+   * retention rule and eviction priority. The figures cover the remaining messages and their index entries,
+   * but not shared headers.
    */
   readonly accounts: ReadonlyMap<RetentionAccount, number>;
   /** The reclaimable bytes that belong to deleted topics. */
@@ -83,8 +86,9 @@ function totalOf(accounts: ReadonlyMap<RetentionAccount, number>): number {
 }
 
 /**
- * Divides the `live` bytes that a segment still needs, including shared headers, among the three classes of
- * topics in `TIERS`. Each class gets a share in proportion to its topics' message bytes in `accounts`.
+ * Splits `live`, the bytes of a segment file that are still in use, among the three retention classes of
+ * topics (`TIERS`). `live` includes headers that belong to no topic, so the split is proportional: a class
+ * with half of the message bytes in `accounts` gets half of `live`.
  */
 function tiersOf(accounts: ReadonlyMap<RetentionAccount, number>, live: number): Spared {
   const tiers = { ordinary: 0, protected: 0, budgeted: 0 };
@@ -121,8 +125,9 @@ export async function visitTopics(
 }
 
 /**
- * The disk usage assumed for a segment whose index cannot be read: zero for all topics. Retention cannot free
- * such a segment. If its bytes counted against a disk limit, intact messages would be evicted in their place.
+ * The disk usage assumed for a segment file whose index cannot be read: zero for all topics. Retention cannot
+ * free that file's space. If it counted against a disk limit, retention would evict intact messages from
+ * other files to make up for it.
  */
 const UNREADABLE = {
   ordinary: 0,
@@ -138,9 +143,9 @@ export class SegmentUsage {
   readonly #recent: RecentMessages;
   #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<SegmentDiskUsage> }>();
   /**
-   * Caches how many messages and bytes remain in each topic's oldest block after retention has removed part
-   * of it. These exact figures are computed only if the topic's retention rule has a disk limit, or if the
-   * block is damaged.
+   * Caches how many messages and bytes remain in a topic's oldest stored block after retention has removed
+   * part of that block. The index has only the totals of whole blocks, so these figures are costly to
+   * compute. They are needed only if the topic's retention rule has a disk limit, or if the block is damaged.
    */
   #parts = new WeakMap<StoredTopicState, Part & { readonly floor: number; readonly lastPosition: number }>();
 
@@ -203,9 +208,11 @@ export class SegmentUsage {
   }
 
   /**
-   * Discards the cached disk usage of the segments (message files) that cover the stream position
-   * `firstPosition` or later ones. Usage is totalled per retention rule. So when a topic's rule or its
-   * protection from early removal changes, call this with the position of the topic's oldest message.
+   * Discards the cached disk usage of all segment files from the stream position `firstPosition` on.
+   *
+   * Call it with the position of a topic's oldest message when the topic's retention rule or eviction
+   * priority changes. The cache has totals per rule and priority, so it would count the topic under the old
+   * ones.
    */
   outdateFrom(firstPosition: number): void {
     for (const segment of this.#catalog.between(firstPosition - 1, Number.POSITIVE_INFINITY))
@@ -262,9 +269,9 @@ export class SegmentUsage {
   }
 
   /**
-   * Measures how much of a segment the topics in `#table` use, excluding shared headers. It looks up each of
-   * them instead of iterating over the segment's topics, which suits a table with few topics. `floorOf`
-   * returns a topic's last removed position.
+   * Measures how many bytes of a segment file the known topics use, excluding shared headers. Each topic is
+   * looked up in the file's index, which is fast when a retention preview covers only a few topics. `floorOf`
+   * returns the position up to which a topic's messages count as removed.
    */
   protected async measureByTopic(
     segment: Segment,
@@ -299,11 +306,11 @@ export class SegmentUsage {
   }
 
   /**
-   * Measures a segment's disk usage, counting each topic's messages up to the position `floorOf` returns as
-   * removed.
+   * Measures a segment file's disk usage. `floorOf` returns the position up to which a topic's messages count
+   * as removed.
    *
-   * Most topics usually share one disk limit and have nothing removed. Their index rows are not read: their
-   * bytes are what is left after subtracting all other topics.
+   * Usually most topics in the file share one disk limit and have lost no message, so only their combined
+   * size is needed. To save index reads, only the other topics are measured, and subtracted from the total.
    */
   #measure(segment: Segment, floorOf: (state: StoredTopicState) => number): Promise<SegmentDiskUsage> {
     return this.#catalog.use(segment, async (handle) => {

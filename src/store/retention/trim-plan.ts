@@ -1,6 +1,6 @@
 /**
- * Plans the positions up to which topics will be trimmed (their floors). A plan changes nothing until the
- * store applies it.
+ * Plans how many of each topic's oldest messages retention will remove. A plan changes nothing until the
+ * message store applies it.
  */
 
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -25,7 +25,10 @@ export interface TopicTrim {
    */
   messages: number;
   bytes: number;
-  /** The position of the oldest written message that remains after the trim, or 0 if none was found. */
+  /**
+   * The position of the topic's oldest message on disk that will remain after retention's planned removal, or
+   * 0 if none was found.
+   */
   firstPosition: number;
   firstTimestampMs: number;
 }
@@ -54,9 +57,10 @@ export interface Portion {
 export type TrimPredicate = (portion: Portion, trim: TopicTrim) => boolean;
 
 /**
- * The maximum number of damaged blocks for which one retention run works out the number of remaining
- * messages. That requires counting the topic's messages in every later segment, and message writes are paused
- * meanwhile.
+ * The maximum number of damaged blocks whose remaining messages are counted in one retention run.
+ *
+ * Such a block cannot be read, so its count is computed as the topic's total minus the messages in all later
+ * blocks. That is slow, and new messages cannot be written to disk meanwhile.
  */
 const INFERRED_MAX = 8;
 
@@ -193,8 +197,9 @@ export class TrimPlan {
     const isExact = handle.index.isCompressed || (rule?.last ?? rule?.bytes) !== undefined;
     const summary = handle.index.summary(id);
     if (summary === undefined || summary.lastPosition <= trim.floor) return false;
-    // If all of the topic's messages in this segment are removed at once, use their totals instead of reading
-    // each block's index row. The totals are valid only if none of those messages was removed earlier.
+    // Shortcut: try to remove all of the topic's messages in this file at once, using the totals in `summary`
+    // instead of going block by block. Skip this if some were removed earlier, because the totals still
+    // include those.
     if (summary.firstPosition > trim.floor && shouldTrim(summary, trim)) {
       take(trim, summary);
       return false;
@@ -226,11 +231,11 @@ export class TrimPlan {
   }
 
   /**
-   * Returns the index entry of a damaged block, reduced to the messages that retention has not removed yet.
-   * Returns `null` if their count and size cannot be worked out.
+   * Works out how many messages and bytes remain in a damaged block that retention has already partly
+   * removed. Returns the block's index entry with those figures, or `null` if they cannot be determined.
    *
-   * Retention needs those figures to remove the block. It works oldest first, so it could otherwise remove
-   * none of the topic's later messages until an operator discards the damaged ones.
+   * Retention needs them to update the topic's totals when it removes the rest of the block. Messages are
+   * removed oldest first, so this block would otherwise hold up the removal of all later ones.
    */
   async #damagedPart(block: BlockEntry, { state, floor }: TopicTrim): Promise<BlockEntry | null> {
     let part = this.#usage.knownPart(state, block, floor) ?? null;
@@ -247,9 +252,9 @@ function mayHaveAbove(segment: Segment, { state, floor }: TopicTrim): boolean {
 }
 
 /**
- * Ends the planned removal `trim` where the topic's messages continue in a damaged file. The oldest remaining
- * message cannot be read, so its position and timestamp are estimated. Retention looks them up again when it
- * next runs.
+ * Completes `trim`, retention's plan for one topic, when a damaged file keeps it from going further. The plan
+ * must state the position and timestamp of the oldest message that stays. That message cannot be read, so
+ * estimates are filled in until retention next runs.
  */
 function waitForRepair(trim: TopicTrim): void {
   trim.firstPosition = Math.max(trim.state.firstPosition, trim.floor + 1);

@@ -1,9 +1,9 @@
 /**
- * Aggregates one line of a time series, which is one field of one topic.
+ * Computes the time series of one payload field of one topic, which is one line in a chart.
  *
- * Messages are read in stream order, which may differ from the order of the times that they carry. Each page
- * is therefore aggregated separately, and the aggregates are merged. Only the steps in which two pages
- * overlap are read again, in time order.
+ * Messages are read page by page. Each page is aggregated into time buckets, and the results are merged.
+ * Devices can send their own timestamps, so two pages may overlap in time. Only the buckets affected by such
+ * an overlap are computed again, from their messages sorted by time.
  */
 import { firstIndex } from "../../../common/search.js";
 import { JangadaError } from "../../base/errors.js";
@@ -49,8 +49,9 @@ export interface LineSource {
 export interface LinePlan extends SeriesTimeRange, StepsOptions, Omit<Shape, "endMs"> {
   readonly selection: ReadingSelection;
   /**
-   * The time series is computed from the messages above this position and up to `through`. With `looksBack`,
-   * earlier messages are read too while they can affect the result, such as for a counter's previous value.
+   * The stream position after which the messages for this time series begin. They end at `through`. If
+   * `looksBack` is set, earlier messages are also read as needed, for example to find a counter's value
+   * before the first point.
    */
   readonly after: number;
   readonly through: number;
@@ -145,9 +146,9 @@ export class LineReader {
   }
 
   /**
-   * Extends the period that a time series covers if each value lasts until the next reading (kind "state").
-   * Such a series can have points before its first reading in the queried range, and after its last one up to
-   * `endMs`.
+   * Extends the period covered by a time series of states, such as on/off, in which each value lasts until
+   * the next reading. A value from before the queried period can fill the time before the first reading.
+   * Likewise, the last value can continue up to `endMs`.
    */
   #widenForState(endMs: number): void {
     const { sinceMs, holdMs } = this.#plan;
@@ -169,9 +170,9 @@ export class LineReader {
       const runs = await this.#cover(after, through);
       const storedMs = runs[0]?.times[0]?.[1];
       if (storedMs === undefined) return;
-      // A message stored before the queried period can fall within it only if it carries its own timestamp
-      // from the device. If the last message before the period has none, assume that the earlier ones have
-      // none either.
+      // Check whether this topic's messages are timed simply by when they were stored, judging by the last
+      // one before the queried period. If so, no earlier message can fall within the period. With timestamps
+      // supplied by a device, one could.
       const isPlain = !Array.isArray(selection.time) && runs[0]?.toMs === storedMs;
       const isPast = count === 1 ? isPlain : runs.every(({ toMs }) => toMs < sinceMs);
       const hasPrior =
@@ -185,8 +186,9 @@ export class LineReader {
   }
 
   /**
-   * Adds the messages above the position `from` and up to `through` to the time series, using cached
-   * aggregates where possible. Returns a summary of each range of messages that it covered.
+   * Adds the topic's messages above the position `from` and up to `through` to the time series. It uses
+   * cached aggregates where possible, and reads the rest from the store. Returns the aggregates and time span
+   * of each page of messages, oldest first.
    */
   async #cover(from: number, through: number): Promise<CachedRun[]> {
     const runs: CachedRun[] = [];
@@ -244,8 +246,8 @@ export class LineReader {
 
   /**
    * Reads the messages above the position `from` and up to `through` from the store, and adds them to the
-   * time series. `keeps` says for which pages the aggregates are cached: "all", "none", or "long" for all but
-   * a short last page.
+   * time series. `keeps` controls whether each page's aggregates are cached for later queries: always
+   * ("all"), never ("none"), or unless it is the last page and has few messages ("long").
    */
   async #readAll(from: number, through: number, keeps: "all" | "long" | "none"): Promise<CachedRun[]> {
     const runs: CachedRun[] = [];

@@ -1,4 +1,7 @@
-/** Computes the points of a time series from the aggregates of its steps. The functions are pure. */
+/**
+ * Converts the aggregates of each time bucket, such as count and sum, into the points that a time series
+ * query returns. The functions are pure.
+ */
 import type { Grid } from "./grid.js";
 import { riseOf, SCALE, type SeriesReading, type Sums } from "./sums.js";
 

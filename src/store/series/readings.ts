@@ -14,8 +14,10 @@ export interface ReadingSelection {
   readonly path: FieldPath;
   readonly conditions: readonly FieldCondition[];
   /**
-   * The source of a reading's time: a payload field, or the time of storage. With `null`, the `jangada-time`
-   * user property is used if the message has it.
+   * Where a time series takes each message's timestamp from:
+   * - A field path: that field of the payload.
+   * - "stored": the time at which the broker stored the message.
+   * - `null`: the `jangada-time` user property if the message has it, and otherwise the time of storage.
    */
   readonly time: FieldPath | "stored" | null;
   readonly hasExpired: boolean;

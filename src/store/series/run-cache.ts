@@ -1,6 +1,6 @@
 /**
- * Caches the aggregates of the pages that time series queries have read, so that a chart that refreshes reads
- * only the ends of its range.
+ * Caches the aggregates that time series queries have computed for each page of messages. When a chart of the
+ * last 24 hours refreshes, only the messages at the start and end of that period have to be read.
  */
 import { firstIndex } from "../../../common/search.js";
 import type { PageReadings, Tally } from "./readings.js";
@@ -28,8 +28,10 @@ export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toM
   readonly through: number;
   /**
    * When the first and the last message of this cache entry were stored. Each pair has the time on the
-   * cluster's replicated clock, and the corresponding wall-clock time. The mapping between the two clocks can
-   * change later, and comparing these pairs detects that the entry is then stale.
+   * cluster's replicated clock, and the wall-clock time to which it was converted.
+   *
+   * That conversion can change later, which could move messages into other time buckets. So it is repeated
+   * before the entry is used, and the entry is discarded if the results differ.
    */
   readonly times: readonly (readonly [logMs: number, dateMs: number])[];
   /**

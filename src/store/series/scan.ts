@@ -51,10 +51,11 @@ export interface ScanPlan extends ReadingQuery, Omit<StepsOptions, "local"> {
 const SUMS_MAX = 1_000;
 
 /**
- * Aggregates one page of messages into time buckets, or returns `null` if the page is empty.
+ * Computes the count, sum and other aggregates per time bucket for one page of messages. Returns `null` if
+ * the page is empty.
  *
- * `steps` defines the buckets, and its time span is extended to cover the page. The aggregates are only
- * returned, not added to `steps`.
+ * `steps` is the time series being built, which defines the buckets. This function extends its period to
+ * include the page, but leaves adding the aggregates to the caller.
  */
 export async function aggregatePage(
   { messages, next }: SeriesPage,

@@ -31,11 +31,13 @@ export interface Sums {
   first: SeriesReading;
   last: SeriesReading;
   /**
-   * The sum of the values in this time bucket.
+   * The sum of the values in this time bucket. The next three fields cover the time from the bucket's first
+   * reading to its last:
+   * - `increase`: how much the value rose, if it is a counter such as an energy meter.
+   * - `area`: the integral of the value over time.
+   * - `heldMs`: the length of time that this integral covers.
    *
-   * The next three fields cover the time from the bucket's first reading to its last. `increase` is a
-   * counter's growth, `area` is the integral of the value over time, and `heldMs` is how long a value was
-   * valid. `sum`, `increase` and `area` are multiplied by `SCALE` to prevent overflow.
+   * `sum`, `increase` and `area` are scaled down by the factor `SCALE` to prevent overflow.
    */
   sum: number;
   increase: number;

@@ -192,7 +192,10 @@ interface LmdbTree {
    */
   readonly transaction: bigint;
   readonly pages: LmdbPages;
-  /** The minimum number of children of a branch page. LMDB asserts at least two in the tree of entries. */
+  /**
+   * The fewest children that a valid branch page of this B-tree can have. It is 2 for the tree of keys and
+   * values, where fewer would fail an assertion in LMDB, and 1 for the tree of free pages.
+   */
   readonly childrenMin: number;
   /**
    * Whether a key length is valid: free lists are keyed by transaction number, and entries have no empty key.
@@ -395,9 +398,11 @@ export class LmdbPages {
   }
 
   /**
-   * Whether all pages beyond the end of the file are free. Read it after `takeFree` has marked the free
-   * lists. LMDB does not write a page that one transaction both allocated and freed, so an intact file may
-   * end before its last page.
+   * Whether every page that is missing from the end of the LMDB file is a free page, so that no data is lost.
+   * Valid only after all free lists have been passed to `takeFree`.
+   *
+   * An intact file can be shorter than its recorded page count, because LMDB never writes a page that one
+   * transaction both allocated and freed.
    */
   get lacksOnlyFree(): boolean {
     return !this.#isTaken.includes(0, this.#present);
@@ -422,9 +427,11 @@ export class LmdbPages {
   }
 
   /**
-   * Marks the pages of a free list; false if the list is malformed or names a used page. A list is a sequence
-   * of signed words: its length, then entries that are zero (unused), a page number, or a negative count
-   * followed by the first page of a run.
+   * Records the pages in one of LMDB's lists of free pages as accounted for. Returns false if the list is
+   * malformed, or names a page that was already seen elsewhere.
+   *
+   * The list consists of signed machine words, starting with its length. A positive entry is a page number,
+   * and 0 is unused. A negative entry starts a range: `-3, 10` means pages 10 to 12.
    */
   takeFree(list: Buffer): boolean {
     if (list.length < WORD_BYTES || list.length % WORD_BYTES !== 0) return false;

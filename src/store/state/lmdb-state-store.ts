@@ -348,8 +348,9 @@ export class LmdbStateStore implements StateStore {
   }
 
   /**
-   * Runs `write` as the only write transaction, and waits until it is durable. `write` returns the digest of
-   * all entries after its changes.
+   * Calls `write`, which performs one LMDB write transaction, and waits until that is durable. Calls must not
+   * overlap. `write` receives a read transaction on the previous state, and must return the new checksum over
+   * all entries.
    */
   async #transaction(write: (settled: Transaction) => Promise<StateSum>): Promise<void> {
     assertInvariant(this.#running === null, "one transaction of the state store at a time");

@@ -45,7 +45,10 @@ export interface StateStore {
 }
 
 const KEY_BYTES_MAX = 511;
-/** The limits on the entries and bytes in one chunk, which keep each turn of the event loop short. */
+/**
+ * The state store's entries are read in chunks of about this many entries or bytes, whichever comes first.
+ * Reading the whole store thus never blocks the event loop for long.
+ */
 const CHUNK_ENTRIES_MAX = 500;
 const CHUNK_BYTES_MAX = 256 * 1024;
 
@@ -60,7 +63,8 @@ export function assertStateKey(key: string): void {
 }
 
 /**
- * Returns the leading entries, up to the size limits of a chunk. The result is empty only if `entries` is.
+ * Takes key-value pairs from the start of `entries` until they reach `CHUNK_ENTRIES_MAX` pairs or
+ * `CHUNK_BYTES_MAX` bytes. The first pair is always taken, however large it is.
  */
 export function firstChunk<Entry extends { readonly key: string; readonly value: Uint8Array }>(
   entries: Iterable<Entry>,

@@ -42,7 +42,7 @@ export class StateSum {
     return sum;
   }
 
-  /** Adds an entry to the digest, given the CRC of its key and value. */
+  /** Adds one key-value pair to the checksum over the whole state store. `crc` is the pair's own CRC. */
   add(crc: number): void {
     this.#change(crc, 1);
   }

@@ -90,9 +90,11 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const retained = lastRetained(messages);
   if (retained === undefined) return;
   const bytes = state.retained.growthBy(topic?.id, name, retained);
-  // Even a node that is out of memory lets a retained message's body grow by up to `JITTER_BYTES`. The memory
-  // estimate `bytes` counts a large body twice, to allow for a checkpoint's copy. So if the body grows no
-  // more than permitted, allow the estimate to grow twice as much.
+  // A device's status updates vary slightly in length. So a retained message that grows by at most
+  // `JITTER_BYTES` counts as "passing" growth, which even a full node accepts.
+  //
+  // `bytes` estimates the extra memory, and counts a large body twice because saving it to disk makes a copy.
+  // For a message within the allowance, `bytes` is therefore compared with twice `JITTER_BYTES`.
   const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
   needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
   demandRetained(state, topic, retained, needs);

@@ -47,8 +47,10 @@ export function applyPublish(state: State, command: Publishing, effects: EffectL
 }
 
 /**
- * Returns whether a publish comes from an MQTT session. Such a publish carries the number of its connection
- * (the epoch), so it can be kept in order however late it arrives.
+ * Returns whether a publish comes from an MQTT session.
+ *
+ * A node that resumes after being frozen still accepts such publishes, although they may be old. Each names
+ * the connection that it came from, so the state machine can keep a client's publishes in order.
  */
 export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): boolean {
   return publisher !== 0;
@@ -215,8 +217,9 @@ export interface Inheriting extends OutgoingMessage {
   /**
    * Whether `expiresAtMs` was copied from a stored message, and so must be used unchanged.
    *
-   * While the cluster's clock runs fast to catch up with real time, new expiry times are extended so that
-   * messages do not expire early. A copied expiry time has already had that adjustment.
+   * The cluster's clock sometimes runs fast to catch up with real time, which would make messages expire
+   * early. To compensate, the lifetime of each new message is lengthened. This flag prevents lengthening it
+   * twice.
    */
   readonly inheritsExpiry?: boolean;
 }
@@ -226,10 +229,11 @@ function expiryOf(state: State, { expiresAtMs, inheritsExpiry }: Inheriting): nu
 }
 
 /**
- * Converts the number of a publisher's MQTT session into a hash of its client id, or 0 if there is no such
- * session. No Local uses the hash to recognize a client's own messages, even those from an earlier session.
+ * Returns the number that identifies the publisher in a stored message, given its MQTT session's number.
  *
- * If the publisher is a bridge to another broker, `session` is the bridge's number and is returned unchanged.
+ * The result is a hash of the client id, so that No Local recognizes a client's own messages even in a later
+ * session. It is 0 if the session does not exist. For a bridge to another broker, `session` is the number of
+ * the bridge itself, and is returned unchanged.
  */
 function clientOf(state: State, session: number): number {
   if (session > BRIDGE_PUBLISHERS) return session;

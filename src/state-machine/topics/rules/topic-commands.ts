@@ -33,8 +33,9 @@ const BAD_RETENTION: CommandResult = Object.freeze({
 });
 
 /**
- * Returns whether a client may create a topic with this name. The only valid names that start with `$` are
- * the state topics of bridges, and only since cluster version 6.
+ * Returns whether a client may create a topic with this name. Names that start with `$` are reserved. The one
+ * exception, since cluster version 6, is `$SYS/broker/connection/ID/state`, on which a mosquitto bridge
+ * reports whether it is connected.
  */
 export function isValidName(state: State, name: string): boolean {
   return isTopicName(name) && (state.clusterVersion >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
@@ -81,8 +82,10 @@ export function applyCreate(
 }
 
 /**
- * Creates a topic, continuing the offsets of any removed empty topic with the same name. The name must be
- * valid and unused.
+ * Creates a topic. The name must be valid and unused.
+ *
+ * An earlier topic with this name may have been removed automatically for being empty. The new topic's
+ * message offsets then start above the old topic's, so that no offset is used twice.
  */
 export function createTopic(state: State, name: string, retention: Retention, user = ""): MutableTopic {
   const nextOffset = state.pastTopics.firstOffsetOf(name);
@@ -139,10 +142,9 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
 
 /**
  * Returns whether a topic may be removed automatically once its messages are gone. It must have been created
- * by a publish, and have no retention settings, retained message or idempotency key.
+ * implicitly by a publish, and have no retention settings, retained message or idempotency key.
  *
- * A topic that never had a message cannot have been created by a publish, so it is kept. That includes the
- * topics that the broker's first release created for subscriptions.
+ * A topic that never had a message is kept, because something other than a publish must have created it.
  */
 export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
   if (state.clusterVersion < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;

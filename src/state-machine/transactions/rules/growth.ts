@@ -118,8 +118,8 @@ function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
   for (const message of write.messages) {
     const more = bodyBytes(message);
     needs.causedBytes += retained.bytesOf(topic.id);
-    // Count twice the bytes that the patch may add to the retained message. Saving a large message to disk
-    // makes a temporary copy of it, which also has to fit within the memory limit. See `chargedBytesOf`.
+    // The patch can enlarge the retained message by up to `more` bytes. Reserve twice that much memory,
+    // because saving a large message to disk makes a temporary copy of it. See `chargedBytesOf`.
     needs.grow(more > JITTER_BYTES ? "lasting" : "passing", 2 * more + textCost(message.contentType));
     demandRetainedBytes(retained, more, true, needs);
   }

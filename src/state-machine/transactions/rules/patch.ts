@@ -16,12 +16,12 @@ import { retainedOf } from "./conditions.js";
  */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
 /**
- * The total from which per-user quotas for JSON merge patches are computed. The quotas limit the bytes of
- * retained messages that patches copy in one log entry.
+ * The byte budget that users share for the JSON merge patches in one Raft log entry. Each patch copies a
+ * retained message, whose size is charged to the user's quota.
  *
- * A lone user's quota is 90% of the total, so dividing by 0.9 gives that user exactly
- * `PATCHED_BYTES_PER_ENVELOPE_MAX`. Users who have copied little may continue beyond the total, until all
- * users together have copied twice that constant.
+ * A lone user may take 90% of the budget. It is sized so that this equals `PATCHED_BYTES_PER_ENVELOPE_MAX`.
+ * Every user also has a small minimum quota, so many users together can exceed the budget. They are stopped
+ * at twice `PATCHED_BYTES_PER_ENVELOPE_MAX`.
  */
 const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_QUOTA.ofRest;
 

@@ -98,7 +98,10 @@ function transact(
 
 /**
  * Stores one publish of a transaction. Returns the offset of its first message in the topic, or the due time
- * of a delayed publish. The caller has already ruled out a stale connection and a QoS 2 duplicate.
+ * if the publish is delayed.
+ *
+ * The caller must already have rejected QoS 2 duplicates, and publishes that arrive too late from a client's
+ * earlier connection.
  */
 function store(state: State, command: TransactionWithActor, write: Write, effects: EffectList): number {
   const { actor } = command;
