@@ -177,14 +177,15 @@ export class LocalBroker implements NodeBroker {
   /**
    * Sets a delayed message's due time so that it is not published early.
    *
-   * This node's copy of the cluster's clock may be one commit behind, and counting from it would then shorten
-   * the delay. So the start of the delay is moved forward to the wall-clock time, by at most
-   * `DELAY_CORRECTION_MS_MAX`. One extra millisecond covers the rounding of both clocks.
+   * The delay is counted on the cluster's replicated clock, and this node's copy of that clock may lag. With
+   * a lag of 20 ms, a delay of 1,000 ms would end after 980 ms. So the lag behind the wall clock is added, up
+   * to `DELAY_CORRECTION_MS_MAX`, plus 1 ms for rounding.
    */
   #notEarly(command: DelayCommand): DelayCommand {
     if (command.delayMs === 0) return command;
     const { nowMs, wallMs } = this.#options;
-    // Read each clock only once, so that a client's messages with equal delays keep their order.
+    // Read each clock only once. A clock could tick between two reads and skew this message's due time, so
+    // that two messages with the same delay would be published in the wrong order.
     const logMs = nowMs();
     const startMs = Math.min(
       Math.max(logMs, wallMs() - this.state.calendar.offsetMs),
@@ -201,9 +202,9 @@ export function withActor(machine: Machine, command: Command, identity: Identity
   // Copy the fields explicitly: an object spread that adds a field takes microseconds, as long as the rest of
   // a publish.
   const { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
-  // Leave the publisher's identity out of the command if its session already stores it, since an identity
-  // with many groups takes kilobytes. Always include an anonymous identity: an authenticated user may take
-  // over the session, which then stores that user's identity instead.
+  // To save space, omit the publisher's identity if the state machine can look it up in the publisher's
+  // session. An identity with many groups takes kilobytes. Never omit an anonymous identity: if a logged-in
+  // user took over the session first, the lookup would attribute the publish to that user.
   const actor = { revision, identity: publisher !== 0 && identity.user !== "" ? null : identity };
   return { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt, actor };
 }

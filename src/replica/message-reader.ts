@@ -186,10 +186,11 @@ export class MessageReader {
 
   /**
    * Checks whether retention has removed messages that a subscriber has not read. Returns the position of the
-   * newest removed message that matches `filters`, or 0 if the subscriber missed none.
+   * newest such message, or 0 if there is none.
    *
-   * `after` is how far the subscriber has read. `isBacklog` means that it is a persistent session that was
-   * offline, so removed QoS 0 messages need not be reported.
+   * The subscriber reads the topics in `filters`, from position `after` up to `through`. Set `isBacklog` for
+   * a persistent session that was offline. It is not owed QoS 0 messages, so their removal need not be
+   * reported.
    */
   trimmedThrough(filters: FilterSet, after: number, through?: number, isBacklog?: boolean): number {
     const { store, brokers } = this.#options;
@@ -212,16 +213,16 @@ export class MessageReader {
       { ...query, bytesMax: historyBytesMax },
       hasExpired ? () => 0 : nowMs,
     );
-    // Tell the reader about all messages that it missed because of retention. That includes the messages of
-    // an earlier topic with the same name, which was removed after retention had emptied it.
+    // Report the newest message that retention removed before the caller could read it. Also check the topics
+    // that no longer exist, since a topic may be removed automatically once retention has emptied it.
     const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough(filters, query.after));
     return { ...page, trimmedThrough };
   }
 
   /**
-   * Checks whether a reader at position `after` missed messages of topics that no longer exist. Those are the
-   * topics matching `filters` that were removed after retention had emptied them. Returns the position of the
-   * newest missed message, or 0 if there is none.
+   * Checks whether a subscriber to `filters`, which has read up to position `after`, missed messages of
+   * topics that no longer exist. A topic may be removed automatically once retention has emptied it. Returns
+   * the position of the newest missed message, or 0 if there is none.
    */
   #endedThrough(filters: readonly string[], after: number): number {
     const through = this.#options.replica.machine.pastThrough(filters);

@@ -74,7 +74,10 @@ export class NodeLiveness {
   readonly #options: NodeLivenessOptions;
   /** The monotonic time since which each unresponsive node has been silent, keyed by node id. */
   #silentSinceMs: ReadonlyMap<string, number> = new Map();
-  /** Nodes with a pending `node-down` command. */
+  /**
+   * The unresponsive nodes that the leader is currently declaring down. Tracking them avoids submitting a
+   * second `node-down` command while the first is pending.
+   */
   readonly #ending = new Set<string>();
   #isTicking = false;
   /** The monotonic time at which the last `tick` command was submitted. */
@@ -176,9 +179,9 @@ export class NodeLiveness {
     const nowMs = clock.monotonicMs();
     const silent = new Map<string, number>();
     for (const { node, incarnation } of nodesUp()) {
-      // If a member is unavailable, treat its worker processes as down too, even if they are still running.
-      // For example, when the member's disk is full, its workers can no longer record in the Raft log that
-      // their clients have disconnected.
+      // If a cluster member is unavailable, declare its worker processes down too, even if they are still
+      // running. Workers reach the Raft log only through their member. If its disk is full, for example, they
+      // cannot record disconnects, and their clients would seem to stay connected.
       const member = nodeOfWorker(node) ?? nodeId;
       const isOrphan = member !== nodeId && !isAlive(member);
       if (node === nodeId || (!isOrphan && isAlive(node))) continue;

@@ -27,19 +27,22 @@ export interface ErasureBatch {
 
 export class PendingErasure {
   /**
-   * The deleted topics whose payloads may still be on disk, because a dead letter holds a copy of the failed
-   * message. The key is the topic name. The value says when it was deleted, as the position of the cluster's
-   * newest message at that moment.
+   * The deleted topics whose payloads must still be erased from dead letters, which hold copies of failed
+   * messages. Maps each topic name to the position of the cluster's newest message at the time of deletion.
+   * Later messages belong to a new topic with the same name, and are kept.
    */
   readonly names: Map<string, number>;
-  /** The log index up to which all deleted data has been erased, as far as this process has observed. */
+  /**
+   * Topics deleted at or before this Raft log index have had their data erased from disk. The value is not
+   * saved, so it is 0 until this process has completed an erasure.
+   */
   erasedThrough = 0;
   readonly #machine: Machine;
   #sinceMs: number;
   /**
-   * Erasing deleted topics from disk takes a while, and topics deleted meanwhile must wait for the next run.
-   * This is the time of the first such deletion, on the cluster's replicated clock, or `Infinity` if there
-   * was none.
+   * When the first topic was deleted after the latest erasure began, or `Infinity` if none was. An erasure
+   * wipes only the topics deleted before it began, so this records how long the others have been waiting for
+   * the next one. The time is on the cluster's replicated clock.
    */
   #laterSinceMs = Number.POSITIVE_INFINITY;
   #hasLetters = false;
@@ -56,9 +59,10 @@ export class PendingErasure {
   }
 
   /**
-   * Returns whether the data of deleted topics should be erased from disk now. It should if a topic deleted
-   * at or before `timeMs` is still on disk. It also should if the list of deleted topics (`names`) is too
-   * long, since every checkpoint writes that list and erasing clears it.
+   * Returns whether it is time to erase the data of deleted topics from disk. That is so in two cases:
+   *
+   * - A topic deleted at or before `timeMs` is still on disk.
+   * - The list of topics waiting to be erased has grown too long. Every checkpoint has to write that list.
    */
   reachesBackTo(timeMs: number): boolean {
     return this.#sinceMs <= timeMs || this.names.size > limits.erasureNamesMax;

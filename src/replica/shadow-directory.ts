@@ -27,8 +27,9 @@ const LOG_DIR = join(GROUP_DIR, NAMES.log);
 const STATE_DIR = join(GROUP_DIR, "state");
 const STATE_DATA = join(STATE_DIR, "data.mdb");
 /**
- * The files that are copied at once instead of linked, because startup accesses them without the
- * copy-on-write `disk` wrapper, or because a running node overwrites them in place.
+ * The files that the temporary copy of the data directory needs as real copies instead of symbolic links.
+ * Through a link, startup could modify the original, since it opens some of these without the copy-on-write
+ * `disk` wrapper. Or a running node could overwrite the original while the copy is in use.
  */
 const COPIED: readonly string[] = [
   NAMES.identity,
@@ -56,8 +57,9 @@ export class ShadowDirectory {
   readonly original: string;
   readonly root: string;
   /**
-   * A copy-on-write `Disk` for the temporary copy. It never syncs, because that would delay the log of a node
-   * running on the same disk.
+   * File access for the temporary copy of the data directory. Before a file is written, its symbolic link is
+   * replaced with a real copy, so the original stays unchanged. Nothing is synced, because that would slow
+   * the Raft log writes of a node running on the same disk.
    */
   readonly disk: Disk = {
     ...nodeDisk,
@@ -67,8 +69,8 @@ export class ShadowDirectory {
       const file = await nodeDisk.open(path, mode === "update-durable" ? "update" : mode);
       return Object.assign(file, { sync: async () => undefined });
     },
-    // Copy a symbolic link instead of hard-linking it, because some systems would follow it and link the
-    // original file.
+    // If `from` is a symbolic link into the real data directory, create another symbolic link. On some
+    // systems, a hard link would point at the real file, and later writes would modify it.
     link: async (from, to) =>
       isLink(from) ? fs.symlinkSync(fs.readlinkSync(from), to) : nodeDisk.link(from, to),
     syncDirectory: async () => undefined,
@@ -149,9 +151,9 @@ export class ShadowDirectory {
       throw error;
     }
     if (hasChanged()) return false;
-    // Replace the symbolic links to Raft log files with real copies, because a running node overwrites old
-    // log files with new entries. Do this last. The file that records where the log ends was copied above,
-    // and so cannot point past the copied entries.
+    // Replace the symbolic links to Raft log files with real copies, because a running node reuses old log
+    // files for new entries. Do this after copying the file that records where the log ends. In the opposite
+    // order, that file could refer to new entries that the copied log lacks.
     for (const path of entries.keys())
       if (dirname(path) === LOG_DIR && isLink(join(this.root, path))) this.#ownCopy(join(this.root, path));
     return true;
@@ -206,8 +208,8 @@ export class ShadowDirectory {
     if (stats.isDirectory()) inTemporary(() => fs.mkdirSync(to));
     else if (stats.isFile() && COPIED.includes(path)) this.#copy(from, to);
     else if (stats.isFile() && isLinked(path)) inTemporary(() => fs.symlinkSync(this.#pinned(from), to));
-    // Represent any other file by an empty one. If a stray file has the name of a directory that startup
-    // needs, `serve --check` then fails just as a real startup would.
+    // Startup does not read this file, so an empty stand-in is enough. It cannot be left out: a stray file
+    // where a directory belongs makes a real startup fail, so `serve --check` must fail too.
     else inTemporary(() => fs.writeFileSync(to, ""));
   }
 

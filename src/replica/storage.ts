@@ -70,7 +70,10 @@ export interface FileStorage extends Storage {
   readonly messageSegmentBytes: number;
 }
 
-/** A no-op reserve for `serve --check`, which must not set any disk space aside. */
+/**
+ * Replaces the reserve file, with which a node sets disk space aside for emergencies. This stand-in does
+ * nothing, because `serve --check` is a dry run and must not take up that space.
+ */
 const NO_RESERVE = { bytes: 0, open: nothing, fill: nothing, spend: nothing, stop: nothing };
 
 async function nothing(): Promise<void> {}
@@ -143,8 +146,9 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
     bytesAbove: (floor) => disk.bytesAbove(floor) - store.unwrittenBytes,
     tightLogBytes() {
       if (disk.leftBytes === null) return null;
-      // Compacting the Raft log frees disk space, but first needs a snapshot, which writes a copy of the
-      // state. Do it only if that copy fits and the log is at least as large as the copy.
+      // The disk is nearly full, so return the size at which the Raft log is worth compacting. Compaction
+      // first needs a snapshot, which writes a copy of the state. The log must be at least as large as that
+      // copy, or no space is gained. If the copy would take over half of the free space, never compact.
       const bytes = stateBytes();
       return bytes > disk.leftBytes / 2
         ? Number.POSITIVE_INFINITY

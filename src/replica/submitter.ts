@@ -80,8 +80,9 @@ interface Batch {
   readonly sequence: number;
   payload: Uint8Array;
   /**
-   * The result callbacks, one per command. When the callers time out, they get `outcome_unknown` and this
-   * list is emptied. The batch is still proposed, because later batches cannot be applied before it.
+   * The result callbacks, one per command in the batch. On a timeout, they are called with `outcome_unknown`
+   * and removed. The batch must still reach the Raft log: batches are applied strictly in sequence, so a
+   * missing one would block all later ones.
    */
   waiting: readonly Done[];
   /** The resources reserved for each command, in the same order as `waiting`. */
@@ -89,9 +90,9 @@ interface Batch {
   readonly bytes: number;
   readonly begunMs: number;
   /**
-   * Whether this batch was started while callers were still waiting for the previous one. If so, it must fail
-   * whenever the previous batch misses its deadline. Otherwise later commands would take effect without the
-   * earlier ones.
+   * Whether this batch of commands must fail if the previous batch reaches the Raft log too late to be
+   * executed. It is set if the previous batch was still awaited when this one began. That prevents a client's
+   * second publish from taking effect after its first was dropped.
    */
   readonly follows: boolean;
   /** When Raft first accepted the batch. */
@@ -119,8 +120,9 @@ const RESEND_FACTOR = 2;
  */
 const PROBE_MS = 1_000;
 /**
- * The start of the sequence numbers reserved for probes. A probe is an empty batch, proposed to test whether
- * earlier batches were lost on the way to the leader. The numbers of real batches never get this high.
+ * Sequence numbers above this value identify empty test batches (probes). A follower proposes one to find out
+ * whether its earlier batches of commands were lost on the way to the leader. Real batches never reach such a
+ * number.
  */
 const PROBE_SEQUENCE = 2 ** 52;
 /**
@@ -135,9 +137,9 @@ const SPACING_MS_MIN = 1;
  */
 const DEADLINE_RATIO = 0.9;
 /**
- * The most data that applying one batch of commands is expected to generate. For example, a small JSON patch
- * generates a full copy of the message that it modifies. The state machine allows twice this much, which
- * leaves a margin in case that message grows before the batch is applied.
+ * A new batch of commands is started when applying the current one would generate more than this many bytes.
+ * For example, a small JSON patch generates a full copy of the message that it modifies. That message may
+ * grow before the patch is applied, so this is only half of what the state machine allows.
  */
 const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
 const { startRatio, queueMs, queueBytesMin } = THRESHOLDS.backpressure;
@@ -155,13 +157,17 @@ export class Submitter {
   #closed: Batch[] = [];
   /** The batches that Raft has accepted but this node has not applied yet, oldest first. */
   #inFlight: Batch[] = [];
-  /** The number that identifies this run of the node in its batches, or 0 before the first command. */
+  /**
+   * A number that increases with each restart of this node, or 0 until the first command is submitted. Every
+   * batch of commands carries it, so that batches from before a restart are not confused with new ones.
+   */
   #incarnation = 0;
   #sequence = 0;
   #cancelFlush: Cancel | null = null;
   /**
-   * Cancels the timer that resends overdue batches and times out their callers. Consecutive batches share the
-   * timer, so it runs until it fires and finds no batch pending.
+   * Cancels the periodic timer that resends unanswered batches of commands and times out their callers. It is
+   * `null` while that timer is not running. One timer serves all batches, and stops itself when no command is
+   * pending.
    */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
@@ -180,20 +186,24 @@ export class Submitter {
   #probedMs = Number.NEGATIVE_INFINITY;
   #lastProbe = PROBE_SEQUENCE;
   /**
-   * The sequence number of the oldest probe that still counts. A probe is an empty batch: if it reaches the
-   * Raft log before the batches sent ahead of it, those were lost. Probes sent before a batch was last
-   * applied or resent say nothing about the batches now in flight, and are ignored.
+   * Used to ignore outdated tests for lost commands. When its commands are slow to commit, a follower
+   * proposes numbered empty batches (probes). If a probe commits first, the commands were lost and are
+   * resent.
+   *
+   * Probes numbered below this value trigger no resend, because commands have been applied or resent since
+   * those probes were sent.
    */
   #firstProbe = 0;
   /**
-   * A measure of recent throughput: the total size of this node's applied batches, in which older batches
-   * count exponentially less (time constant `queueMs`). It was last updated at `#appliedMs`.
+   * Roughly how many bytes of this node's commands were applied in the last `queueMs`. Backpressure compares
+   * it with the bytes still waiting, to tell whether commits are keeping up. It is an exponentially decaying
+   * sum, last updated at `#appliedMs`.
    */
   #appliedBytes = 0;
   #appliedMs = 0;
   /**
-   * The batches in flight that still have to be resent, because Raft rejected the resend. No later batch may
-   * be proposed before them.
+   * The batches of commands that may have been lost and are waiting to be proposed to Raft again. Each stays
+   * here until Raft accepts it. New batches wait until this list is empty, which keeps commands in order.
    */
   #unsent: Batch[] = [];
   #drained: (() => void)[] = [];
@@ -206,8 +216,8 @@ export class Submitter {
    * Adds `command` to the next batch to be proposed to Raft, and calls `done` with its result. The command's
    * bytes are copied before this returns.
    *
-   * `reserved` is the capacity that admission control has already set aside for the command. If it is
-   * omitted, as for the node's own commands, capacity is reserved here.
+   * Every pending command needs a reservation against the node's capacity limits. Pass it as `reserved` if it
+   * has already been made. Otherwise, as for the node's own commands, it is made here.
    */
   submit(command: Command, done: Done, reserved?: Reservation): void {
     const { limits, admission, ledger } = this.#options;
@@ -301,11 +311,11 @@ export class Submitter {
   }
 
   /**
-   * Called after a snapshot is installed, which may already include some of this node's pending batches of
-   * commands. A snapshot holds no results, so their callers get `outcome_unknown`.
+   * Ends the wait for this node's pending commands that a newly installed snapshot already includes. A
+   * snapshot does not contain their results, so the callers get `outcome_unknown`.
    *
-   * `sequence` is the number of this node's last batch in the snapshot. It is ignored if `incarnation` shows
-   * that the batch was sent before this node restarted.
+   * The snapshot includes this node's batches of commands up to number `sequence`. `incarnation` says which
+   * run of the node sent them. If it was an earlier run, no pending command is affected.
    */
   restored(incarnation: number, sequence: number): void {
     if (incarnation !== this.#incarnation) return;
@@ -347,9 +357,9 @@ export class Submitter {
   }
 
   /**
-   * Resends all batches in flight when one has reached the Raft log out of order, which shows that an earlier
-   * one was lost. Every batch after the lost one triggers this call, so it resends at most once per
-   * `RETRY_MS`.
+   * Resends all pending batches of commands after one was lost. For example, if batch 6 appears in the Raft
+   * log right after batch 4, then 5 was lost. Batches 7 and 8 will reveal the same loss again, so this
+   * resends at most once per `RETRY_MS`.
    */
   #proposeMissing(): void {
     if (this.#options.clock.monotonicMs() - this.#proposedAgainMs > RETRY_MS) this.proposeAgain();
@@ -484,7 +494,10 @@ export class Submitter {
     this.#openCausedBytes = 0;
   }
 
-  /** Removes the oldest batch in flight, which must have this sequence. */
+  /**
+   * Removes and returns the oldest pending batch of commands, now that it has been applied. Batches are
+   * applied in order, so it is a fatal error if its number is not `sequence`.
+   */
   #next(sequence: number): Batch {
     const batch = this.#inFlight.shift();
     if (batch?.sequence !== sequence)
@@ -515,8 +528,8 @@ export class Submitter {
     this.#cancelWatch = clock.every(RESEND_MS / 2, () => {
       if (this.pendingCommands === 0) this.#stopWatch();
       const nowMs = clock.monotonicMs();
-      // The loop below times out only the callers of finished batches. So finish the batch that is still
-      // collecting commands, if it has waited too long as well.
+      // If the batch that is still collecting commands has timed out, close it. That moves it to `#closed`,
+      // where the loop below finds it and fails its callers.
       if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitTimeoutMs) this.#close();
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitTimeoutMs) this.#respondUnknown(batch);
@@ -541,9 +554,9 @@ export class Submitter {
   }
 
   #respondUnknown(batch: Batch): void {
-    // Mark the batch as expired, so that a copy resent after its callers have given up is not executed. Its
-    // deadline does not ensure that: deadlines use the cluster's replicated clock, which may run behind after
-    // downtime.
+    // The callers are about to get `outcome_unknown` and stop waiting. Flag their batch of commands so that
+    // it is not executed if it is resent later. The deadline in the batch is not enough: it is checked
+    // against the cluster's replicated clock, which may run behind after downtime.
     if (batch.waiting.length > 0) batch.payload = markOverdue(batch.payload);
     this.#respond(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }

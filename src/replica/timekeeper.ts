@@ -19,8 +19,8 @@ export interface TimekeeperOptions {
   readonly clock: LogClock;
   readonly submit: (command: Command, done: Done) => void;
   /**
-   * Returns the timestamp that the Raft log gives the last batch of commands applied on this node, or 0
-   * before the first.
+   * Returns the timestamp of the last batch of commands that this node has applied from the Raft log, or 0 if
+   * it has applied none.
    */
   readonly appliedMs: () => number;
   readonly isReadyLeader: () => boolean;
@@ -37,8 +37,8 @@ const ASK_MS = 10_000;
  */
 const TICK_AFTER_MS = 60_000;
 /**
- * The step of the linear backoff with which a member polls the voters' clocks until it has learned the
- * cluster's time.
+ * A member that does not know the cluster's time yet keeps asking the voters for their clocks. The pause
+ * between two attempts grows by this much each time.
  */
 const SETTLE_POLL_MS = 20;
 /** The size above which a time correction is logged. Smaller corrections happen at every startup. */
@@ -93,9 +93,9 @@ export class Timekeeper {
   }
 
   /**
-   * Brings this node's copy of the cluster's clock up to the timestamp of the last applied log entry. Call
-   * this after each applied batch or snapshot. It only needs to read the clock, which updates itself when
-   * read.
+   * Advances this node's copy of the cluster's clock to the timestamp of the last applied log entry. Call
+   * this after applying entries or a snapshot. The clock advances as a side effect of `nowMs`, which is why
+   * the result is unused.
    */
   applied(): void {
     this.#options.clock.nowMs();
@@ -127,8 +127,8 @@ export class Timekeeper {
   async #ask(): Promise<void> {
     const { clock, poll, isReadyLeader, logger } = this.#options;
     const agreed = await poll((time) => {
-      // Schedule the next poll of the cluster's time. If the response shows that this node's copy of the
-      // clock was wrong, the copy may be drifting, so poll again within a second instead of after `ASK_MS`.
+      // Decide when to ask for the cluster's time again. Normally that is after `ASK_MS`. If this node's copy
+      // of the clock turned out to be wrong, ask again within a second, in case it keeps drifting.
       this.#askAtMs = clock.monotonicMs() + (clock.heard(time) ? 0 : ASK_MS);
       this.#wake();
     });
@@ -161,8 +161,8 @@ export class Timekeeper {
       this.#correcting = null;
       this.#askAtMs = Number.NEGATIVE_INFINITY;
       if (kind !== "done") return;
-      // Every log entry records how far the cluster's clock may be behind real time. The clock correction has
-      // just changed that amount, so append another entry (`tick`) to record the new value.
+      // Log entries carry an estimate of how far the cluster's clock is behind real time. The clock has just
+      // been corrected, so that estimate is outdated. Submit a `tick` command to get a new one into the log.
       submit({ kind: "tick" }, () => undefined);
       if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
         logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);

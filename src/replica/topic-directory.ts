@@ -24,9 +24,11 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
 }
 
 /**
- * Returns a lookup of the topics that existed before a snapshot was installed, for detecting which were
- * deleted. It omits topics that may only have been removed automatically for being empty. Their subscribers
- * should stay subscribed, and wait for the topic to be created again.
+ * Returns a lookup of the topics that existed before a snapshot was installed. If one of them is missing
+ * afterwards, its subscribers are told that it was deleted.
+ *
+ * A topic can also disappear automatically once it is empty, and that must not end its subscriptions. Topics
+ * that may have disappeared in that way are therefore left out.
  */
 export function topicsBefore(before: PreSnapshotState, now: Machine): Pick<TopicDirectory, "byName"> {
   return {

@@ -34,8 +34,8 @@ export interface NodeStatistics {
   /** The number of sessions whose clients are not connected. */
   readonly sessionsOffline: number;
   /**
-   * The number of subscriptions in replicated sessions. `sharedSubscriptions` counts the shared ones, once
-   * per share name and filter.
+   * The number of subscriptions in the MQTT sessions that the cluster replicates. The next field,
+   * `sharedSubscriptions`, counts each `$share/name/filter` once, however many clients subscribe to it.
    */
   readonly subscriptions: number;
   readonly sharedSubscriptions: number;

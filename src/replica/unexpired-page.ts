@@ -25,8 +25,8 @@ export async function unexpiredPage(
     const part = { ...query, after, bytesMax, messagesMax };
     const page = store.readRecent(part) ?? (await store.read(part));
     const now = nowMs();
-    // If retention has removed messages after those collected so far, end the page here. A page can only
-    // report messages missing before its first one, so the next page reports these.
+    // Retention has left a gap between the messages collected so far and those just read. A page can only
+    // report a gap at its start. So end this page here, and let the next one begin with the gap.
     if (messages.length > 0 && page.trimmedThrough > trimmedThrough)
       return { messages, next: after, trimmedThrough };
     trimmedThrough = Math.max(trimmedThrough, page.trimmedThrough);

@@ -56,8 +56,8 @@ const RETRY_MS = 250;
  */
 const REFUSED_RETRY_MS = 5_000;
 /**
- * How long a new connection waits to learn whether the cluster has recorded it as present. After that,
- * `Hold.refusal` reports no error.
+ * How long a connecting client waits for the cluster to confirm that it is shown as present (online) on its
+ * topic. After that, the connection goes ahead without an error, and the attempt continues in the background.
  */
 const FIRST_TRY_MS = 500;
 const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
@@ -74,14 +74,15 @@ export class PresenceService {
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
   /**
-   * The ids of the requests to show a client as present that this node has never managed to propose to Raft.
-   * The cluster does not know of them, so nothing has to be undone when the client disconnects. That keeps
-   * useless `release-presence` commands from piling up during an outage.
+   * The ids of the requests to show a client as present (online) that have never left this node, for example
+   * during an outage. If such a client disconnects, the cluster need not be told, since it never heard of the
+   * client. That keeps useless commands from piling up during the outage.
    */
   readonly #unproposed = new Set<number>();
   /**
-   * The ids of the presence registrations whose last command failed, grouped by retry delay. A retry records
-   * the client as present if its registration is still active, and as gone otherwise.
+   * The clients whose presence (online status) could not be sent to the cluster and must be retried. The key
+   * is the retry delay. The value has the ids of their presence requests (`holds`) and cancels their shared
+   * timer. A retry sends the client's status at that later moment.
    */
   readonly #retries = new Map<number, { readonly holds: Set<number>; readonly cancel: Cancel }>();
   #lastHold = 0;
@@ -117,9 +118,9 @@ export class PresenceService {
   }
 
   /**
-   * Tells the cluster again which of this process's clients are present. The cluster marks them as gone when
-   * it considers the process dead, so call this after that has happened. Also call it after installing a
-   * snapshot, since it may have happened in the skipped log entries.
+   * Tells the cluster again which of this process's clients are present (online). Call this after the cluster
+   * has wrongly declared this process down, which marks all its clients as gone. Also call it after
+   * installing a snapshot, because the skipped log entries may have contained such a declaration.
    */
   holdAgain(): void {
     for (const hold of this.#held.keys()) this.#submit(hold);
@@ -148,17 +149,18 @@ export class PresenceService {
   }
 
   /**
-   * Tells the cluster that a client is present on its topic, or that it is gone if its registration has
-   * ended. `hold` is the id of that registration. Calls may overlap safely, because a node's commands are
-   * applied in the order submitted.
+   * Sends one client's current status to the cluster: present (online) or gone. `hold` is the id of the
+   * client's request to be shown as present. `told` receives the error if the cluster refuses that request.
+   *
+   * Calls may overlap. A node's commands are applied in order, so the latest status wins.
    */
   #submit(hold: number, told: (refusal: ErrorCode | null) => void = () => undefined): void {
     const { broker, autoCreate } = this.#options;
     const request = this.#held.get(hold);
     if (request === undefined) {
       broker.submit({ kind: "release-presence", hold }, (result) => {
-        // `upgrade_pending` means that the cluster version does not support presence yet. There is then
-        // nothing to release, so do not retry.
+        // Retry marking the client as gone, except after `upgrade_pending`. That error means that the cluster
+        // version does not support presence yet, so the client was never marked as present.
         if (result.kind === "failed" && result.code !== "upgrade_pending") this.#retry(hold, RETRY_MS);
       });
       return;

@@ -80,7 +80,10 @@ export class Uplink {
    * it may have lost contact with the leader.
    */
   #troubledBeats = 0;
-  /** The number of connection attempts since a member was last seen to be healthy. */
+  /**
+   * How many times this edge node has tried to connect to a cluster member since it last had a healthy one.
+   * The members are tried in turn, so this shows when it has run out of alternatives.
+   */
   #tries = 0;
   #cancelRetry: Cancel | null = null;
   #isStopped = false;
@@ -345,9 +348,10 @@ export class Uplink {
     const { isInDoubt = false, cluster } = status;
     this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;
     if (this.#troubledBeats === 0) this.#tries = 0;
-    // Decide how many heartbeats to wait before leaving an unhealthy cluster member. Leave at once if it
-    // reports lost contact with the leader (`isInDoubt`), since it reports that only after a delay. But if
-    // all other members have been tried too, stay a while, so that stored messages can still be read from it.
+    // Decide how many heartbeats to wait before switching away from an unhealthy cluster member. If it
+    // reports lost contact with the leader (`isInDoubt`), switch at once: it has already waited before
+    // reporting that. But if the other members were no better, stay a while, since this one can still serve
+    // stored messages.
     const beatsMax = isInDoubt && this.#tries < members.length - 1 ? 0 : LEADERLESS_BEATS;
     if (status.isPaused) link.close("its disk is full");
     else if (this.#troubledBeats > beatsMax) link.close(cluster.leaderId === "" ? LEADERLESS : BEHIND);

@@ -54,8 +54,9 @@ export async function* checkDirectory(root: string): AsyncGenerator<CheckedPart>
       mark = await checkState(dir);
     });
     yield { part: "the state store", faults: ofState };
-    // `mark` says where the message files ended at the last checkpoint. Ignore it if the node stopped while
-    // installing a snapshot, because it may then describe the snapshot's files.
+    // Check the message files against `mark`, the saved record of where they end. Do not use that record if
+    // the node stopped halfway through installing a snapshot. It may then describe the incoming files instead
+    // of the ones being checked.
     const ofMessages = await messageFaults(join(dir, CURRENT), existsSync(join(dir, INCOMING)) ? null : mark);
     yield { part: "the messages", faults: ofMessages };
     const snapshots = new FileSnapshotStore({ dir: join(dir, NAMES.snapshots), group: GROUP });

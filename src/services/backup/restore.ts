@@ -40,8 +40,9 @@ export async function restoreInto(
     await nodeDisk.makeDirectory(stagingDir);
     await nodeDisk.removeTree(groupDir);
     const contents = await extractBackup(groupDir, reader, header).catch(async (error: unknown) => {
-      // Delete the partial data but leave the empty staging directory. It blocks startup, so a script cannot
-      // continue and start a node without the data.
+      // The restore failed. Delete the partial data, but keep the empty staging directory: a node refuses to
+      // start while that exists. A script that ignores the failure then cannot start an empty node by
+      // accident.
       await nodeDisk.removeTree(groupDir);
       throw error;
     });
@@ -70,9 +71,9 @@ async function extractBackup(
     await replica.restore(snapshot);
     await nodeDisk.removeTree(dir);
     await beginNewCluster(replica, meta.term);
-    // Record the backup's id and a hash of the restored state. The new cluster's id is derived from both. If
-    // two releases restore the same backup to different states, their nodes therefore refuse to form a
-    // cluster.
+    // Save the backup's id and a hash of the restored state, from which each node derives the new cluster's
+    // id. Different releases might restore the same backup to different states. Such nodes then get different
+    // cluster ids, and cannot form an inconsistent cluster.
     await writeMark(join(groupDir, NAMES.restored), `${reader.id}-${replica.machine.stateHash()}`);
     return contentsOf(replica.machine);
   });

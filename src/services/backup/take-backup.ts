@@ -28,8 +28,8 @@ export async function takeBackup(
 ): Promise<void> {
   const { machine } = replica;
   const takenAt = new Date(systemClock.nowMs()).toISOString();
-  // Abort the backup if the pinned files may have changed. Installing a peer's snapshot replaces them under
-  // the same names, and a member with a full disk may delete them even before that.
+  // Abort the backup if the message files being copied may have changed. That happens when this node installs
+  // a peer's snapshot, which replaces them, or when it deletes them to make room for such a snapshot.
   const assertSameFiles = (): void => {
     if (replica.machine !== machine || replica.needsSnapshot)
       throw new JangadaError(
@@ -53,8 +53,8 @@ export async function takeBackup(
         write: (name, bytes) => writer.write(name, bytes),
         async link(name, path, bytes) {
           await copy(path, bytes, (chunk) => writer.write(name, chunk));
-          // The return value is the offset from which the message store checks this file for corruption.
-          // Copying has verified nothing, so have it check from the start.
+          // Return how many bytes of this file are already verified. The caller checks the rest for
+          // corruption. Copying verifies nothing, so the whole file must be checked.
           return 0;
         },
       })

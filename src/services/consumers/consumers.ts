@@ -48,8 +48,8 @@ export interface Pull {
    */
   readonly deliveries: Promise<readonly JobDelivery[]>;
   /**
-   * Cancels the pull because the worker disconnected or the node is stopping. Jobs leased in the meantime are
-   * released without counting as an attempt.
+   * Cancels the pull request because its client disconnected or the node is stopping. Messages already
+   * reserved for it go back to the consumer's queue, without using up a delivery attempt.
    */
   cancel(): void;
 }

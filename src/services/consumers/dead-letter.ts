@@ -20,21 +20,21 @@ export function letterOf(
 ): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;
   const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
-  // Each time a message becomes a dead letter, properties that describe its origin are appended. Two
-  // consumers that fail on each other's dead letters would repeat that forever. So once the properties exceed
-  // the size limit, remove the previous origin before appending the new one.
+  // Keep a dead letter's properties from growing forever. A dead letter can itself be consumed and fail, and
+  // each failure appends properties that say where the message came from. Once the size limit is exceeded,
+  // drop those of the previous failure before appending new ones.
   const isTooLong = properties.length > limits.messagePropertiesBytesMax;
   const own = readMessageProperties(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );
   const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
-  // Decide whether the message should still expire if its dead letter is retried. A request (a message with a
-  // Response Topic) keeps its expiry time, and other messages lose it. A message that has been a dead letter
-  // before keeps whatever expiry it still has.
+  // Choose the expiry time that the message gets back if its dead letter is retried. A request (a message
+  // with a Response Topic) keeps its expiry time, while other messages no longer expire. If this message is
+  // already such a retry (`isRedriven`), the choice was made the first time.
   const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
-  // The dead letter stores the expiry time as a user property after the publisher's properties. If the
-  // publisher's last property has the same name, it would be misread as the expiry. In that case, append the
-  // expiry property even for a message that never expires.
+  // Decide whether to append the expiry time as a user property. A message that never expires normally needs
+  // none. But if the publisher's own last property happens to have the same name, it would later be misread
+  // as the expiry time, so append the real one after it.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
   const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
   const userProperties = [...own.userProperties, ...expiry, ...origin];

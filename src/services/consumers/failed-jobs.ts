@@ -76,8 +76,8 @@ function ofJob({ broker }: FailedJobSearch, job: ConsumerJob, message: StoredMes
 }
 
 /**
- * Returns the first `count` failing jobs that satisfy `test`. Yields regularly, as it may scan a million
- * jobs.
+ * Returns the first `count` messages that the consumer is retrying after a failure and that satisfy `test`.
+ * It yields to the event loop regularly, since there may be a million to scan.
  */
 async function failingJobs(
   search: FailedJobSearch,
@@ -159,9 +159,12 @@ async function jobAt(search: FailedJobSearch, position: number): Promise<Consume
 }
 
 /**
- * Looks up what has become of a stored dead letter. Returns it as a dead letter if it still is one. If it was
- * sent back for another try and is being delivered or failing again, the result includes that delivery state.
- * Otherwise returns `null`.
+ * Returns the current status of a stored dead letter, which stays in the store even after an operator has
+ * retried or discarded it.
+ *
+ * - If it has been neither retried nor discarded, the result is the dead letter.
+ * - If its retry is being delivered or is failing, the result also has that delivery's state.
+ * - Otherwise the result is `null`.
  */
 async function fateOf(search: FailedJobSearch, letter: StoredMessage): Promise<FailedJob | null> {
   if (search.consumer().isDead(letter.position)) return ofLetter(search, letter);
@@ -188,8 +191,8 @@ function positionOf({ broker }: FailedJobSearch, id: string): number {
 export async function findJob(search: FailedJobSearch, id: string): Promise<FailedJob> {
   const { broker } = search;
   const position = positionOf(search, id);
-  // Check that the message at `position` really has this event id. If the original was lost when a backup was
-  // restored, its id resolves to the position of a different message.
+  // Check that the message at `position` really has this event id. Restoring a backup loses the messages
+  // published after it was taken, and the id of such a message resolves to another message's position.
   const isExact = broker.eventId(position) === id;
   const job = isExact ? await jobAt(search, position) : undefined;
   const message = job === undefined ? null : await broker.messages.at(job.topicId, position);
@@ -212,9 +215,11 @@ export async function findJob(search: FailedJobSearch, id: string): Promise<Fail
 }
 
 /**
- * Returns the reference to a failed message for the command that retries or discards it (`SteerJobCommand`).
- * For a dead letter, it includes the position of the preceding dead letter. The state machine needs that to
- * record consecutive handled dead letters compactly, as one range.
+ * Returns the value that identifies a failed message in an operator's command to retry or discard it.
+ *
+ * For a dead letter, the value includes the position of the previous dead letter. If dead letters are at
+ * positions 10 and 25, for example, this tells the state machine that there is none in between. Once both are
+ * handled, it can remember them as a single range.
  */
 export async function steerTargetOf(
   { broker }: FailedJobSearch,

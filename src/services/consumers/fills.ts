@@ -19,8 +19,8 @@ import { hasExpired, readPage } from "./job-reader.js";
 import type { ConsumerParts } from "./parts.js";
 
 /**
- * The maximum number of topics whose next messages one `fill-lanes` command queues for delivery to a
- * consumer. `PAGES_MAX` limits the store reads for building that command.
+ * Limits on one refill of a consumer's delivery queue from the message store. A refill covers at most
+ * `LANES_MAX` topics, and makes at most `PAGES_MAX` store reads.
  */
 const LANES_MAX = 256;
 const PAGES_MAX = 16;
@@ -64,10 +64,7 @@ export async function readFill(
 
 interface LaneRead {
   readonly bookmark: ConsumerJob;
-  /**
-   * How far this topic has been read from the message store: no message at or before this position is left to
-   * read.
-   */
+  /** The position up to which this topic's messages have been read from the message store, inclusive. */
   through: number;
   readonly jobs: JobSource[];
 }
@@ -114,9 +111,9 @@ export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promi
 }
 
 /**
- * Returns whether retention has removed any of a topic's messages between the positions `bookmark.position`
- * and `through`. A topic that no longer exists counts as true: topics are removed automatically only after
- * retention has emptied them.
+ * Returns whether retention removed messages of a topic before the consumer could read them. It checks the
+ * positions from `bookmark.position` to `through`. It also returns true if the topic is gone, since a topic
+ * disappears automatically only when retention has removed all its messages.
  */
 function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: LaneRead): boolean {
   const topic = machine().topics.byId(bookmark.topicId);

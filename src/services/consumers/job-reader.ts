@@ -1,4 +1,7 @@
-/** Reads the messages of jobs, and pages of a backlog, from this node's store. */
+/**
+ * Loads the messages that a consumer is to receive from this node's message store, either by position or a
+ * page at a time.
+ */
 import { JangadaError, PAUSED } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";

@@ -98,8 +98,9 @@ export class ConsumerMaintenance {
     for (const isRedrive of [true, false]) {
       if (consumer.wanted === 0) return;
       if (!this.#mayGrow(consumer)) {
-        // There is no memory to queue more messages. Throwing makes the consumer wait before its next refill,
-        // so do not throw if the refill of individual topics (`lanes`) is still making progress.
+        // There is no memory to queue more messages for this consumer. Throw, so that the caller backs off
+        // before it tries again. But if the step above made progress (`lanes` is set), just return, since a
+        // backoff would delay that work too.
         if (lanes !== null) return;
         throw new JangadaError("memory_full", JOBS_MEMORY_FULL);
       }
@@ -109,9 +110,9 @@ export class ConsumerMaintenance {
   }
 
   /**
-   * Returns whether this consumer's delivery queue may grow. Up to its normal size, it always may. Beyond
-   * that, it must use less memory than is still free. When memory runs low, the consumer with the largest
-   * queue therefore stops growing first.
+   * Returns whether more messages may be added to this consumer's delivery queue. A queue within its normal
+   * size may always grow. A larger one (`isPastWindow`) may grow only while it uses less memory than the
+   * cluster has free. As free memory shrinks, the largest queue is thus the first to stop.
    */
   #mayGrow({ isPastWindow, memoryBytes }: Consumer): boolean {
     return !isPastWindow || memoryBytes < this.#parts.spareBytes();

@@ -34,8 +34,8 @@ export interface ConsumerParts {
   /** Returns the memory available for replicated state on the member that has the least left. */
   readonly spareBytes: () => number;
   /**
-   * Returns the id under which the replicated state records this process as the owner of sessions and
-   * consumers.
+   * Returns this process's identity in the replicated state. The state uses it to record which process is
+   * serving a session or a consumer.
    */
   readonly self: () => SessionOwner;
   readonly isLeader: () => boolean;

@@ -15,8 +15,9 @@ import { ackOf, type ConsumerParts, sanitizeReason, submit } from "./parts.js";
 import { formatReceipt, parseReceipt } from "./receipt.js";
 
 /**
- * The longest time that a worker's request waits for the leader to load more of the consumer's backlog or to
- * write a dead letter. It applies even if the request asked not to wait.
+ * How long a consumer's client is kept waiting for the leader's background work. A pull waits for stored
+ * messages to be queued for delivery, even if it asked not to wait. An acknowledgement that gives up on a
+ * message waits for the dead letter to be written.
  */
 const LEADER_WAIT_MS = 2_000;
 
@@ -24,14 +25,15 @@ interface Running extends PullRequest {
   readonly consumer: number;
   /**
    * How many messages to take from the consumer's queue in the next attempt to serve this pull request. It
-   * grows when none of the previous ones could be delivered, for example because they had expired. Skipping
-   * many expired messages then needs few Raft commits.
+   * grows when all messages of an attempt turn out to be undeliverable, for example expired. Each attempt
+   * costs a Raft commit, so larger attempts get past many expired messages faster.
    */
   asks: number;
   isCancelled: boolean;
   /**
-   * Whether this pull request's last wait for messages was cut short so that it can be resubmitted (see
-   * `askAgain`), instead of timing out.
+   * Set if this pull request stopped waiting for messages because the state machine may have lost track of
+   * it, for example after a snapshot was installed. The request is then submitted again, instead of returning
+   * an empty result.
    */
   isInterrupted: boolean;
   /** Stops this pull request from waiting for messages. */
@@ -93,8 +95,8 @@ export class Pulls implements ConsumerPort {
     if (acks.length === 0) return [];
     const result = await submit(this.#parts, { kind: "ack", consumer: number, acks }, identity);
     if (result.kind === "failed") throw new JangadaError(result.code, result.detail);
-    // Wait for any dead letters to be written: a worker that gives up on a job expects to find its dead
-    // letter.
+    // If these acknowledgements turn messages into dead letters, wait for the dead letters to be written
+    // before responding. Otherwise a client that lists them right afterwards would not find them.
     const failed = acks.filter(({ outcome }) => outcome === "dead" || outcome === "retry");
     await this.#until(number, (it) => failed.every(({ job }) => it.job(job)?.state !== "dying"));
     return result.kind === "acked" ? result.stale.flatMap((at) => ackRequests[at]?.receipt ?? []) : [];
@@ -119,9 +121,11 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * Resubmits every pull request that is waiting for messages, with its remaining timeout. Call this after
-   * the cluster has considered this process down, because the state machine then skips its requests. Also
-   * call it after installing a snapshot, which does not show which requests were served.
+   * Submits all waiting pull requests to the state machine again, each with its remaining timeout. Call this
+   * whenever they might otherwise get no answer:
+   *
+   * - The cluster declared this process down, and so stopped assigning messages to its requests.
+   * - This node installed a snapshot, and so skipped log entries that may have answered them.
    */
   askAgain(): void {
     this.#round += 1;
@@ -152,8 +156,8 @@ export class Pulls implements ConsumerPort {
     while (!running.isCancelled) {
       running.isInterrupted = false;
       let leases = await this.#ask(running, Math.max(0, Math.round(endsMs - clock.monotonicMs())));
-      // Wait briefly instead of returning an empty result while the leader has yet to read the consumer's
-      // backlog.
+      // No message was ready, but the leader is still loading stored messages into the consumer's queue. Wait
+      // briefly for those, since an empty response would suggest that there is nothing left.
       if (leases.length === 0 && !running.isCancelled && isFilling(this.#present(running)))
         leases = await this.#ask(running, LEADER_WAIT_MS, (consumer) => !isFilling(consumer));
       if (leases.length === 0 && running.isInterrupted) continue;

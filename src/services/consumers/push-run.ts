@@ -26,9 +26,9 @@ import { Throttle } from "./throttle.js";
 const CONSUMER_RATIO_MAX = 1 / 4;
 
 /**
- * The bounds of the pause between sending new messages to a webhook endpoint that seems to be down. New
- * messages are still tried, because the errors may be specific to the earlier ones. Within the bounds, the
- * pause is 1% of the outage's duration so far.
+ * The minimum and maximum pause between two requests to a webhook endpoint that keeps failing. Within these
+ * bounds, the pause is 1% of how long it has been failing. Sending does not stop altogether, because the
+ * endpoint may be rejecting only certain messages.
  */
 const FIRST_TRY_GAP_MS_MIN = 50;
 const FIRST_TRY_GAP_MS_MAX = 1_000;
@@ -77,7 +77,10 @@ export class PushRun {
   readonly #shared: Shared;
   readonly #number: number;
   readonly #load = new Load();
-  /** The cancel functions of the jobs being read, sent or acknowledged, keyed by job number. */
+  /**
+   * The webhook deliveries in progress, each with a function that cancels it. The key is the message's number
+   * in the consumer's queue. A delivery lasts from loading the message until its outcome is committed.
+   */
   readonly #busy = new Map<number, Cancel>();
   /**
    * The job numbers of the messages whose last request ended as if the webhook endpoint were down, oldest
@@ -86,7 +89,9 @@ export class PushRun {
    */
   readonly #bounced = new Set<number>();
   /**
-   * The job number of the message in the last request, if that request's verdict was "failed". Otherwise 0.
+   * The number of the message whose webhook request has just ended as "failed", or 0 after any other outcome.
+   * It is used to notice two different messages failing in a row, which points to a problem with the
+   * endpoint.
    */
   #lastFailed = 0;
   #downSinceMs = 0;
@@ -98,9 +103,9 @@ export class PushRun {
   /** Cancels the backoff timer before the next attempt, or is `null` when not backing off. */
   #cancelPause: Cancel | null = null;
   /**
-   * How many times this consumer has backed off from its endpoint. A request's failure causes no further
-   * backoff if this number changed while it was in flight. Requests that fail together therefore cause only
-   * one.
+   * Counts the backoffs from the webhook endpoint, so that ten concurrent requests that fail together cause
+   * one backoff and not ten. Each request notes the count when it starts. If the count has changed by the
+   * time it fails, another request has already started the backoff.
    */
   #round = 0;
   #isStopped = false;
@@ -185,7 +190,10 @@ export class PushRun {
     return this.#isStopped ? undefined : this.#shared.parts.machine().consumers.byNumber(this.#number);
   }
 
-  /** Returns the leased jobs that are not being read, sent or acknowledged. */
+  /**
+   * Returns the messages that are assigned to this process for delivery to the webhook, but are not being
+   * delivered right now.
+   */
   #idle({ open }: Consumer): readonly ConsumerJob[] {
     const idle = new Map(
       [...open].filter(({ number }) => !this.#busy.has(number)).map((it) => [it.number, it]),
@@ -228,8 +236,8 @@ export class PushRun {
       return { kind: "down", reason: `this node cannot read the message: ${(error as Error).message}` };
     });
     const isResponse = outcome !== null && typeof outcome !== "string";
-    // Update the endpoint's health only if the consumer is unchanged since the push began, as its URL may
-    // differ now.
+    // Use the response to mark the webhook endpoint as up or down. Skip that if the consumer's settings
+    // changed during the request, since the response may then come from a URL that is no longer in use.
     const reported =
       isResponse && revision === this.#revision ? this.#updateHealth(lease, outcome, round) : undefined;
     this.#count(bytes, -1);

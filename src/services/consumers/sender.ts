@@ -34,13 +34,15 @@ export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
 export type PushOutcome =
   | { readonly kind: "done" }
   /**
-   * The webhook endpoint did not accept the message. "refused" means that the cause is probably unrelated to
-   * this message: the connection was dropped, or the HTTP status suggests a proxy error or wrong credentials.
-   * "failed" means that the message itself may be the cause.
+   * The webhook endpoint did not accept the message. "failed" means that the message itself may be the cause.
+   * "refused" means that it probably is not: the connection was dropped, or the HTTP status suggests a proxy
+   * error or wrong credentials.
    *
-   * Each message has a limited number of delivery attempts. "failed" always uses one up if the consumer has
-   * custom retry settings. Otherwise, and for "refused", the state machine decides whether the attempt
-   * counts. Before cluster version 7, "failed" always counts, and "refused" is treated as "down".
+   * The state machine normally decides whether this uses up one of the message's limited delivery attempts.
+   * There are two exceptions:
+   *
+   * - With custom retry settings, "failed" always uses one up.
+   * - Before cluster version 7, "failed" always uses one up, and "refused" never does (it counts as "down").
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }

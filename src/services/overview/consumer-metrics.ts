@@ -95,8 +95,9 @@ export function registerConsumerMetrics(
     async () => {
       const consumers = named();
       const table = await counted();
-      // If all of a consumer's unfinished messages are in its delivery queue, the queue's `size` is its exact
-      // lag. Use the count in `table`, which may be outdated, only if more messages are waiting in the store.
+      // Report each consumer's number of unfinished messages. If they are all in its delivery queue, the
+      // queue's `size` is exact. If more are waiting in the message store, use the total in `table`, which is
+      // cached and may be outdated.
       return consumers.map(({ name, size, backlog, redrive, bookmarks }) => {
         const isAllQueued = backlog === null && redrive === null && bookmarks.size === 0;
         const more = isAllQueued ? 0 : (table.get(name)?.lag ?? 0);

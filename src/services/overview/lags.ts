@@ -24,8 +24,9 @@ import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
 
 /**
- * A subscription's filter, with the message positions at which the subscription began (`since`) and ended
- * (`until`). Without them, it covers all messages.
+ * A subscription's topic filter, and the part of the message stream to which it applies. `since` and `until`
+ * are the message positions at which the subscription began and ended. If one is omitted, the range is open
+ * on that side.
  */
 type Stretch = Filter & Partial<Pick<SessionSubscription, "share" | "since" | "until">>;
 
@@ -63,20 +64,22 @@ interface Reader {
   readonly cursors: Cursors;
   readonly isOffline?: boolean;
   /**
-   * The number of messages to add to the subscriber's unread count to get its lag. For example, messages that
-   * were sent to it but are not acknowledged yet.
+   * The messages that count towards this subscriber's lag in addition to those that it has not read. An
+   * example is messages that were sent to it but are not acknowledged yet.
    */
   readonly more: number;
   /**
-   * The messages per second delivered to this subscriber. Comparing it with the publish rate shows whether
-   * the lag is growing. It is `null` if that comparison cannot be used.
+   * The messages per second delivered to this subscriber. Subtracting this from the publish rate estimates
+   * how fast its lag grows. It is `null` if the rate is unknown or would mislead, for example when other
+   * subscribers help to drain a shared subscription's backlog.
    */
   readonly outflow: number | null;
 }
 
 /**
- * One term of the sum that gives the lag of the consumer `name`. Its value is the number of stored messages
- * after the read positions in `cursors`. `sign` says whether it is added or subtracted.
+ * A count of stored messages that is added to or subtracted from (`sign`) the lag of the consumer `name`. It
+ * counts the messages after the positions in `cursors`. For example, the messages between positions 10 and 20
+ * are those after 10, minus those after 20.
  */
 interface Term {
   readonly name: string;
@@ -91,7 +94,10 @@ export const NO_LAG: Lag = { lag: 0, lagExact: true, lagTrend: 0 };
 /** The minimum and maximum age of the earlier sample from which a lag trend is computed. */
 const TREND_MS_MIN = 4_000;
 const TREND_MS_MAX = 60_000;
-/** How long `UnreadCounter` caches the results of its store reads after the last lag query. */
+/**
+ * Counting a subscriber's unread messages needs reads from the message store, whose results are cached. The
+ * cache is cleared when nobody has asked for a count for this long.
+ */
 const READ_CACHE_MS = 600_000;
 
 export class Lags {
@@ -125,8 +131,10 @@ export class Lags {
   }
 
   /**
-   * Returns the lag of the given sessions, keyed by client id. A connected session reports the lag of its
-   * connection, because QoS 0 deliveries do not advance the replicated cursor.
+   * Returns how many messages each session is behind, keyed by client id.
+   *
+   * For a connected client, the number comes from the node that it is connected to. The replicated session
+   * does not record QoS 0 deliveries, so it would count those messages as unread.
    */
   async ofSessions(sessions: readonly Session[]): Promise<LagTable> {
     const nodes = new Set<string>();
@@ -190,7 +198,10 @@ export class Lags {
     return lags;
   }
 
-  /** Evicts the cached reads and trend samples that have not been used recently. */
+  /**
+   * Frees the data kept for computing subscriber lag, if it has not been used recently: cached reads from the
+   * message store, and the earlier lag values from which trends are computed.
+   */
   step(): void {
     const nowMs = this.#sources.clock.monotonicMs();
     if (nowMs - this.#askedAtMs > READ_CACHE_MS) this.#counter.forget();
@@ -229,7 +240,10 @@ export class Lags {
     };
   }
 
-  /** Returns the number of messages queued in the session's shared subscriptions. */
+  /**
+   * Returns how many messages are waiting for delivery in all the shared subscriptions that this session has
+   * joined.
+   */
   #waitingFor(session: Session | undefined): number {
     const { shares } = this.#sources.machine();
     const subscriptions = session?.subscriptions ?? [];
@@ -271,8 +285,11 @@ export class Lags {
 }
 
 /**
- * Returns, for each filter, the position after which its messages are unread. A replaced subscription keeps
- * its backlog (MQTT-3.8.4-4), but a removed subscription does not.
+ * Returns, for each of a client's topic filters, the position after which messages are unread. That is the
+ * client's read position (`cursor`), or the start of the subscription if that is later.
+ *
+ * Subscribing to the same filter again keeps the unread messages (MQTT-3.8.4-4), while unsubscribing drops
+ * them.
  */
 function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
   const cursors = new Map<string, number>();
@@ -287,8 +304,9 @@ function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
 }
 
 /**
- * A consumer keeps a separate read position (a bookmark) for each topic on which it has fallen behind. At
- * most this many of those topics are examined when its lag is computed.
+ * The maximum number of topics whose unread messages are counted one by one when a consumer's lag is
+ * computed. This applies to topics on which the consumer has fallen behind, each of which has its own read
+ * position (a bookmark).
  */
 const BOOKMARKS_MAX = 4_096;
 
@@ -300,7 +318,8 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
   const add = (sign: Term["sign"], filters: readonly string[], after: number): void =>
     void terms.push({ name, sign, cursors: new Map(filters.map((filter) => [filter, after])) });
   if (backlog !== null) {
-    // Count the whole backlog of an unauthorized consumer, because it is preserved until access is granted.
+    // Count only the messages that the consumer's user may read. But if the consumer is stopped for lack of
+    // permission, count them all, because they are kept for it until permission is granted.
     const permissions =
       settings.user === "" || isUnauthorized ? ALL_PERMISSIONS : permissionsOfUser(access, settings.user);
     const filters = settings.filters.flatMap((filter) => permissions.within(filter) ?? filter);
@@ -327,8 +346,8 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
 }
 
 /**
- * How long a slow count is reused for metric scrapes, as a multiple of the time that it took. Scrapes repeat
- * forever, so they are limited to about 1% of the node's time.
+ * Limits the time that metric scrapes spend counting subscribers' unread messages to about 1%. A slow count
+ * is cached for this many times as long as it took: a count of 200 ms is reused for 20 s.
  */
 const SCRAPE_REST_FACTOR = 100;
 const SCRAPE_TIMEOUT_MS = 50;

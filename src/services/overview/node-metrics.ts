@@ -13,14 +13,16 @@ import { type Combine, combined, type Numbers, type ProcessStats, WorkerTally } 
  */
 const OF_MEMBERS = /^jangada_(?:log_append|snapshots|raft_|session_messages_lost|consumer|bridge_)/;
 /**
- * Matches the counters in which every process counts the same events, so they must not be summed across
- * workers. The other counters and histograms that a worker exports are summed.
+ * Matches the counters that must not be summed across a node's worker processes. Every process sees the same
+ * events, such as a Will being published, so a sum would count each event several times. The workers' other
+ * counters and histograms are summed.
  */
 const COUNTED_ALIKE =
   /^jangada_(?:wills|shared_messages_dropped|delayed_messages_due|wall_clock_jumps)_total/;
 /**
- * Matches the gauges that are summed across a node's processes. A gauge that matches neither this nor
- * `HIGHEST` is taken from the main process only, as gauges of replicated state must be.
+ * Matches the gauges that are summed across a node's processes, such as the number of connections. A gauge
+ * that matches neither this nor `HIGHEST` is taken from the main process alone. That suits gauges of the
+ * replicated state, of which every process has the same copy.
  */
 const SUMMED =
   /^(?:jangada_(?:commands_pending|requests_waiting|topic_brokers|subscriptions|queued_|connections|user_)|process_(?:\w+_memory|heap)_bytes|nodejs_(?:heap|external|active))/;
@@ -71,8 +73,9 @@ export class NodeMetrics {
     const gauges = await read(
       (name, isGauge) => withGauges && isGauge && (SUMMED.test(name) || HIGHEST.test(name)),
     );
-    // Read the counters after the gauges, which can be slow. Otherwise a slow response could arrive after a
-    // newer one with older counter values, and the counters would seem to decrease.
+    // Read the counters last, so that they are fresh when the response is sent. Reading the gauges can be
+    // slow, and another poll may be answered meanwhile. Counter values from before that poll would make the
+    // counters seem to decrease.
     const counters = await read(
       (name, isGauge) => !isGauge && !OF_MEMBERS.test(name) && !COUNTED_ALIKE.test(name),
     );

@@ -27,8 +27,11 @@ const HIGH = 0.8;
  */
 const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
 /**
- * The thresholds for reporting a subscriber as slow. Its lag must be at least `messages`. A client's lag must
- * also reach the number of messages that it receives in `seconds`, or grow faster than it receives them.
+ * The thresholds for reporting a subscriber as slow. It must be at least `messages` behind. For a client, one
+ * of these must also hold:
+ *
+ * - At its current delivery rate, the backlog would take at least `seconds` to deliver.
+ * - The backlog grows by more messages per second than the client receives.
  */
 export const SLOW = { messages: 1_000, seconds: 2 };
 export const HOUR_MS = 3_600_000;

@@ -74,9 +74,11 @@ const nodeReport = z.object({
 });
 
 /**
- * The states of a retention rule. "filling" means that, at the rate so far, the rule's byte budget will fill
- * up before its age limit is reached. "cut_short" means that in the last hour the budget or the node's limit
- * removed messages that the rule would have kept.
+ * The states of a retention rule. Besides "ok", they are:
+ *
+ * - "filling": at the current rate, the rule will hit its size limit before messages reach its age limit.
+ * - "cut_short": in the last hour, the rule's or the node's size limit forced messages out early.
+ * - "refusing": the rule has reached its size limit and rejects publishes.
  */
 export const RULE_STATES = ["ok", "filling", "cut_short", "refusing"] as const;
 

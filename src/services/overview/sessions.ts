@@ -12,8 +12,8 @@ export function activeFilters({ subscriptions }: Session): { filter: string; qos
 }
 
 /**
- * Returns the number of in-flight messages recorded in a session: deliveries of shared subscriptions, and QoS
- * 2 messages between PUBREC and PUBCOMP.
+ * Returns how many unfinished deliveries an MQTT session's replicated state records. It counts unacknowledged
+ * messages from shared subscriptions, and QoS 2 messages between PUBREC and PUBCOMP.
  */
 export function inFlightOf({ live, passes, inflight, shared }: Session): number {
   const own = new Set([0, ...passes.map(({ source }) => source)]);

@@ -23,7 +23,10 @@ const UNKNOWN: Unread = { messages: 0, isExact: false, inflow: 0 };
  * count.
  */
 const FILTER_LENGTHS_MAX = 2 * 1024 * 1024;
-/** The estimated number of characters that the cursor and JSON punctuation add to each filter in a query. */
+/**
+ * Used to estimate the size of a request to count unread messages. Each topic filter in it takes about this
+ * many extra characters, for the subscriber's read position and the JSON punctuation.
+ */
 const CURSOR_LENGTH = 8;
 
 export class UnreadAtMember {

@@ -60,28 +60,32 @@ interface Cohort {
 type Part = { readonly cohort: Cohort; readonly after: number };
 
 /**
- * Limits the work of estimating unread messages for a group of subscribers with the same filter. The number
- * of topics sampled is this value divided by the number of subscribers, clamped between `PICKS_MIN` and
- * `PICKS_MAX`.
+ * The work budget for estimating the unread messages of subscribers that share a topic filter. The estimate
+ * examines a sample of topics once per subscriber, so more subscribers get a smaller sample: 256 subscribers
+ * get 65,536 / 256 topics. The sample size stays between `PICKS_MIN` and `PICKS_MAX`.
  */
 const PICKS_PER_COHORT = 65_536;
 const PICKS_MIN = 16;
 const PICKS_MAX = 1_024;
 /**
- * How many broad topic filters are tried in the index of topic names before giving up on it. A filter that is
- * too broad for the index needs a scan of all topics anyway. After this many, it is cheaper to match all
- * remaining filters in that same scan.
+ * The topics that match a filter are normally looked up in an index. That fails for a very broad filter,
+ * which is matched in a scan of all topics instead. After this many failed lookups, the remaining filters
+ * skip the index and join that scan, since it has to run anyway.
  */
 const WIDE_FILTERS_MAX = 16;
 const READING_MS = 500;
-/** The maximum number of cached offsets. Each takes about 100 bytes. */
+/**
+ * The maximum number of entries in the cache of where subscribers' unread messages begin in each topic. Each
+ * entry takes about 100 bytes.
+ */
 const OFFSETS_MAX = 250_000;
 
 export class UnreadCounter {
   readonly #sources: UnreadSources;
   /**
-   * Caches where a subscriber's unread messages begin in a topic, as an offset within that topic. The key is
-   * the topic id plus the subscriber's read position.
+   * Caches the offset of a subscriber's first unread message in a topic, which takes a store read to find.
+   * Offsets number a topic's messages consecutively, so the unread count follows by subtraction. The key is
+   * the topic id plus the subscriber's read position in the stream of all topics.
    */
   readonly #offsets = new Map<string, number>();
 
@@ -89,14 +93,15 @@ export class UnreadCounter {
     this.#sources = sources;
   }
 
-  /** Clears the offsets cached from earlier reads. */
+  /** Clears the cache of where subscribers' unread messages begin in each topic. */
   forget(): void {
     this.#offsets.clear();
   }
 
   /**
-   * Counts each reader's unread messages and passes the result to `counted`. For an offline session, messages
-   * that the store knows to have QoS 0 are excluded.
+   * Counts the unread messages of each subscriber in `readers`, and passes each result to `counted`. An
+   * offline session will not receive QoS 0 messages, so they are left out as far as the message store can
+   * identify them.
    */
   async count<Reader extends { readonly cursors: Cursors; readonly isOffline?: boolean }>(
     readers: readonly Reader[],
@@ -113,8 +118,9 @@ export class UnreadCounter {
       await this.#sample(cohort, topics.get(cohort.filter) ?? []);
       if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
-    // The time for store reads is limited. Count the subscribers with few topics first, so that one with many
-    // topics cannot use it up and leave all the others with estimates.
+    // Exact counts need store reads, and all subscribers share one time budget for those. Once it is spent,
+    // the remaining counts are only estimated. So start with the subscribers that have few topics and need
+    // few reads.
     const isWide = ({ cohort }: Part): boolean => cohort.picks.length > PICKS_MIN;
     const narrow = plans.filter(({ parts }) => !parts.some(isWide));
     const wide = plans.filter(({ parts }) => parts.some(isWide));
@@ -200,7 +206,8 @@ export class UnreadCounter {
     let messages = 0;
     let inflow = 0;
     let isExact = !parts.some(({ cohort }) => cohort.isSampled);
-    // Sort by cursor, so that a topic matched by several filters is counted from the lowest cursor.
+    // A topic may match several of the subscriber's filters, but is counted only for the first. Start with
+    // the filter that is furthest behind, so that none of the topic's unread messages is missed.
     const ordered = [...parts].sort((one, other) => one.after - other.after);
     for (const { cohort, after } of ordered) {
       for (const { topic, weight } of cohort.picks) {

@@ -41,9 +41,11 @@ const figures = z.object({ counters: numbers, gauges: numbers });
  */
 const TIMEOUT_MS = 1_000;
 /**
- * The maximum number of vanished worker processes whose counters are kept separately, before being merged
- * into one total. A worker that was only frozen may come back and report again. Its new counters must then
- * replace its old ones, or they would be counted twice.
+ * How many worker processes that have disappeared still have their last counters stored individually. Beyond
+ * that, the counters are merged into one total.
+ *
+ * Merging is put off because a worker may only be frozen. If it reported again after the merge, its events
+ * would be counted twice.
  */
 const ABSENT_MAX = 16;
 

@@ -100,9 +100,9 @@ export class RepairPeers {
     if (!this.#isAlive(voter) || (diskPressure.diskOf(voter)?.state ?? "ok") !== "ok") return false;
     return calls.call(voter, IS_DAMAGED, {}, { timeoutMs: IS_DAMAGED_TIMEOUT_MS }).then(
       ({ params }) => params["isDamaged"] === false,
-      // A voter on an older release cannot say whether its files are corrupt. Accept it as the new leader
-      // anyway. Such a release never gives up leadership because of corruption, so leadership cannot bounce
-      // back and forth.
+      // A voter on an older release cannot answer whether its files are corrupt. Accept it as the new leader
+      // anyway. The question only keeps two corrupt members from passing leadership back and forth, and an
+      // older release never passes it on because of corruption.
       (error: unknown) => systemCode(error) === "call_failed",
     );
   }

@@ -29,7 +29,10 @@ export interface ScrubberOptions {
   readonly onFailed: (error: Error) => void;
 }
 
-/** The shortest sleep used for rate limiting. Shorter delays accumulate until they reach this value. */
+/**
+ * The background check for corrupt files sleeps between reads to limit its read rate. This is the shortest
+ * such sleep. Shorter delays are added up until they reach it.
+ */
 const WAIT_MS_MIN = 25;
 
 export class Scrubber {
@@ -40,8 +43,9 @@ export class Scrubber {
   readonly #options: ScrubberOptions;
   #running: Promise<void> | null = null;
   /**
-   * How many times a check of all files for corruption has been requested through `ask`. `#completed` is how
-   * many of those requests have been served. Only a check that starts after a request serves it.
+   * How many times a check of all files for corruption has been requested. A check is still owed while this
+   * exceeds `#completed`. A request made during a check needs a new one, since the running check has already
+   * passed some files.
    */
   #requested = 0;
   #completed = 0;

@@ -79,11 +79,14 @@ export class SelfRepair implements DamageControl, MemberService {
   /** The last logged state of each corrupt file, keyed by path. */
   #logged = new Map<string, DamageState>();
   /**
-   * The snapshot found to be corrupt. `null` means that it could not be opened at startup, and `undefined`
-   * that no corrupt snapshot has been found.
+   * The Raft snapshot that was found to be corrupt, or `undefined` if none was. It is `null` if the snapshot
+   * could not even be opened at startup, so that there is no object to refer to.
    */
   #damagedSnapshot: SnapshotSource | null | undefined;
-  /** Whether the newest snapshot may still link to a corrupt file that has since been replaced. */
+  /**
+   * Whether a new Raft snapshot is needed after a corrupt message file was repaired. A repair writes a new
+   * file, so the existing snapshot may still hold a hard link to the corrupt one.
+   */
   #hasStaleLinks = false;
   #isStateDamaged = false;
   #repairedAt: number | null = null;
@@ -259,8 +262,8 @@ export class SelfRepair implements DamageControl, MemberService {
   }
 
   /**
-   * Verifies the newest snapshot. The snapshot is not pinned, because a full disk may need its space, so its
-   * files may disappear if it is replaced during the check.
+   * Checks the newest Raft snapshot for corruption. A newer snapshot may replace it and delete its files
+   * during the check. That is allowed on purpose, so that a slow check does not tie up space on a full disk.
    */
   async #scrubSnapshot(pace: Pace): Promise<void> {
     const { raft, storage } = this.#options;
@@ -325,9 +328,9 @@ export class SelfRepair implements DamageControl, MemberService {
     await this.#repairs?.examine();
     this.#logChanges();
     if (this.damagedFiles > 0) void this.#peers.handOver();
-    // Let the repair drop corrupt messages that retention has already removed on all other members. Dropping
-    // messages normally needs an operator's confirmation, but the rest of the cluster has discarded these
-    // anyway.
+    // A corrupt message cannot be fetched from a peer if retention has already removed it on all other
+    // members. Let the repair drop such messages without the usual confirmation from an operator, since the
+    // rest of the cluster no longer keeps them either.
     const givesUp: Shortfall[] = replica.machine.clusterVersion < HOLES_SINCE ? [] : ["removed"];
     for (const { name } of this.#repairs?.damaged ?? []) {
       if (this.#isRunning) await this.#attempt(name, givesUp).catch((error: unknown) => this.#failed(error));

@@ -13,14 +13,14 @@ import { bodyBytes, type Reply } from "../../state-machine/effects.js";
 /** The estimated memory overhead of a cache entry and its topic, excluding the reply itself. */
 const ENTRY_BYTES = 256;
 /**
- * The granularity with which users' shares of the reply cache are compared. When the cache is full, the user
- * with the largest share loses replies first. Among users whose shares round to the same multiple of this
- * size, the oldest replies go first.
+ * When the reply cache is full, the user with the most cached bytes loses replies first. Each user's bytes
+ * are rounded down to a multiple of this size for that comparison. Users with similar usage therefore tie,
+ * and the oldest of their replies goes first.
  */
 const STEP_BYTES = 4_096;
 /**
- * The age after which a reply is evicted before all others. Otherwise inactive users would keep their part of
- * the cache forever.
+ * When the reply cache is full, replies older than this are evicted first. Eviction otherwise targets the
+ * users with the most cached bytes, so the few replies of an inactive user would stay forever.
  */
 const WANTED_MS = 10 * 60_000;
 /** The fraction of a full cache that is evicted at once, so that entries rarely need to be ranked. */

@@ -14,20 +14,23 @@ import type { StoredMessage } from "../../state-machine/effects.js";
 type Values = ReadonlyMap<string, string>;
 type Reader = (payload: Uint8Array) => Values;
 
-/** The payload fields used to match replies, for all pending requests that share one reply filter. */
+/**
+ * A request can recognize its reply by a JSON payload field, such as `id`. This lists the fields used by all
+ * requests that are waiting for a reply on the topic filter `filter`.
+ */
 interface FilterFields {
   readonly filter: string;
   readonly byName: Map<string, { readonly path: FieldPath; requests: number }>;
   /**
-   * The version of the set of payload fields in `byName`, which increases whenever a field is added. A
-   * message that was parsed at a lower version must be parsed again to extract the new field.
+   * Increases whenever a request needs a payload field that is not yet in `byName`. The fields extracted from
+   * a message are cached, and this number shows when the message must be parsed again to get the new one.
    */
   version: number;
 }
 
 /**
- * The maximum number of cached parsers that extract fields from reply payloads. It is small because a parser
- * can be large: it holds the field paths of all pending requests that could be answered on a topic.
+ * The maximum number of cached parsers for the JSON payloads of replies. Few are cached because each can take
+ * a lot of memory: it lists every field by which a pending request on that topic recognizes its reply.
  */
 const READERS_MAX = 8;
 
@@ -71,16 +74,17 @@ export class ReplyFields {
   }
 
   /**
-   * Returns a version number for the set of payload fields that requests use to recognize their replies on
-   * the topic filter `filter`. It increases whenever a field is added, and is 0 if there are none.
+   * Returns a number that tells callers when to parse replies again. Requests recognize their replies by
+   * payload fields, such as `id`. The number increases when a request waiting on the topic filter `filter`
+   * needs a new field. It is 0 if none of them needs any.
    */
   versionOf(filter: string): number {
     return this.#byFilter.get(filter)?.version ?? 0;
   }
 
   /**
-   * Yields the name and value of each payload field in `message` that could link it to a request. Only the
-   * fields used by requests that await a reply on the topic filter `filter` are included.
+   * Extracts the payload fields, such as `id`, that show which request `message` replies to. Yields the name
+   * and value of each field that is used by a request waiting on the topic filter `filter`.
    */
   *valuesOf(filter: string, message: StoredMessage): Iterable<readonly [string, string]> {
     const fields = this.#byFilter.get(filter);
@@ -105,8 +109,9 @@ export class ReplyFields {
 
   #readerOf(topic: string): Reader {
     const matching = [...this.#trie.match(topic)];
-    // The cache key must identify the matching topic filters and their current payload fields. Their version
-    // numbers do both, because all filters draw them from one counter.
+    // A cached parser can be reused only for the same topic filters with the same payload fields. The
+    // filters' version numbers are enough as a key: no two filters have the same number, and a filter gets a
+    // new one when a field is added.
     const key = matching.map(({ version }) => version).join();
     let reader = this.#readers.get(key);
     if (reader === undefined) {

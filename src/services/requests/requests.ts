@@ -41,12 +41,15 @@ type RequestBroker = Pick<NodeBroker, "state" | "submit" | "subscribe" | "topics
 
 interface Waiting {
   readonly caller: Caller;
-  /** The expiry time of the stored request message, which the state machine may have extended. */
+  /**
+   * When the request message expires and can no longer be delivered. It is updated from the stored message
+   * after the commit, because the state machine may have set a later time.
+   */
   expiresAtMs: number;
   /**
-   * Whether the request message might still be delivered after `expiresAtMs`. The stored message may expire
-   * later than requested, for example if it comes from an earlier attempt with the same idempotency key. The
-   * flag is cleared once the real expiry time has been read from the store.
+   * Whether the request message may really expire later than `expiresAtMs`. For example, a retry with the
+   * same idempotency key keeps the expiry time of the first attempt. While this is set, a timeout cannot
+   * promise that the request will never be delivered. It is cleared once the stored message has been read.
    */
   mayBeOutlived: boolean;
   isCommitted: boolean;

@@ -29,7 +29,10 @@ export interface WantedReply {
   readonly filter: string;
   /** The request's position in the message stream. Only later messages can be its reply. */
   readonly after: number;
-  /** Returns the time after which the request is no longer delivered. */
+  /**
+   * Returns when the request message expires. After that, the broker no longer delivers it to the device that
+   * should reply.
+   */
   readonly expiresAtMs: () => number;
   /** The request's MQTT Correlation Data as a string (see `correlationOf`), or "" if it has none. */
   readonly correlation: string;
@@ -54,22 +57,22 @@ function isLate({ properties }: StoredMessage): boolean {
 const keyOf = (value: string, correlation: string): string => `${value.length} ${value}${correlation}`;
 
 /**
- * Replies are indexed by the name of the payload field that links them to a request. This placeholder is used
- * for requests that name no such field.
+ * A request can name a payload field, such as `id`, whose value its reply must repeat. This stands in for the
+ * field name, as a lookup key, when a request names none.
  */
 const NO_FIELD = "";
 
 interface IndexedBatch {
   /**
-   * The version of the set of payload fields by which these messages were indexed (see
-   * `ReplyFields.versionOf`). If a new request matches its reply on another field, the version increases and
-   * the index must be rebuilt.
+   * Shows whether this index of possible replies is outdated. The index covers only the payload fields, such
+   * as `id`, that pending requests were using when it was built. When a request needs another field,
+   * `ReplyFields.versionOf` rises above this number, and the index is rebuilt.
    */
   readonly version: number;
   /**
-   * Finds the earliest message that could be a request's reply. The outer key is the name of the payload
-   * field that the request matches on. The inner key combines that field's value with the MQTT Correlation
-   * Data (`keyOf`).
+   * The index in which each request looks up its reply. For example, a request that expects the payload field
+   * `id` to be 7 looks under that field's name, and then under the value 7 combined with its MQTT Correlation
+   * Data (`keyOf`). If several messages fit, the index has the earliest.
    */
   readonly replies: ReadonlyMap<string, ReadonlyMap<string, StoredMessage>>;
 }
@@ -107,12 +110,12 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
   }
 
   /**
-   * Returns the message in `batch` that replies to a request, if there is one. A reply must have the
-   * request's Correlation Data or none. If the request names a payload field (`fieldName`), that field's
-   * value must match too.
+   * Returns the message in `batch` that replies to a request, if there is one. If a message has Correlation
+   * Data, it must equal the request's. If the request names a payload field (`fieldName`), that field's value
+   * must match too.
    *
-   * A message identified by neither counts only if it was published before the request expired. A later one
-   * may be a routine status message from a device that never received the request.
+   * With neither to compare, any message is accepted that was published before the request expired. A later
+   * one may be a routine status message from a device that never received the request.
    */
   find(
     batch: DeliveryBatch,
@@ -132,7 +135,10 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
 export class TopicReplies {
   readonly #broker: Pick<NodeBroker, "subscribe">;
   readonly #fields = new ReplyFields();
-  /** The reply indexes of the pending requests, keyed by reply filter. */
+  /**
+   * For each topic filter on which requests are waiting for a reply, the index that those requests share to
+   * find their replies among incoming messages.
+   */
   readonly #indexes = new Map<string, ReplyIndex>();
 
   constructor(broker: Pick<NodeBroker, "subscribe">) {
@@ -161,9 +167,9 @@ export class TopicReplies {
           if (reply !== undefined) found(reply);
           return batch.through;
         },
-        // `gap` is called when messages were deleted before they could be read, possibly including the reply.
-        // If the reply is recognized by a payload field, it is safe to keep waiting. Otherwise give up,
-        // because the next unrelated message could be mistaken for the reply.
+        // `gap` is called when messages were deleted before they could be read, so the reply may be lost. A
+        // request that names no payload field to match must give up, or it could take the next unrelated
+        // message for its reply. A request that names one cannot make that mistake, and keeps waiting.
         gap: field === null ? lost : () => undefined,
         topicDeleted: lost,
         failed: lost,

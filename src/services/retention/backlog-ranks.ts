@@ -5,26 +5,30 @@
  * The user with the most unread data loses messages first, starting with the oldest messages of that user's
  * largest backlog.
  *
- * To achieve that, each message gets a rank: the bytes that its user would still hold when the message is
- * next to be dropped. The highest ranks are dropped first. A message needed by several users gets the lowest
- * of their ranks.
+ * The order is expressed as a rank in bytes, and the highest rank is dropped first. For example, in a user's
+ * only backlog of three 1 KB messages, the oldest has rank 3 KB and the newest 1 KB. A message needed by
+ * several users gets the lowest of their ranks.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 
 /**
- * Describes which messages a subscriber has yet to read for one topic filter. `row` is the filter's index in
- * the tables of `BacklogRanks`.
+ * One topic filter on which a subscriber has unread messages. `row` is the number that identifies the filter
+ * in `BacklogRanks`.
  */
 export interface Need {
   readonly row: number;
-  /** The subscriber has yet to receive the messages after this position. */
+  /**
+   * The subscriber's read position in the message stream. It has yet to receive the matching messages after
+   * it.
+   */
   readonly above: number;
 }
 
 const UNNEEDED = Number.POSITIVE_INFINITY;
 /**
- * Backlog sizes are grouped into logarithmic buckets, with this many buckets between one size and its double.
- * Sizes within about 1% of each other count as equal, which avoids sorting up to a million entries per user.
+ * The precision with which backlog sizes are compared when choosing unread messages to drop. Sizes are
+ * rounded on a logarithmic scale with this many steps per doubling, or about 1% per step. Only the distinct
+ * rounded sizes need sorting, instead of up to a million exact ones per user.
  */
 const CLASSES_PER_DOUBLING = 64;
 
@@ -32,17 +36,18 @@ const CLASSES_PER_DOUBLING = 64;
  * Computes the order in which subscribers' unread messages are dropped when they take too much disk space.
  * The highest rank is dropped first.
  *
- * Messages are ranked in groups. Each array is a matrix of groups, with one row per topic filter and one
- * column per range of message positions.
+ * Messages share a rank if they match the same topic filter and lie in the same range of stream positions.
+ * Sizes and ranks are therefore stored as tables, with a row per filter and a column per range.
  */
 export class BacklogRanks {
   readonly #ends: readonly number[];
   readonly #bytes: Float64Array;
   readonly #ranks: Float64Array;
   /**
-   * Working data for ranking one user's unread messages. For each group of messages, it holds the size in
-   * bytes of a subscriber's backlog from that group to the newest message. If several of the user's
-   * subscribers need the group, the smallest size is kept. `#needed` lists the indexes in use.
+   * Scratch space for deciding which of one user's unread messages to drop first. For each topic filter and
+   * range of positions, it says how deep those messages lie in a subscriber's backlog, in bytes from the
+   * newest end. The deepest are dropped first. With several subscribers, the smallest depth counts. `#needed`
+   * lists the entries that are set.
    */
   readonly #depths: Float64Array;
   #needed: number[] = [];
@@ -55,9 +60,9 @@ export class BacklogRanks {
   }
 
   /**
-   * Adds the size of a topic's unread messages to the totals of a filter that matches it. `row` identifies
-   * the filter, and `spans` has the topic's bytes in each range of positions. Add all topics before calling
-   * `addReader`.
+   * Adds one topic's unread bytes to the totals of a topic filter that matches it. `row` is the filter's
+   * number. The message stream is divided into ranges, and `spans[i]` is the topic's bytes in range `i`. Add
+   * all topics before calling `addReader`.
    */
   addTopic(row: number, spans: Float64Array): void {
     spans.forEach((bytes, span) => {
@@ -81,8 +86,9 @@ export class BacklogRanks {
   }
 
   /**
-   * Computes the eviction order of one user's unread messages, after `addReader` has been called for each of
-   * its subscribers. Messages that several of them need through the same filter are counted once.
+   * Computes the order in which one user's unread messages are dropped. Call this after `addReader` has been
+   * called for each of that user's subscribers. If several of them wait for a message through the same topic
+   * filter, its size counts against the user only once.
    */
   async endUser(scheduler: Scheduler): Promise<void> {
     const classOf = (cell: number): number =>
@@ -107,11 +113,11 @@ export class BacklogRanks {
   }
 
   /**
-   * Updates a topic's eviction ranks for one topic filter that matches it. Messages with a lower rank are
-   * kept longer.
+   * Applies one topic filter's eviction ranks to a topic that it matches. Unread messages with higher ranks
+   * are dropped first, and a topic that matches several filters gets the lowest of their ranks.
    *
-   * `spans` holds the topic's rank for each range of message positions, and `row` is the filter's index. Each
-   * value in `spans` is replaced by the filter's rank if that is lower.
+   * `row` is the filter's number. `spans` holds the topic's rank for each range of the message stream, and is
+   * updated in place.
    */
   lowerTo(row: number, spans: Float64Array): void {
     spans.forEach((rank, span) => {

@@ -60,8 +60,9 @@ export interface RetentionPreview {
   /** The number of messages currently stored in the affected topics. */
   readonly messages: number;
   /**
-   * What the change would remove from all topics, beyond what is already due for removal. `bytes` counts
-   * payloads. Messages that a session or consumer still needs are removed later.
+   * The additional data that retention would remove because of the previewed rule change, across all topics.
+   * `bytes` is the payload size. Messages that a session or consumer has yet to receive are not removed at
+   * once.
    */
   readonly removes: { readonly topics: number; readonly messages: number; readonly bytes: number };
   /** Warnings about the change, as complete sentences that each include a remedy. */

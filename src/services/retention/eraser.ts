@@ -180,9 +180,9 @@ export class Eraser {
       const isRenewed = newest !== null && newest !== stale && newest.meta.index <= replica.durableIndex;
       if ((await dropLog?.()) !== false && isRenewed)
         return (await storage.snapshots.hasOthers?.()) ? "busy" : null;
-      // Append a no-op entry to advance the Raft log. An old log file can be deleted only when the log has
-      // passed the highest index in it. If the file holds entries that were never committed, an idle log
-      // might not get there.
+      // Append a no-op entry, so that the old Raft log files can be deleted even in an idle cluster. A file
+      // is deleted only once the log has passed its highest index. For example, a file may hold discarded
+      // entries up to index 105 while the log ends at 100.
       tick();
       raft.cutLog();
       return "log";

@@ -23,21 +23,21 @@ const GRACE_PERIOD_MS = 24 * HOUR_MS;
  */
 const ORDINARY_DOWNTIME_MS = 96 * HOUR_MS;
 /**
- * How much each startup deducts from the 24-hour grace period before a large removal of messages. Elapsed
- * time is otherwise counted only between two runs of retention. Without this deduction, the period would
- * never end on a node that keeps crashing soon after it starts.
+ * A large removal of messages may be postponed until the node has run for 24 hours. Each startup counts as
+ * this much running time. Otherwise a node that always crashes before it records its running time would
+ * postpone the removal forever.
  */
 const START_MS = 1_000;
 /**
- * The threshold for postponing a removal of messages by 24 hours, in case it results from wrong retention
- * settings or a wrong clock. A removal is postponed if it would take at least this fraction of the affected
- * topics' messages, or if `--retention-age` was lowered by more than this fraction.
+ * Lowered retention settings or a clock jump may be a mistake, so a large removal of messages that they cause
+ * is postponed by 24 hours. A removal is large if it takes at least this fraction of the affected topics'
+ * messages. It also is if `--retention-age` was lowered by more than this fraction.
  */
 const SIGNIFICANT_RATIO = 1 / 10;
 /**
- * Tolerances for guessing whether the retention limits have been lowered, when the previous settings are
- * unknown. Stored data normally exceeds the limits a little. It is no sign of a change if messages are up to
- * `ms` too old, or take up to `bytes` times the size limit.
+ * How far stored messages may exceed the retention limits in normal operation: by `ms` in age, and by the
+ * factor `bytes` in total size. If a node has no record of its previous settings and finds a larger excess,
+ * it assumes that the limits have been lowered.
  */
 const OVERDUE = { ms: 60_000, bytes: 1.25 };
 
@@ -59,26 +59,27 @@ const noteShape = z.object({
    */
   earlier: settings,
   /**
-   * Set if the previous retention settings (`earlier`) are only a guess, because the data comes from a backup
-   * or an older release that did not save them. The value is the time at which that data was last written.
-   * Otherwise `null`.
+   * Normally `null`. Data from a backup or an older release has no record of its previous retention settings,
+   * so the node has to guess them (`earlier`). This is then the time at which that data was last written,
+   * which is used to check the guess against the messages' ages.
    */
   guessedAtMs: z.number().nullable(),
   /**
-   * Whether the data was restored from a backup. Its messages may have passed their retention age since the
-   * backup was taken. The operator wants them back, so their removal is postponed even after a gap that would
-   * otherwise count as normal downtime.
+   * Whether the data was restored from a backup. Restored messages may already be too old for retention, but
+   * the operator wants them back. Their removal can therefore be postponed once the backup is an hour old.
+   * After an ordinary restart, that takes four days of downtime.
    */
   isRestored: z.boolean(),
   /**
-   * The last large forward jump of the cluster's replicated clock, or `null`. Such a jump makes messages look
-   * older than they are. The record is kept after the clock is corrected, in case the clock goes wrong again.
+   * The last large forward jump of the cluster's replicated clock, or `null`. A wrong clock would make
+   * retention remove messages too early, so retention ignores the jump for a grace period. The record is kept
+   * after the clock is corrected, in case the same error returns.
    */
   leap: z.object({ fromMs: z.number(), toMs: z.number() }).nullable(),
   /**
-   * `granted` holds the lowered retention settings for which the current 24-hour grace period was started.
-   * Lowering the settings further restarts the period. `messages` is how many messages were due for removal
-   * when the period began.
+   * When retention settings are lowered, the removal of messages is postponed by 24 hours. `granted` records
+   * the lowered settings, so that lowering them even further can restart the wait. `messages` is how many
+   * messages were due for removal when the wait began.
    */
   granted: settings,
   messages: z.number(),
@@ -99,8 +100,9 @@ export interface NodeRetentionLimits extends Settings {
 }
 
 /**
- * The messages that stricter retention limits would remove but more lenient limits would keep. They are
- * `messages` out of the `ofMessages` that the affected topics would keep under the lenient limits.
+ * The extra data that would be removed if retention limits were tightened. For example, if the affected
+ * topics keep 1,000 messages under the old limits and 700 under the new ones, `messages` is 300 and
+ * `ofMessages` is 1,000.
  */
 export interface Excess {
   readonly messages: number;
@@ -123,9 +125,11 @@ export interface GracePeriodOptions {
    */
   readonly machine: () => Pick<Machine, "timeMs" | "calendar">;
   /**
-   * Returns the last time, on the cluster's replicated clock, at which this member was known to be up to
-   * date. Retention uses it as the current time, so messages stop ageing while the member is partitioned.
-   * That matters because the cluster may meanwhile have changed a rule to keep them longer.
+   * Returns the time against which retention measures message ages: the last moment, on the cluster's
+   * replicated clock, at which this member was known to be up to date.
+   *
+   * This time stands still while the member is partitioned. Otherwise the member could remove messages that
+   * the rest of the cluster has meanwhile decided to keep longer.
    */
   readonly currentAtMs: () => number;
   readonly storedBytes: () => number;
@@ -191,8 +195,9 @@ export class GracePeriod {
   }
 
   /**
-   * Detects large forward jumps of the cluster's replicated clock, and must be called with each new time. A
-   * member that catches up with a cluster that kept running sees no jump.
+   * Detects a large forward jump of the cluster's replicated clock by comparing `timeMs` with the latest time
+   * seen before. Call this with every new time. A member that replays the log after a long downtime then sees
+   * many small steps, and does not mistake its downtime for a jump.
    */
   saw(timeMs: number): void {
     const note = this.#note;
@@ -258,8 +263,8 @@ export class GracePeriod {
     const { leap } = this.#note;
     const nowMs = currentAtMs();
     const excess = this.isLenient ? await compare(this.#strict(nowMs), this.terms()) : null;
-    // If the clock jumped while the messages to be removed were being counted, the count is outdated, so
-    // ignore it.
+    // Decide whether to postpone the removal of the messages just counted. Skip the decision if the cluster's
+    // clock jumped during the count, because the count was then based on outdated message ages.
     if (leap === this.#note.leap) this.#decide(excess);
     await this.#save();
   }
@@ -279,11 +284,12 @@ export class GracePeriod {
   }
 
   /**
-   * Checks the guess that the retention limits have been lowered, which is made when the previous settings
-   * are unknown.
+   * Works out whether the retention limits have been lowered, when the node has no record of its previous
+   * settings.
    *
-   * If many messages already exceeded the current limits when the data was last written, the limits must have
-   * been higher then. Otherwise the guess is dropped, and the current limits apply without a grace period.
+   * It tests the current limits against the data as of its last write. If many messages were already over
+   * those limits then, the old limits must have been higher, and their removal stays postponed. Otherwise the
+   * current limits apply at once.
    */
   async #checkGuess(compare: Compare): Promise<void> {
     const note = this.#note;
@@ -321,8 +327,10 @@ export class GracePeriod {
 
   /**
    * Returns whether removing `messages` out of `ofMessages` stored messages is a large enough loss to
-   * postpone it by 24 hours. During that wait, the total is capped at the number originally due for removal.
-   * Otherwise new publishes would shrink the fraction and end the wait early.
+   * postpone it by 24 hours.
+   *
+   * This is checked again during the wait, when new publishes raise `ofMessages` and would make the loss look
+   * small. So `ofMessages` is then capped at the number of messages that were first due for removal.
    */
   #isSignificant({ messages, ofMessages }: Excess): boolean {
     const { earlier, guessedAtMs, messages: saved } = this.#note;

@@ -28,7 +28,10 @@ import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
 
 /** Counts the messages that one run of retention removed before persistent sessions had received them. */
 export interface SessionLoss {
-  /** An upper bound on the number of messages that sessions lost. */
+  /**
+   * An upper bound on the number of messages that retention removed before a persistent session had received
+   * them.
+   */
   readonly messages: number;
   readonly topics: number;
   /** The number of sessions that lost messages. Shared subscriptions are not counted. */
@@ -80,9 +83,9 @@ export interface ReplicaMaintenanceOptions {
 }
 
 /**
- * The node counts as idle once the checkpoint timer has fired this many times without a log entry being
- * applied. The timer then slows down by the same factor. It does not stop, because the disk may still fill
- * up.
+ * The node counts as idle once its maintenance timer has fired this many times without a new log entry. The
+ * timer's interval is then multiplied by the same number. The timer does not stop, because even an idle node
+ * must notice a full disk and run retention to free space.
  */
 const IDLE_PERIODS = 4;
 /**
@@ -163,9 +166,9 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * Performs a dry run of startup's retention, and returns how many messages it would remove at once.
-   * Messages whose removal would be postponed for 24 hours are not counted. Use this only on an instance that
-   * has not been started.
+   * Returns how many messages retention would remove immediately if the node started now, without removing
+   * any. Messages that would get a 24-hour grace period, for example after the settings were lowered, are not
+   * counted. Do not call this after `start`.
    */
   async preview(): Promise<RetentionPreview["removes"] | null> {
     await this.#review();
@@ -313,8 +316,8 @@ export class ReplicaMaintenance {
 }
 
 /**
- * Counts the messages, and their payload bytes, that were removed before their topic's retention required it.
- * That happens when `--retention-bytes` or a retention rule's size limit is reached.
+ * Counts the messages, and their payload bytes, that were removed early to make room. That happens when the
+ * node reaches `--retention-bytes`, or a retention rule reaches its size limit.
  */
 interface EarlyCount {
   readonly messages: number;
@@ -335,8 +338,9 @@ export interface RetentionReport {
    */
   readonly early: Readonly<Record<EarlyLoss["retention"], EarlyCount>>;
   /**
-   * A few topics that lost messages because the node reached `--retention-bytes`, each with its latest loss.
-   * Topics with their own retention setting or rule (`isProtected`) come first, then the most recent.
+   * A few of the topics whose messages were removed early because the node reached `--retention-bytes`, each
+   * with details of the last such removal. Topics with their own retention setting or rule are listed first.
+   * Otherwise, the most recently affected come first.
    */
   readonly latest: readonly EarlyTopic[];
   readonly postponed: PostponedRemoval | null;

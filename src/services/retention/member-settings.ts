@@ -27,8 +27,9 @@ export interface MemberSettingsOptions {
 
 const CALL = "retention-settings";
 /**
- * How long the leader waits for a peer's retention settings before it sends a snapshot to a follower. It is
- * shorter than the time for which the follower waits for the snapshot.
+ * Before sending a snapshot, the leader asks its peers for their retention settings, in case one keeps more
+ * messages and should send it instead. This is the timeout for that question. It is short enough that the
+ * follower does not give up waiting for the snapshot.
  */
 const SNAPSHOT_CHECK_TIMEOUT_MS = 500;
 const COMPARISON_PERIOD_MS = 30_000;

@@ -18,12 +18,15 @@ type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
 
 const SESSIONS_PER_PAGE = 256;
 
-/** The placeholder session number for a cursor that belongs to a shared subscription or a consumer. */
+/**
+ * Each subscriber's read position is recorded with the number of its MQTT session. Shared subscriptions and
+ * consumers have no session, and use this value instead.
+ */
 const NO_SESSION = 0;
 
 /**
- * A subscriber that may have unread messages. It is either a session, or a shared subscription or consumer,
- * which is represented by its read positions.
+ * A subscriber that may have unread messages. An MQTT session is given as its `Session`. A shared
+ * subscription or a consumer is given as the list of its read positions (`cursors`).
  */
 type Reader = Session | { readonly cursors: BacklogCursor[]; readonly index: CursorIndex };
 
@@ -35,8 +38,9 @@ class SessionCursors {
   /** The read position of the session that is furthest behind. Messages after it must be kept. */
   above: number;
   /**
-   * The row of this topic or filter in `BacklogRanks`, the table that decides which unread messages to drop
-   * first. It is -1 if none of its messages are being kept past their retention.
+   * The number that identifies this topic or filter in `BacklogRanks`, which decides which unread messages to
+   * drop first. It is -1 if there is nothing to drop, because none of its messages is being kept just for a
+   * slow subscriber.
    */
   row = -1;
   readonly #first: number;
@@ -106,18 +110,21 @@ export class NeededMessages {
   readonly #scheduler: Scheduler;
   #wouldGo: ReadonlyMap<number, number> = new Map();
   /**
-   * The position of the newest message, in any topic, that retention would remove if no subscriber needed it.
+   * The position of the newest message, in any topic, that retention is about to remove. A subscriber that
+   * has read this far cannot lose anything, and is skipped.
    */
   #through = 0;
   /**
-   * The cursors of sessions and shared subscriptions, which need only QoS 1 and 2 messages. Consumers are
-   * indexed separately because they need all messages.
+   * How far sessions and shared subscriptions have read, by topic filter. Retention keeps only QoS 1 and 2
+   * messages for them. Consumers have a separate index (`#ofConsumers`), because QoS 0 messages are kept for
+   * them too.
    */
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
   /**
-   * The ids of the topics in which all messages kept past their retention have QoS 0, so that sessions do not
-   * need them. See `HeldTable.qos0Topics`.
+   * The ids of the topics for which MQTT sessions are ignored when choosing unread messages to drop. In these
+   * topics, all messages that are overdue for removal have QoS 0, and such messages are kept only for
+   * consumers.
    */
   #qos0Topics: ReadonlySet<number> | undefined;
   /**
@@ -149,9 +156,9 @@ export class NeededMessages {
   }
 
   /**
-   * Returns the read position of a topic's slowest subscriber. Later messages with this `qos` must be kept
-   * (see `HoldAbove`). May return Infinity if no subscriber needs a message that retention is about to
-   * remove.
+   * Returns the position after which retention must keep a topic's messages of the given `qos`, because its
+   * slowest subscriber has not read them. May return Infinity if all subscribers have read everything that
+   * retention is about to remove.
    */
   above(topicId: number, qos: 0 | 1 = 1): number {
     let above = this.#aboves[qos].get(topicId);
@@ -222,8 +229,9 @@ export class NeededMessages {
       else readers.push(reader);
     };
     await this.#eachSession((session) => session.isPersistent && add(session.identity.user, session));
-    // Collect the read positions of each shared subscription or consumer into one list. This relies on
-    // `#otherCursors` yielding all positions of one subscriber in a row.
+    // A shared subscription or consumer may have several read positions. Group them into one list per
+    // subscriber. `#otherCursors` yields a subscriber's positions consecutively, so a new list starts
+    // whenever the subscriber changes.
     let cursors: BacklogCursor[] = [];
     for (const [cursor, index] of this.#otherCursors()) {
       if (cursors[0]?.reader === cursor.reader) cursors.push(cursor);
@@ -302,8 +310,8 @@ function lowestCursor({ live, passes }: Session): number {
 }
 
 /**
- * For a subscription that asked for past messages, returns the position that their delivery has reached.
- * Later messages must be kept. Returns Infinity if the subscription asked for no history.
+ * A subscription can ask to receive past messages first. Returns the position up to which those have been
+ * delivered, so that retention can keep the rest. Returns Infinity if the subscription asked for none.
  */
 function historyCursor({ historyAfter = Number.POSITIVE_INFINITY, through }: RetainedPass): number {
   return Math.max(historyAfter, through);

@@ -14,9 +14,9 @@ import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js"
  */
 const FORECAST_FROM = 0.5;
 /**
- * The fraction of a retention rule's size limit that must be in use before the rule is reported as filling
- * up, if it has no age limit or limits the message count (`last`). An earlier forecast, which compares the
- * rule's growth with its age limit, would not be useful for such a rule.
+ * A retention rule is reported as filling up once it uses this fraction of its size limit. This threshold is
+ * for rules that have no age limit, or that keep a fixed number of messages per topic. Other rules are
+ * reported sooner (`FORECAST_FROM`), because their final size can be predicted from their age limit.
  */
 const NEARLY_FULL = 0.8;
 /**
@@ -52,13 +52,14 @@ export interface Matched {
   /** The number of topics that match the changed retention rule but are governed by a more specific one. */
   overridden: number;
   /**
-   * The number of topics that the rule change exposes to losing messages. Their old retention rule rejected
-   * publishes at its size limit, but now their oldest messages would be dropped.
+   * The number of topics that could start losing messages after a retention rule is changed. At the size
+   * limit, their old rule rejected new publishes. After the change, their oldest messages would be dropped
+   * instead.
    */
   exposed: number;
   /**
-   * The number of topics that have neither a retention rule nor an age limit of their own after the change,
-   * so that the node's default retention applies.
+   * The number of topics that fall back to the node's default retention after a retention rule is changed,
+   * because no rule matches them and they have no age limit of their own.
    */
   unruled: number;
 }

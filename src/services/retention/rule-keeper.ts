@@ -88,9 +88,9 @@ export const NAMED_MAX = 10;
 const CUT_SHORT_MS = 3_600_000;
 const TOPICS_SORTED_PER_TURN = 5_000;
 /**
- * When a retention rule change affects at most this fraction of all topics, its preview examines only those
- * topics. For a larger share, examining all topics is faster, because a subset must be copied first and its
- * results are not cached.
+ * The preview of a retention rule change examines only the affected topics if they are at most this fraction
+ * of all topics. Above that, it is faster to examine every topic, which can use cached results and needs no
+ * copy of the selected topics.
  */
 const PARTIAL_RATIO_MAX = 1 / 4;
 const UNCOUNTED =
@@ -100,11 +100,15 @@ export class RuleKeeper implements RetentionControl {
   readonly defaults: RetentionControl["defaults"];
   readonly #options: RuleKeeperOptions;
   #figures: RetentionSurvey["rules"] = new Map();
-  /** The retention rules as they were when last fully enforced. They are kept to detect a change. */
+  /**
+   * The retention rules that the last full run of retention used. If the current rules differ, retention
+   * should run again soon.
+   */
   #applied: RuleSet | null = null;
   /**
-   * For each retention rule that rejects publishes when full, how many bytes had been published under it
-   * (`BudgetUse.addedBytes`) when its disk usage was last measured. The key is the rule's filter.
+   * Used to avoid measuring a full retention rule's disk usage again when nothing new was published. Maps the
+   * rule's topic filter to its running total of published bytes at the last measurement. Only rules that
+   * reject publishes when full are included.
    */
   #measuredAt: ReadonlyMap<string, number> = new Map();
   /**
@@ -347,12 +351,14 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Counts the topics affected by setting or removing the retention rule for `filter`. `before` and `after`
-   * return a topic's rule before and after the change.
+   * Counts the topics affected by setting (`isSet`) or removing the retention rule for `filter`. `before` and
+   * `after` return a topic's rule before and after the change.
    *
-   * `topicIds` lists those topics, so that a preview can examine only them. It is `undefined` if there are
-   * too many (`PARTIAL_RATIO_MAX`), or if they compete for space under a size limit with other topics, which
-   * the change may then affect too.
+   * The result lists those topics in `topicIds`, so that a preview of the change can skip all others. The
+   * list is `undefined` if the preview should examine every topic, which has two possible reasons:
+   *
+   * - So many topics are affected that skipping the rest saves no time.
+   * - The affected topics share a size limit with other topics, which could then lose messages too.
    */
   async #matched(
     filter: string,
@@ -413,8 +419,9 @@ export class RuleKeeper implements RetentionControl {
    * Computes a topic's effective retention limits from its own settings, its matching retention rule and the
    * node's defaults.
    *
-   * The rule's size limit applies even if the topic has its own settings. Otherwise, giving a topic a longer
-   * retention age would move it to the node's size limit, which may be smaller.
+   * A topic with its own settings still counts against the rule's size limit instead of the node's. The
+   * node's limit may be smaller, so raising a topic's maximum age could otherwise make it lose messages
+   * sooner.
    */
   #limitsOf(
     own: Retention,

@@ -126,8 +126,8 @@ function createGracePeriod({
         ? clock.nowMs()
         : Math.max(replica.machine.timeMs, contact.currentAtMs),
     storedBytes: () => store.bytes(),
-    // Stop postponing the removal of old messages shortly before a full disk would cause publishes to be
-    // rejected.
+    // Tell the grace period when the disk is nearly full. It then stops postponing the removal of old
+    // messages, so that space is freed before publishes have to be rejected.
     needsFreeSpace: () => space.bytesAbove("resume") < 0,
     clock,
     logger,
@@ -182,9 +182,9 @@ function createMaintenance(
     retentionPeriodMs: limits.retentionPeriodMs,
     rules,
     gracePeriod,
-    // Let the compaction of message files use at most half of the free disk space. The rest is needed for the
-    // Raft log and for a new snapshot. The current snapshot hard-links the old files, so their space is freed
-    // only when a new one replaces it.
+    // Let the compaction of message files use at most half of the free disk space, leaving the rest for the
+    // Raft log and a new snapshot. Compaction frees nothing until that snapshot is taken, because the current
+    // one holds hard links to the old files.
     freeSpaceBytes: () => space.freeBytes() / 2,
     // Reclaim even small amounts of space here if any member's disk is full. That member may need a snapshot
     // of this node's messages to catch up, so they must shrink enough to fit on its disk.

@@ -30,8 +30,9 @@ export interface AdjacentOccurrences {
 }
 
 /**
- * The cached times at which a cron expression fires, computed at `nowMs`. If it fired between `fromMs`
- * (exclusive) and `nowMs`, `times` starts with the last such time. The other entries are after `nowMs`.
+ * The cached times at which a cron expression fires, computed at `nowMs`. `times` has the most recent one,
+ * followed by upcoming ones. For an hourly schedule at 10:20, that could be 10:00 and 11:00. The most recent
+ * one is included only if it is after `fromMs`.
  */
 interface CachedTimes {
   readonly fromMs: number;
@@ -70,9 +71,11 @@ export class CronTimes {
   }
 
   /**
-   * Returns the last time up to `nowMs` at which a cron schedule was due, and the next time. The search
-   * starts at `dueMs`, the earliest due time for which no message has been published yet. Returns `null` if
-   * this node does not know the time zone and must ask its peers first.
+   * Returns the times just before and after `nowMs` at which a cron schedule fires. For an hourly schedule at
+   * 10:20, they are 10:00 and 11:00. The search goes back no further than `dueMs`, when the schedule became
+   * due.
+   *
+   * Returns `null` if this node does not know the time zone and must ask its peers first.
    */
   around(rule: CronRule, dueMs: number, nowMs: number): AdjacentOccurrences | null {
     const key = `${rule.zone}\n${rule.cron}`;

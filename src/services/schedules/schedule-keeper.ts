@@ -1,9 +1,9 @@
 /**
- * Runs on the leader and publishes recurring scheduled messages when they are due. Users take turns, and each
- * user's schedules are published in order of their latest due time.
+ * Runs on the leader and publishes recurring scheduled messages when they are due. Users are served round
+ * robin, and each user's schedules are ordered by when they were last due.
  *
- * The state machine publishes one-time delayed messages by itself. A schedule, however, produces messages
- * forever, so the leader first checks the disk space and the user's rate limit.
+ * A schedule produces messages forever, so the leader checks the disk space and the user's rate limit before
+ * each publish. One-time delayed messages need no such check, and the state machine publishes them itself.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -43,9 +43,9 @@ export interface ScheduleKeeperOptions {
  */
 const STEP = { messages: 1_024, bytes: 1024 * 1024, ms: 5 } as const;
 /**
- * The maximum number of due schedules moved at a time from the shared list into the per-user queues.
- * Schedules are moved faster than they can be published. Otherwise one user's many schedules would clog the
- * shared list and delay other users.
+ * How many due schedules the leader sorts into per-user queues in one step, before it publishes from those
+ * queues round robin. It sorts more than it can publish in a step. That way it soon reaches other users'
+ * schedules, even if one user has thousands due ahead of them.
  */
 const QUEUED_PER_STEP = 8 * STEP.messages;
 /**
@@ -55,8 +55,8 @@ const GAP_MS = 10;
 /** The delay before retrying a scheduled message that was due but could not be published. */
 const RETRY_MS = 1_000;
 /**
- * The maximum sleep between checks for due schedules. A limit is needed because the cluster's replicated
- * clock can advance faster than a local timer.
+ * The longest sleep between two checks for due schedules. Due times are on the cluster's replicated clock,
+ * which can jump ahead during a sleep. One long sleep until the next due time could therefore end too late.
  */
 const REST_MS_MAX = 1_000;
 /**
@@ -79,17 +79,18 @@ export class ScheduleKeeper {
   readonly #options: ScheduleKeeperOptions;
   readonly #usage: UsageTracker;
   /**
-   * The queues of due schedules, keyed by user. A queued schedule may since have been removed or published.
+   * The recurring schedules that are due to publish a message, in one queue per user. An entry may be
+   * outdated, because its schedule was deleted or has published since it was queued.
    */
   readonly #queues = new Map<string, ScheduleQueue>();
   /**
-   * The ids of the schedules whose due message could not be published. They are all retried at the same time,
-   * to preserve their order.
+   * The ids of the schedules whose due message could not be published and must be retried. They share one
+   * retry time, because with separate timers a later message could overtake an earlier one.
    */
   #retries = new Set<number>();
   /**
-   * The ids of the schedules that failed to publish and whose retry delay is over. They wait here to be moved
-   * back into the per-user queues of due schedules.
+   * The ids of the schedules that failed to publish their message and are now ready for another try. Only a
+   * limited number are queued for publishing at a time, and the rest wait here.
    */
   #returning = new Set<number>();
   /**
@@ -100,8 +101,9 @@ export class ScheduleKeeper {
   #retryMs = Number.POSITIVE_INFINITY;
   #batch = emptyBatch();
   /**
-   * When this node last processed due schedules. A long time since then indicates an interruption, such as an
-   * outage. `#resumedMs` is when processing last resumed after one.
+   * When this node last checked for scheduled messages to publish. If that was long ago, as after an outage,
+   * there may be overdue messages to catch up on. `#resumedMs` is the time of the first check after the
+   * latest such gap.
    */
   #workedMs = 0;
   #resumedMs = 0;
@@ -148,9 +150,9 @@ export class ScheduleKeeper {
       if (isLeader()) this.#step();
       this.wake();
     });
-    // This method restarts the timer whenever work is due before the recorded `dueMs`. If the timer already
-    // has the shortest delay, record 0 to prevent that. Otherwise frequent calls could keep restarting it,
-    // and it would never fire.
+    // Record when the timer fires, so that a later call restarts it only for earlier work. If it already has
+    // the shortest delay, record 0, so that nothing counts as earlier. Otherwise, with work overdue, every
+    // call would restart the timer, and it might never fire.
     this.#alarm = { dueMs: waitMs === GAP_MS ? 0 : nowMs + waitMs, cancel };
   }
 
@@ -158,8 +160,8 @@ export class ScheduleKeeper {
     const { clock, machine } = this.#options;
     const { schedules } = machine();
     const nowMs = clock.nowMs();
-    // Publishing pauses for `RETRY_MS` after a failed command. If the pause seems to end later than that, the
-    // clock has moved backwards, so end the pause now.
+    // Publish nothing during the pause that follows a failed command. A pause lasts `RETRY_MS`. If more than
+    // that seems to be left, the clock has been set back, so ignore the pause.
     if (nowMs < this.#pausedUntilMs && this.#pausedUntilMs <= nowMs + RETRY_MS) return;
     this.#pausedUntilMs = 0;
     const isBehind = (): boolean => isLate(schedules.nextDueMs() || nowMs, nowMs);
@@ -257,8 +259,8 @@ export class ScheduleKeeper {
     const entry = queue.take();
     const due = entry && schedules.byNumber(entry.number);
     if (entry === undefined || due === undefined) return true;
-    // Put the schedule back if it is not due after all. This node may have queued it in an earlier term as
-    // leader, and its clock may have been set back since.
+    // The schedule was queued as due, but is not due now, so return it to the waiting schedules. That can
+    // happen if this node queued it in an earlier term as leader, and the clock has since been set back.
     if (due.dueMs > nowMs) {
       schedules.putBack(due);
       return true;
@@ -273,9 +275,9 @@ export class ScheduleKeeper {
     if (!fitsQuota || schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
     const times = this.#fullTopics.has(topic) ? null : this.#timesOf(due, nowMs);
     if (times === null) this.#retryLater(number, nowMs);
-    // The queue is sorted by each schedule's latest due time. This schedule became due again while it waited,
-    // so requeue it under the new time. Do that only once, or a schedule that fires faster than the queue
-    // drains would be requeued forever.
+    // Schedules publish in the order of their most recent due time. This one became due again while it was
+    // queued, so move it back to its new place. Do that only once, or a schedule that fires very often might
+    // be moved back forever and never publish.
     else if (times.lastMs > entry.dueMs && entry.foundMs < this.#resumedMs)
       queue.add({ number, dueMs: times.lastMs, foundMs: nowMs });
     else {

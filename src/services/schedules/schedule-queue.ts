@@ -7,14 +7,15 @@ import { DueTimes } from "../../state-machine/due-times.js";
 export interface QueuedSchedule {
   readonly number: number;
   /**
-   * When the schedule was last due, which is the queue's sort key. It becomes outdated if the schedule is due
-   * again while it waits. An update can only move the entry further back, so it is enough to update it when
-   * it reaches the front.
+   * When the schedule was last due. The queue is sorted by this time, earliest first.
+   *
+   * If the schedule becomes due again while queued, the time is corrected only when the entry reaches the
+   * front. That is soon enough, because a correction can only move the entry further back.
    */
   readonly dueMs: number;
   /**
-   * When `dueMs` was updated to the schedule's latest due time. It is 0 if `dueMs` is still the time at which
-   * the schedule first became due.
+   * A queued schedule that has become due again is moved back in the queue. This is when that happened, or 0
+   * if it has not. It keeps a schedule that fires very often from being moved back forever.
    */
   readonly foundMs: number;
 }

@@ -22,9 +22,9 @@ export class AuthenticationQueue {
   #freeBytes = authenticationLimits.waitingBytesMax;
 
   /**
-   * Each authentication task has a cost, in a unit that the caller chooses. `costMax` limits the total cost
-   * of the tasks running at once, and `sourceCostMax` that of the tasks from one client address. See
-   * `FairQueue`.
+   * Limits how much authentication work runs at once. Each task has a cost, such as its estimated hashing
+   * time. `costMax` is the maximum total cost of all running tasks. `sourceCostMax` is the same limit for the
+   * tasks from one client address.
    */
   constructor(costMax: number, sourceCostMax?: number) {
     this.#queue = new FairQueue(costMax, sourceCostMax);

@@ -127,9 +127,9 @@ class NodeAuthenticator implements OwnAuthenticator {
       );
     const latestMs = this.#clock.nowMs() + authenticationLimits.cookieMs;
     const expiresAtMs = Math.min(identity.expiresAtMs || latestMs, latestMs);
-    // A cookie records the revision of the access rules at which it was issued, and later logouts can
-    // invalidate it. Use the current revision if the identity is still valid. The identity's own revision may
-    // be old, which could make the new cookie count as logged out from the start.
+    // Stamp the cookie with the current revision of the access rules, provided that the identity is still
+    // valid. Logouts can invalidate cookies with older revisions. With the revision of the original login,
+    // the new cookie might therefore be invalid from the start.
     const revision = rules.admits(identity) ? rules.revision : identity.revision;
     const value = writeCookie({ ...identity, revision, expiresAtMs }, key);
     if (value.length <= authenticationLimits.cookieBytesMax) return { value, expiresAtMs };

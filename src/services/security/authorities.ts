@@ -38,9 +38,9 @@ export function clientAuthorities(listed: readonly X509Certificate[]): X509Certi
 /**
  * Returns the root CAs in `listed` that may admit more clients than the operator intends.
  *
- * Listing a root with one of its intermediates normally means that only the intermediate is trusted. But if a
- * certificate between the two is missing, they cannot be recognized as related. The root then stays trusted,
- * and with it all its other intermediates.
+ * If a root and one of its intermediates are both listed, normally only the intermediate is trusted. But
+ * suppose that the chain is root, A, B, and A is not listed. Nothing then shows that B belongs to the root,
+ * so the root stays trusted and admits the clients of all its intermediates.
  */
 export function rootsInDoubt(listed: readonly X509Certificate[]): X509Certificate[] {
   const hasGap = intermediatesOf(listed).some((one) => !listed.some((above) => hasIssued(above, one)));
@@ -73,9 +73,11 @@ export function trustedPems(
 }
 
 /**
- * Encodes a certificate as a trust anchor, like `openssl x509 -addtrust PURPOSE`: the certificate followed by
- * SEQUENCE { SEQUENCE { purpose } }. Without this mark, a chain must end at a root. Node's
- * `allowPartialTrustChain` is not available before 20.18.
+ * Returns an intermediate CA's certificate as PEM, marked so that OpenSSL trusts it without its root. Node's
+ * `allowPartialTrustChain` option serves the same purpose, but needs Node 20.18.
+ *
+ * The format is that of `openssl x509 -addtrust PURPOSE`: the certificate, followed by the ASN.1 value
+ * SEQUENCE { SEQUENCE { purpose } }.
  */
 function markedAsTrusted({ raw }: X509Certificate, purpose: Purpose): string {
   const trust = Buffer.from(`300c300a06082b0601050507030${PURPOSES[purpose]}`, "hex");

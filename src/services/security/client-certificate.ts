@@ -15,8 +15,9 @@ const EXPIRED = "or its issuer has expired; issue a new one";
 const CAUSES: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: EXPIRED,
   CERT_NOT_YET_VALID: "is not valid yet; check the clocks of the node and of the authority",
-  // Despite its name, this OpenSSL error means here that the issuing intermediate CA is configured but
-  // unusable. `trustedPems` does not trust an intermediate with invalid dates or the wrong purpose.
+  // This OpenSSL error sounds like a missing CA, but here the client's intermediate CA is configured. The
+  // node has not marked it as trusted, because its dates or purpose are wrong. OpenSSL then looks for the CA
+  // above it, and finds none.
   UNABLE_TO_GET_ISSUER_CERT:
     "has an issuer in --tls-client-ca that has expired, is not valid yet or is not meant for clients; renew that issuer",
   INVALID_PURPOSE: "is not meant for clients; issue one with the extended key usage clientAuth",

@@ -26,8 +26,8 @@ export function signed(format: Format, body: string, key: string, digests?: stri
 }
 
 /**
- * Verifies a signed value and returns its parts. Returns `null` if it was not signed with `key`, or if the
- * cluster has no key yet.
+ * Verifies the signature of a login cookie or ticket, and returns its parts. Returns `null` if it was not
+ * signed with `key`, or if `key` is "" because the cluster has no signing key yet.
  */
 export function verified(
   format: Format,
@@ -63,8 +63,8 @@ export function writeCookie(identity: Identity, key: string): string {
 }
 
 /**
- * Returns the identity in a cookie, or `null` if it was not signed with `key`. Group digests are resolved to
- * names only if `groups` is given.
+ * Returns the identity in a login cookie, or `null` if it was not signed with `key`. If the user has too many
+ * groups to fit, the cookie holds short hashes of their names. Pass `groups` to turn those back into names.
  */
 export function readCookie(value: string, key: string, groups?: GroupDigests): Identity | null {
   const parts = verified("cookie 1", value, key);

@@ -33,9 +33,11 @@ export type Credentials =
  */
 export interface Withdrawals {
   /**
-   * Refreshes the signing keys of the JWT issuer that authenticated `identity`, if this node's copy is
-   * missing or stale. Returns a promise if the caller must wait for them. Used when a client presents the
-   * identity without its original token, as in a cookie.
+   * Fetches the signing keys of the JWT issuer behind `identity`, if this node's copy is missing or stale.
+   * Returns a promise if the caller must wait for the fetch.
+   *
+   * Use this when a client presents a cookie that it got in exchange for a token. The keys show whether the
+   * issuer has since removed the key that signed that token.
    */
   lookUpKey(identity: Identity): Promise<void> | null;
   isWithdrawn(identity: Identity): boolean;

@@ -32,7 +32,8 @@ export class Gate {
   readonly usage: UsageTracker;
   readonly #options: GateOptions;
   /**
-   * Caches the permissions of identities without a client id, because HTTP looks them up on every request.
+   * Caches the permissions of clients that have no MQTT client id, such as HTTP clients. Their permissions
+   * would otherwise be computed again for every request.
    */
   #withoutClientId = new WeakMap<Identity, Permissions>();
 

@@ -34,8 +34,9 @@ export class GroupDigests {
   }
 
   /**
-   * Returns the identity with its `groups` resolved from `digests`. They are resolved again whenever the
-   * access rules change, so later grants also apply to open streams and connections.
+   * Returns `identity` with its group names recovered from `digests`, the short hashes stored in a cookie.
+   * Only groups that the access rules mention can be recovered. The lookup is therefore repeated when the
+   * rules change, so that a group's first grant also applies to connections that are already open.
    */
   identityWith(identity: Identity, digests: string): Identity {
     const bytes = Buffer.from(digests, "base64url");

@@ -119,8 +119,9 @@ export class Jwks {
   }
 
   /**
-   * Schedules the next periodic fetch. Open connections never present their token again, so a removed key
-   * could otherwise go unnoticed.
+   * Schedules the next periodic fetch of the JWT issuer's signing keys. Clients must be disconnected if the
+   * issuer removes the key that signed their token. Fetching only at login would miss that while no new
+   * client logs in.
    */
   #fetchLater(): void {
     const { clock, isInUse } = this.#options;
@@ -164,9 +165,9 @@ export class Jwks {
     const before = this.#keys;
     const known = new Map(before?.map((key) => [JSON.stringify(key.jwk), key]));
     this.#keys = keys.map((key) => known.get(JSON.stringify(key.jwk)) ?? key);
-    // Have clients rechecked if the issuer has removed a signing key. Do so after the first JWKS fetch too.
-    // Before it, this node could not tell whether a login cookie issued by another node was based on a
-    // removed key.
+    // Recheck the connected clients if the JWT issuer has removed a signing key. Also recheck them after the
+    // first successful fetch of the keys. Until then, this node may have accepted login cookies without
+    // knowing whether the key behind them was still valid.
     if (before?.some(({ id }) => this.hasWithdrawn(id)) ?? true) this.#options.onWithdrawal();
   }
 }

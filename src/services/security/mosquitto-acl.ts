@@ -79,9 +79,9 @@ function levelsOf(filter: string): string[] {
 const widest = (filter: string): string => (filter.includes("%") ? levelsOf(filter).join("/") : filter);
 
 /**
- * Replaces `%u` in an ACL pattern with a dummy user name that no real filter contains. This tests all users
- * at once: a filter that overlaps the result cannot depend on a particular name, so it overlaps the pattern
- * for every user.
+ * Turns an ACL pattern into the topic filter of an arbitrary user, by replacing `%u` with a dummy name that
+ * no real filter contains. A filter that overlaps the result overlaps the pattern for every user. For the
+ * pattern `home/%u`, that is true of `home/+` but not of `home/alice`.
  */
 function ofAnyUser(filter: string): string {
   return widest(filter.replace(PLACEHOLDER, (found) => (found === "%u" ? "\0" : found)));
@@ -101,9 +101,9 @@ function filledIn(rule: AclRule, user: string): AclRule | null {
 }
 
 /**
- * Builds a narrower filter that avoids every deny rule by replacing wildcard levels with the placeholder
- * `NAME`. `except` lists the values that `NAME` must not take. Returns `null` if some deny rule cannot be
- * avoided this way.
+ * Suggests a narrower version of `filter` that matches no denied topic. For example, `home/+` with
+ * `home/secret` denied gives `home/NAME`, with "secret" in `except`. The administrator may replace `NAME`
+ * with any value that is not in `except`. Returns `null` if a deny rule cannot be avoided in this way.
  */
 function avoiding(filter: string, denies: readonly AclRule[]): { filter: string; except: string[] } | null {
   const levels = filter.split("/");
@@ -226,9 +226,9 @@ export class AclTranslation {
 
   #pattern(rule: AclRule): void {
     const patternDenies = this.#limiting(rule, this.#patternDenies);
-    // Collect the users for whom this pattern must be checked individually: those with their own deny lines,
-    // and those with a / in their name. Substituting a name such as `a/b` for `%u` adds a topic level, which
-    // changes what a deny pattern overlaps.
+    // Collect the users for whom this ACL pattern must be checked individually: those with their own deny
+    // lines, and those with a slash in their name. For the user `a/b`, `home/%u` has three levels instead of
+    // two, so different deny lines may match it.
     const special = new Set([...this.#topicDenies.keys(), ...this.#withSlash]);
     this.#spend(special.size + this.#withWildcard.length);
     const limited = [...special].filter((subject) => {
@@ -247,16 +247,17 @@ export class AclTranslation {
   }
 
   /**
-   * Handles a mosquitto `pattern` line that a deny line restricts for every user. Grants cannot express such
-   * an exception, so the pattern is not imported. That is reported once instead of once per user.
+   * Handles a mosquitto `pattern` line that overlaps a deny line for every user, such as `home/%u/#` with
+   * `home/%u/secret` denied. Grants can only allow and cannot make exceptions, so the pattern is not
+   * imported. The omission is reported once, instead of once per user.
    */
   #patternLimitedForAll(rule: AclRule, patternDenies: readonly AclRule[], users: readonly string[]): void {
     const ofUsers = users.flatMap((subject) => this.#limiting(rule, this.#deniesOf(subject)));
     if (!patternDenies.some(({ filter }) => covers(filter, rule.filter)))
       this.#leaveOut(USERS, rule, [...patternDenies, ...ofUsers]);
-    // The deny pattern may not restrict this rule for everyone. Anonymous clients have no name to substitute
-    // for `%u`, and a name with a slash shifts the topic levels. Translate the rule separately for those
-    // clients.
+    // Two kinds of client may escape the deny pattern, so translate the rule separately for them. A pattern
+    // with `%u` does not apply to anonymous clients. And a user name such as `a/b` adds a topic level, so the
+    // deny pattern may no longer overlap the rule.
     for (const subject of [ANONYMOUS, ...this.#withSlash])
       if (this.#subjects.has(subject)) this.#patternFor(subject, rule);
   }

@@ -64,8 +64,9 @@ export class PasswordChecker {
   }
 
   /**
-   * Returns whether the password `given` matches `hash`. Pass "" as the hash for a name without a password,
-   * which is rate limited like any other. Throws `rate_limited`, `overloaded` or `not_ready`.
+   * Returns whether the password `given` matches the user's stored `hash`. If the user has no stored
+   * password, pass "" as the hash. The check then fails, and is rate limited like any other wrong guess.
+   * Throws `rate_limited`, `overloaded` or `not_ready`.
    */
   fits(user: string, hash: string, given: Uint8Array, address: string): boolean | Promise<boolean> {
     const password = hashedPart(hash, given);
@@ -165,11 +166,11 @@ export function isGeneratedPassword(hash: string, password: Uint8Array): boolean
 }
 
 /**
- * Truncates the password at its first NUL byte if `hash` was imported from mosquitto, which truncates
- * passwords the same way.
+ * Cuts the password off at its first NUL byte if `hash` was imported from mosquitto, which does the same.
  *
- * Some firmware appends a NUL, and PBKDF2 accepts the password with or without it. The password cache assumes
- * that only one password matches a hash, so without truncation it would accept one form and reject the other.
+ * Some firmware appends a NUL to the password, and PBKDF2 gives the same hash with or without it. But once
+ * one form is cached as correct, any other is rejected without hashing. Cutting off the NUL makes both forms
+ * the same, so both kinds of device can log in.
  */
 function hashedPart(hash: string, password: Uint8Array): Uint8Array {
   const end = hash.startsWith("$6$") || hash.startsWith("$7$") ? password.indexOf(0) : -1;

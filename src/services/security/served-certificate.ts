@@ -190,9 +190,9 @@ function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
 }
 
 /**
- * Calls `look` whenever the files in `paths` should be checked for changes. After a file system event, it
- * does so several times, `limits.certificateLookMs` apart, and otherwise only rarely. If events are
- * unavailable, it always polls at that interval.
+ * Calls `look` whenever the files in `paths` may have changed. After a file system event, it calls `look`
+ * several times, `limits.certificateLookMs` apart. Between events, it calls `look` only rarely. If the files
+ * cannot be watched, it calls `look` every `limits.certificateLookMs`.
  */
 function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => void): Cancel {
   let looks = 0;

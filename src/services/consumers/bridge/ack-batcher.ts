@@ -1,4 +1,7 @@
-/** Commits a bridge's job acknowledgements in order, batching many into one command. */
+/**
+ * Records in the Raft log what became of each message that a bridge had to forward, such as delivered or
+ * failed. These acknowledgements are committed in order, many per command.
+ */
 import type { JobAcknowledgement } from "../../../state-machine/command.js";
 import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
 
@@ -6,7 +9,10 @@ export class AckBatcher {
   readonly #parts: ConsumerParts;
   readonly #consumer: number;
   readonly #committed: () => void;
-  /** The acknowledgements that are not yet committed, keyed by job number. */
+  /**
+   * The outcomes of forwarded messages that are not yet committed to the Raft log. The key is the message's
+   * number in the bridge's delivery queue.
+   */
   readonly #pending = new Map<number, JobAcknowledgement>();
   #isCommitting = false;
   #isStopped = false;
@@ -25,7 +31,10 @@ export class AckBatcher {
     return this.#pending.has(job);
   }
 
-  /** Returns whether the job has a pending acknowledgement that reports a failure ("failed" or "retry"). */
+  /**
+   * Returns whether the bridge has reported a message as failed ("failed" or "retry"), and that report is not
+   * committed yet. `job` is the message's number in the delivery queue.
+   */
   setsAside(job: number): boolean {
     const outcome = this.#pending.get(job)?.outcome;
     return outcome === "failed" || outcome === "retry";

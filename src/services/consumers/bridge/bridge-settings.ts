@@ -62,7 +62,8 @@ export interface BridgeSettings extends Version7Settings {
   readonly prefix: string;
   readonly localPrefix: string;
   /**
-   * The filters for incoming messages, written as local topics. Outgoing messages use the consumer's filters.
+   * The topic filters for the messages that the bridge receives from the remote broker, written with this
+   * cluster's topic names. The filters for outgoing messages are stored separately, in `ConsumerSettings`.
    */
   readonly in: readonly string[];
   readonly mappings: readonly Mapping[];

@@ -59,9 +59,9 @@ interface Connection {
   /** A description of any problem with the connection's subscriptions, or "" if there is none. */
   problem: string;
   /**
-   * Whether this connection has been recorded in the Raft log, which confirms that this process still runs
-   * the bridge. No message is forwarded until then. Otherwise a deposed leader could reconnect to the remote
-   * broker, and send old messages after the new leader has sent newer ones.
+   * Whether the bridge has committed a Raft entry that announces this connection. It forwards no messages
+   * until then, because the commit proves that no other node has taken over the bridge. Without that proof, a
+   * deposed leader could send old messages after the new leader has sent newer ones.
    */
   isAnnounced: boolean;
 }
@@ -88,13 +88,14 @@ class Bridge implements Running {
    */
   #hadSession = false;
   /**
-   * The number of connections that have tried to resend the retained messages, or `null` if no resend is
-   * needed.
+   * When the remote broker may have lost its retained messages, the bridge sends them again. This counts the
+   * attempts to do so, one per connection. It is `null` if nothing needs to be sent again.
    */
   #resendTries: number | null = null;
   /**
-   * Whether the remote broker seems to have lost its retained messages, because it sent none of those stored
-   * here. If so, the resend also includes the retained messages that originally came from that broker.
+   * Whether the remote broker seems to have lost its retained messages: when the bridge subscribed, that
+   * broker sent none of the ones that this cluster has. The bridge then restores even those that it
+   * originally received from there.
    */
   #hasLostRetained = false;
   #revision = 0;
@@ -166,13 +167,13 @@ class Bridge implements Running {
 
   #use(connection: Connection, consumer: Consumer): void {
     const { outbound, isAnnounced } = connection;
-    // Do not use a new connection until the bridge's earlier acknowledgements are committed. Some may return
-    // unsent messages to the delivery queue, as happens on a pause, and those messages must go out before
-    // later ones.
+    // Before sending on a new connection, wait until the outcomes of earlier messages are committed. For
+    // example, pausing the bridge returns its unsent messages to the delivery queue. Until that is committed,
+    // newer messages could overtake them.
     if (outbound === undefined || (!isAnnounced && !this.#acks.isEmpty)) return;
-    // Return all messages assigned to the bridge to the delivery queue if an earlier message is still waiting
-    // there, since sending them would break the order. That happens if they were assigned just as the earlier
-    // one was being returned.
+    // Make sure that a new connection sends messages in order. The bridge may have been assigned message 2
+    // just as it was returning message 1 to the delivery queue. If so, return all assigned messages, so that
+    // they are assigned again in order.
     if (!isAnnounced && consumer.hasJobOutOfTurn()) this.#giveBack(consumer);
     else if (!isAnnounced || consumer.link === null) void this.#announce(connection);
     if (isAnnounced) outbound.look();
@@ -315,8 +316,8 @@ class Bridge implements Running {
     const { delivered = 0, peak = 0 } = outbound?.inFlight ?? {};
     const { mayBeRefusal, wasTooFast = false } = end;
     const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(peak) : "");
-    // The connection failed on its very first message, so sending too fast was not the cause. Lift any
-    // slowdown that earlier failures imposed on the bridge.
+    // The connection failed on its very first message, which cannot be due to sending too fast. If the bridge
+    // has lowered its send rate because it suspected a rate limit, undo that.
     if (mayBeRefusal && alone !== undefined && delivered === 0) this.#rateEstimate = { rate: 0, untilMs: 0 };
     const hasHope =
       mayBeRefusal &&
@@ -340,8 +341,8 @@ class Bridge implements Running {
 
   /**
    * Records that the remote broker disconnected while only one message was in flight, so that message may be
-   * the cause. Returns true if reconnecting soon is worthwhile: either the message is now out of the way, or
-   * it has delivery attempts left.
+   * the cause. Returns true if the bridge should reconnect soon. That is so if the message has now been
+   * postponed or made a dead letter, or if it still has delivery attempts left.
    */
   #blame(consumer: Consumer, hangUp: HangUp): boolean {
     const ack = this.#suspects.endedOn(consumer, hangUp);

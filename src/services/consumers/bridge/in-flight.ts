@@ -11,8 +11,10 @@ interface InFlightParts<Item> {
   readonly fail: (end: LinkEnd) => void;
   /**
    * Called with the remote broker's response to each message. `refusal` is the reason for a rejection, or ""
-   * on success. Calls are made in send order, so that a message is not treated as delivered while an earlier
-   * one may still need resending.
+   * on success. `isCertain` means that a retry cannot help, for example because the message is too large.
+   *
+   * Calls are made in send order, so that a message is not treated as delivered while an earlier one may
+   * still need resending.
    */
   readonly onResult: (item: Item, refusal: string, isCertain: boolean) => void;
   readonly sendMore: () => void;
@@ -34,8 +36,9 @@ interface Sent<Item> {
  */
 const DISCARD_MS = 1_000;
 /**
- * Some remote brokers silently discard messages above a rate limit. The bridge checks for that only after a
- * connection has reached this many messages per second.
+ * The send rate, in messages per second, that a connection must have reached before the bridge suspects rate
+ * limiting when a PUBACK is missing. Some remote brokers enforce their rate limit by silently discarding
+ * messages.
  */
 const PEAK_MIN = 5;
 
@@ -81,7 +84,9 @@ export class InFlight<Item> {
   }
 
   /**
-   * Starts the acknowledgement timeout and the check for discarded messages, unless they are already running.
+   * Starts two timers for the messages awaiting a PUBACK, unless they are already running. One closes the
+   * connection if a PUBACK takes longer than `ackWaitMs`. The other checks whether the remote broker is
+   * silently discarding messages.
    */
   watch(ackWaitMs: number): void {
     if (this.#cancelAckWait === null) this.#awaitAck(ackWaitMs);

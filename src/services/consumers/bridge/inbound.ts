@@ -35,9 +35,9 @@ interface Waiting {
 }
 
 /**
- * Error codes that mean the cluster has no capacity for an incoming message. These errors tend to persist, so
- * the connection stays open for `NO_CAPACITY_MS` to let outgoing messages through before the bridge
- * reconnects and retries.
+ * The errors that mean the cluster has no room to store a message from the remote broker. The bridge has to
+ * reconnect to receive that message again, but an immediate retry would probably fail too. So it first stays
+ * connected for `NO_CAPACITY_MS`, and keeps sending outgoing messages.
  */
 const NO_CAPACITY: ReadonlySet<ErrorCode> = new Set([
   "disk_full",
@@ -58,8 +58,9 @@ export class Inbound {
   readonly #replay: Replay;
   readonly #backlog: BacklogDetector;
   /**
-   * Cancels the disconnect that is scheduled when a message is rejected for lack of capacity. While this is
-   * set, further QoS 1 messages are ignored, to be redelivered on the next connection.
+   * Set when the cluster had no room to store an incoming message. The bridge then schedules a reconnect, so
+   * that the remote broker delivers the message again, and this function cancels that timer. Until the
+   * reconnect, further QoS 1 messages are ignored, since they will be redelivered too.
    */
   #cancelNoCapacity: Cancel | null = null;
   #isSaturated = false;
@@ -92,8 +93,8 @@ export class Inbound {
     const comesOnce = message !== null && "qos" in message && message.qos === 0;
     if (consumer === undefined || (this.#cancelNoCapacity !== null && !comesOnce)) return;
     const waiting: Waiting = { acknowledge, isDone: false, onceTo: comesOnce ? message.topic : null };
-    // Once the cluster has had no capacity for an incoming message, stop queuing acknowledgements. That
-    // message is never acknowledged, so later ones would pile up behind it in `#waiting`.
+    // Queue this message to be acknowledged, unless an earlier one could not be stored for lack of room.
+    // Messages are acknowledged in order and that one never will be, so the queue would only grow.
     if (this.#cancelNoCapacity === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, message);
     if (command === null) this.#done(waiting);
@@ -172,7 +173,8 @@ export class Inbound {
         this.#leaveToNextConnection(result.code, cause);
         return;
       }
-      // Drop this QoS 0 message and continue: only the topics of one retention rule are out of space.
+      // This message's topic has reached the size limit of its retention rule. Drop the message: it has QoS
+      // 0, so reconnecting would not bring it back. Keep receiving, since other topics may still have room.
       this.#report("refused", describeRejectedMessage(waiting.onceTo, cause));
     }
     this.#done(waiting);
@@ -197,8 +199,9 @@ export class Inbound {
   }
 
   /**
-   * Schedules a check of whether reading can resume. The check is deferred because command results arrive
-   * while a log entry is being applied, and reading must not resume during that.
+   * If reading from the remote broker is paused for backpressure, checks shortly whether it can resume. The
+   * check is deferred because this is called in the middle of applying a Raft log entry, when new messages
+   * must not be processed.
    */
   #controlFlowSoon(): void {
     if (!this.#isPaused || this.#isFlowControlDue) return;

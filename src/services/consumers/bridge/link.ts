@@ -11,8 +11,9 @@ export interface LinkMessage extends Omit<OutgoingMessage, "expiresAtMs"> {
   /** The message's remaining lifetime in seconds, or 0 if it never expires. */
   readonly expirySeconds: number;
   /**
-   * Whether the message arrived before any SUBACK. If so, it was queued in the session and is not a retained
-   * message sent because of the subscription.
+   * Whether the message arrived before the first SUBACK on this connection. If so, the remote broker had
+   * queued it while the bridge was offline. It is not one of the retained messages that a broker sends in
+   * response to a SUBSCRIBE.
    */
   readonly wasQueued?: boolean;
 }
@@ -95,8 +96,9 @@ export interface Dialer {
   /**
    * Connects a bridge to the remote broker at `url`. Never throws.
    *
-   * Pass the same `settings` object on each reconnect, unless the settings have changed. It is the key under
-   * which sent messages are remembered, to recognize those that the remote broker sends back.
+   * The remote broker may echo the bridge's own messages back, even after a reconnect. To recognize them, the
+   * dialer remembers sent messages per `settings` object. So pass the same object each time, unless the
+   * settings have changed.
    */
   open(settings: BridgeSettings, url: string, listener: LinkListener): BridgeLink;
 }

@@ -80,8 +80,8 @@ export class TopicMap {
   }
 
   /**
-   * Returns whether the bridge's persistent session at the remote broker should queue no messages for
-   * `remoteFilter` while the bridge is disconnected.
+   * Returns whether the bridge is configured to skip the messages published on `remoteFilter` while it is
+   * disconnected. If so, it subscribes with QoS 0, so that the remote broker does not queue them.
    */
   dropsIncoming(remoteFilter: string): boolean {
     return this.#in.every(

@@ -32,9 +32,9 @@ export class Notifier {
   tell(settings: BridgeSettings, isUp: boolean): void {
     const topic = notificationTopicOf(settings);
     if (settings.notifications === "off" || (this.#last?.topic === topic && this.#last.isUp === isUp)) return;
-    // Do not publish "disconnected" for a bridge that was created paused and has never run. The notification
-    // would count as a message received by the bridge. That count must stay 0, because the bridge import uses
-    // it to tell that a bridge has never run.
+    // Publish no "disconnected" status for a paused bridge that has never run. Status messages are added to
+    // the bridge's count of received messages. The mosquitto import takes a count above 0 to mean that the
+    // bridge has already been started.
     const consumer = this.#parts.machine().consumers.byNumber(this.#consumer);
     if (!isUp && this.#last === null && consumer?.isPaused && consumer.counts.received === 0) return;
     const isCommitting = this.#pending.size > 0;
@@ -44,9 +44,11 @@ export class Notifier {
   }
 
   /**
-   * Stops publishing the bridge's connection state. Normally the next process to run the bridge takes over. A
-   * deleted bridge has no successor, so a final "0" (disconnected) is published here. It is sent as an
-   * ordinary publish, because the cluster accepts nothing from a deleted bridge.
+   * Stops publishing the bridge's connection state from this process.
+   *
+   * If the bridge was deleted, no other process will update that state, so this publishes a final "0"
+   * (disconnected). It uses an ordinary publish, because the cluster rejects commands sent on behalf of a
+   * deleted bridge.
    */
   stop(isDeleted: boolean): void {
     this.#isStopped = true;
@@ -59,9 +61,11 @@ export class Notifier {
   }
 
   /**
-   * Publishes the pending changes of the bridge's connection state, retrying on failure. They are submitted
-   * as if the bridge had received them from the remote broker. The cluster accepts such messages only from
-   * the process that runs the bridge, and never forwards them back to that broker.
+   * Publishes the bridge's pending "connected" or "disconnected" status messages, retrying on failure.
+   *
+   * They are submitted as if they came from the remote broker, which has two benefits. A process that no
+   * longer runs the bridge cannot overwrite the status, and the bridge does not forward the status to that
+   * broker.
    */
   async #commit(): Promise<void> {
     const parts = this.#parts;

@@ -41,7 +41,10 @@ export interface OutboundParts {
   readonly fail: (end: LinkEnd) => void;
 }
 
-/** A job whose message this connection is reading from the store, has queued for sending, or has sent. */
+/**
+ * A message that this bridge connection is forwarding. It is being read from the store, waiting to be sent,
+ * or awaiting its PUBACK.
+ */
 interface ActiveJob {
   readonly lease: Lease;
   readonly lane: number;
@@ -50,9 +53,9 @@ interface ActiveJob {
 }
 
 /**
- * A message that the remote broker rejected. The bridge reports the failure to the cluster only when it has
- * the results of the same topic's other messages in progress. Those show whether the broker rejects just this
- * message.
+ * A message that the remote broker rejected, and that the bridge has not yet reported as failed. The bridge
+ * first waits for the responses to the other messages on the same topic. If the broker accepts those, the
+ * fault lies with this message and not with the broker.
  */
 interface Refused {
   readonly taken: ActiveJob;
@@ -80,36 +83,47 @@ export function pauseMs(earlier: number): number {
 }
 
 export class Outbound {
-  /** The messages awaiting a PUBACK. The item is `null` for a resent retained message, which has no job. */
+  /**
+   * The messages awaiting a PUBACK, each with its entry from the bridge's delivery queue. The entry is `null`
+   * for a retained message that is sent again because the remote broker may have lost it.
+   */
   readonly inFlight: InFlight<ActiveJob | null>;
   readonly #parts: OutboundParts;
-  /** The numbers of the jobs in progress on this connection. `#bytes` is the total size of their messages. */
+  /**
+   * The messages that this connection is currently forwarding, identified by their numbers in the bridge's
+   * delivery queue. `#bytes` is their total size.
+   */
   readonly #taken = new Set<number>();
   #bytes = 0;
-  /** The jobs whose messages are being read from the store, or `null` if no read is in progress. */
+  /**
+   * The outgoing messages that are being loaded from the message store, or `null` if no read is in progress.
+   */
   #reading: readonly ActiveJob[] | null = null;
   /**
-   * The jobs that have been read but not sent, in reverse order so that the next job can be popped cheaply.
+   * The messages that have been loaded from the store and are waiting to be sent. They are in reverse order,
+   * so that the next one can be taken cheaply with `pop`.
    */
   #queue: ActiveJob[] = [];
   /**
-   * How many messages may be awaiting a PUBACK. It starts at 1 on each connection and grows with each PUBACK.
-   * If a message makes the remote broker disconnect, a later connection therefore sends it alone, which
-   * identifies it as the cause.
+   * How many messages may be awaiting a PUBACK at once. It starts at 1 on each connection and grows with each
+   * PUBACK.
+   *
+   * Starting at 1 exposes a message that makes the remote broker disconnect. After some reconnects, that
+   * message is the first to be sent, and so the only one in flight when the connection closes.
    */
   #window = 1;
   /**
-   * A message sent out of order, to test whether a remote broker that keeps disconnecting accepts anything at
-   * all. It is sent again later in its normal order. The value is "wanted" until a message has been chosen,
-   * and `null` if no test is needed.
+   * When the remote broker keeps disconnecting on one message, the bridge sends a later message first, to
+   * test whether the broker accepts anything at all. This is that test message, "wanted" if it has yet to be
+   * chosen, or `null` if no test is needed. The test message is sent again in its normal turn.
    */
   #probe: ActiveJob | "wanted" | null;
   readonly #throttle: Throttle;
   readonly #refusals: Refusals;
   /**
-   * The messages that the remote broker rejected and whose failure has not been reported to the cluster yet,
-   * keyed by topic id. Each waits for the results of its topic's other messages in progress, which show
-   * whether the broker rejects just this one.
+   * The messages that the remote broker has just rejected, keyed by topic id. Before reporting one as failed,
+   * the bridge waits for the responses to the other messages on its topic. If the broker accepts those, the
+   * fault lies with the rejected message and not with the broker.
    */
   readonly #refused = new Map<number, Refused>();
   #resend: Resend | null = null;
@@ -130,7 +144,10 @@ export class Outbound {
     this.#refusals = new Refusals(clock);
   }
 
-  /** The job awaiting a PUBACK, if it is the only message in flight. */
+  /**
+   * The message awaiting a PUBACK, if there is exactly one. If the remote broker disconnects now, this
+   * message is suspected of being the cause.
+   */
   get alone(): Pick<ActiveJob, "lease" | "lane"> | undefined {
     const isAlone = this.inFlight.sent.length === 1 && this.#probe === null && this.#refused.size === 0;
     return (isAlone && this.inFlight.sent[0]?.item) || undefined;
@@ -141,7 +158,10 @@ export class Outbound {
     return this.#resend !== null;
   }
 
-  /** Starts resending retained messages. They are sent only while no regular job is queued. */
+  /**
+   * Starts sending retained messages again to a remote broker that may have lost them. They are sent only
+   * while no ordinary message is waiting to be sent.
+   */
   resend(resend: Resend): void {
     this.#resend = resend;
     this.#sendQueued();
@@ -155,7 +175,8 @@ export class Outbound {
   }
 
   /**
-   * Starts reading the messages of leased jobs from the store, as far as the bridge's memory limit allows.
+   * Starts loading the next messages to forward from the message store, as many as fit in the bridge's memory
+   * limit.
    */
   look(): void {
     const consumer = this.#parts.consumer();
@@ -177,19 +198,22 @@ export class Outbound {
   }
 
   /**
-   * Returns the messages assigned to the bridge that it may send now, oldest first. A message that the remote
-   * broker has already accepted out of order is not returned, but is marked as delivered.
+   * Returns the messages that the bridge may start to forward now, oldest first.
+   *
+   * The remote broker may already have a message, because it accepted that one while rejecting an earlier
+   * one. Such a message is marked as delivered instead of being returned.
    */
   #idle({ open }: Consumer): readonly ConsumerJob[] {
     const { acks } = this.#parts;
     const stopped = new Set(this.#refused.keys());
     const idle: ConsumerJob[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
-    // Filter out the messages that are already being sent. There may be thousands, and sorting them below on
-    // every call would be slow.
+    // Leave out the messages that are already being sent, since sorting thousands of them on every call would
+    // be slow. Keep them if the remote broker has rejected a message, because later messages may then have to
+    // wait for them.
     const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
-    // Restore the original message order. A message that is being retried is listed in `open` after newer
-    // ones, but must be examined first because they may have to wait for it.
+    // Go through the messages oldest first, so that a message being retried can hold back newer ones on its
+    // topic. Sorting is needed because `open` lists a retried message after the newer ones.
     for (const job of jobs.sort((one, other) => one.number - other.number)) {
       const { number, lane } = job;
       if (stopped.size > 0 && stopped.has(lane)) continue;
@@ -206,9 +230,9 @@ export class Outbound {
   }
 
   /**
-   * When the oldest message (`first`) is suspected of making the remote broker disconnect, chooses one of the
-   * `later` messages to send before it as a test. It prefers a different topic, so that each topic's messages
-   * stay in order.
+   * Chooses a message with which to test a remote broker that keeps disconnecting on the message `first`. If
+   * the broker accepts one of the `later` messages, `first` is at fault. The test message jumps the queue, so
+   * one from another topic is preferred, which keeps each topic in order.
    */
   #probeAmong([first, ...later]: readonly ConsumerJob[]): ConsumerJob | undefined {
     const { suspect } = this.#parts;
@@ -258,8 +282,9 @@ export class Outbound {
   }
 
   /**
-   * Sends the next queued job, or finishes it if it must not be sent. The job stays queued if the rate limit
-   * has been reached.
+   * Sends `taken`, the next message in the send queue, to the remote broker. If the rate limit has been
+   * reached, the message stays queued. If it should no longer be sent, for example because it has expired, it
+   * is only removed from the queue.
    */
   #sendJob(consumer: Consumer, taken: ActiveJob): void {
     const message = this.#toSend(consumer, taken);
@@ -347,9 +372,10 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    // Hold back the topic's later messages, so that they do not overtake the rejected one. Make an exception
-    // if it was rejected before and the remote broker has accepted nothing since. The later messages then
-    // serve as a test of whether the broker rejects everything or only this message.
+    // Hold back the topic's later messages, so that they do not overtake the rejected one.
+    //
+    // The exception is a message that is rejected again while the remote broker has accepted nothing else. It
+    // is then unclear whether the message or the broker is at fault, so send the later messages to find out.
     const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
     const others = [...this.inFlight.sent.map((it) => it.item), ...this.#unsent()];

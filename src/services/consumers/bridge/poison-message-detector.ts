@@ -2,11 +2,11 @@
  * Identifies messages that make the remote broker disconnect.
  *
  * An MQTT 3.1.1 broker rejects a message by closing the connection, so one bad message could block the bridge
- * forever. But a broker with a full disk disconnects on every message, good or bad.
+ * forever. But a disconnect does not prove that the message is bad: a broker with a full disk disconnects on
+ * every message.
  *
- * So a failing message is made a dead letter here only if the broker accepted another message on the same
- * connection. Otherwise it is retried later, and the state machine decides whether it has used up a delivery
- * attempt.
+ * So this code makes a message a dead letter only if the broker accepted another one on the same connection.
+ * Otherwise the message is retried later.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -48,15 +48,20 @@ function attemptsOf({ settings }: Consumer): number {
 
 export class PoisonMessageDetector {
   /**
-   * The message that is suspected of making the remote broker disconnect. `job` is its number, and `ends`
-   * counts the disconnects while it was in flight. `untilProbe` counts down the disconnects until the bridge
-   * sends a different message first, to test whether the broker accepts anything.
+   * Tracks the message that is suspected of making the remote broker disconnect. To rule out a general
+   * outage, the bridge sometimes sends a different message first, as a test.
+   *
+   * - `job`: the suspected message's number in the delivery queue.
+   * - `ends`: how many connections have closed on it.
+   * - `probes`: how many tests have been started.
+   * - `untilProbe`: how many more disconnects to wait for before the next test.
+   * - `wasProbed`: whether the latest connection was told to run a test.
    */
   #suspect = { job: 0, ends: 0, probes: 0, untilProbe: 0, wasProbed: false };
   /**
-   * The ids of the topics with a message that became a dead letter because it made the remote broker
-   * disconnect. That broker may reject everything on these topics. So when another of their messages causes
-   * disconnects, the bridge postpones it sooner than usual.
+   * The ids of the topics on which the bridge has already given up on a message, because it kept making the
+   * remote broker disconnect. That broker may forbid these topics altogether. So if another of their messages
+   * causes disconnects, the bridge needs fewer attempts before it postpones that message and moves on.
    */
   readonly #topics = new Set<number>();
 

@@ -12,38 +12,42 @@ type JobRef = Pick<ConsumerJob, "number" | "lane">;
 
 interface Refusal {
   /**
-   * The job number of the last message that the remote broker rejected on this topic. `acceptedBefore` is how
-   * many messages it had accepted on this connection when it first rejected that one.
+   * Identifies the last message that the remote broker rejected on this topic, by its number in the delivery
+   * queue. `acceptedBefore` is the connection's count of accepted messages at the first rejection. If the
+   * count has grown since, the broker is working and the message is probably at fault.
    */
   job: number;
   acceptedBefore: number;
   isBlamed: boolean;
   /**
-   * How many consecutive messages of this topic the remote broker has rejected until they became dead
-   * letters. The message that is currently being retried is not counted.
+   * How many messages in a row on this topic have become dead letters because the remote broker kept
+   * rejecting them. A high count suggests that the broker forbids the whole topic. The message now being
+   * retried is not counted.
    */
   deaths: number;
   /**
-   * The job numbers of this topic's messages that the remote broker accepted after rejecting an earlier one.
-   * If it accepts the earlier one on a retry, they are sent again to restore the order.
+   * The numbers of this topic's messages that reached the remote broker ahead of a rejected one. For example,
+   * if it rejects message 1 but accepts 2 and 3, this holds 2 and 3. If a retry of 1 then succeeds, 2 and 3
+   * are sent again, so that they end up after it.
    */
   readonly arrived: Set<number>;
 }
 
 /**
- * For this long after the remote broker has accepted a message, the broker is assumed to be healthy. If it
- * again rejects an earlier message during that time, that message is blamed instead of an outage.
+ * How long an accepted message counts as proof that the remote broker is working. If the broker keeps
+ * rejecting some other message during that time, the bridge concludes that this other message is at fault.
  */
 const PROOF_MS = 60_000;
 /**
- * The number of consecutive dead letters after which the whole topic is considered rejected. Its messages are
- * then no longer retried, because retrying each of them would let the backlog grow without bound.
+ * After this many messages in a row on one topic have become dead letters, the bridge assumes that the remote
+ * broker forbids the topic. Further rejected messages on it then become dead letters at once. Retrying each
+ * one would be so slow that the topic's backlog could grow without bound.
  */
 const CONSECUTIVE_DEAD_LETTERS_MAX = 3;
 /**
- * The maximum number of topics for which a bridge connection remembers the remote broker's rejections. The
- * oldest entries are evicted. For those topics, the state machine decides without this history whether a
- * rejection uses up a delivery attempt.
+ * The maximum number of topics for which a bridge connection remembers that the remote broker rejected a
+ * message. Beyond that, the topic with the oldest rejection is forgotten, and its next rejection is handled
+ * like a first one.
  */
 const TOPICS_MAX = 10_000;
 
@@ -66,8 +70,9 @@ export class Refusals {
   }
 
   /**
-   * Records that the remote broker accepted a message. Passing its topic id as `lane` also clears the
-   * rejections recorded for that topic. Do so only if no earlier message of the topic is still undelivered.
+   * Records that the remote broker accepted a message. If all earlier messages on its topic are finished,
+   * pass the topic's id as `lane`. The topic then counts as working again, and its past rejections are
+   * forgotten.
    */
   accepted(lane?: number): void {
     this.#accepted += 1;
@@ -94,9 +99,10 @@ export class Refusals {
   }
 
   /**
-   * Returns whether a message need not be sent again, because the remote broker accepted it while rejecting
-   * an earlier one. Call this only for the oldest unfinished message of a topic. It returns true at most once
-   * per message.
+   * Returns whether the remote broker already has this message, so that it need not be sent again. For
+   * example, the broker rejected message 1 but accepted 2, and the bridge has since given up on 1.
+   *
+   * Call this only for the oldest unfinished message of a topic. It returns true at most once per message.
    */
   hasArrived({ number, lane }: JobRef): boolean {
     const arrived = this.#topics.get(lane)?.arrived;
@@ -127,9 +133,9 @@ export class Refusals {
   }
 
   /**
-   * Returns whether the remote broker's latest rejection on a topic was the message's own fault, and so uses
-   * up a delivery attempt. That is assumed if the broker has accepted other messages since, which rules out
-   * an outage. `lane` is the topic id.
+   * Returns whether the message that the remote broker last rejected on a topic is itself at fault. That is
+   * assumed if the broker has accepted other messages since, which rules out an outage. The rejection then
+   * uses up one of the message's delivery attempts. `lane` is the topic id.
    */
   isToBlame(lane: number): boolean {
     const refusal = this.#topics.get(lane);
@@ -138,8 +144,9 @@ export class Refusals {
   }
 
   /**
-   * Marks the message that the remote broker last rejected on a topic as being at fault, provided that the
-   * broker has accepted other messages since. Returns whether it was marked. `lane` is the topic id.
+   * Decides whether the message that the remote broker last rejected on a topic is itself at fault, and
+   * records and returns the answer. It is at fault if the broker has accepted other messages since, which
+   * rules out an outage. `lane` is the topic id.
    */
   blame(lane: number): boolean {
     const refusal = this.isToBlame(lane) && this.#topics.get(lane);

@@ -14,9 +14,9 @@ import type { LinkMessage, LinkTerms } from "./link.js";
 const GAP_MS = 2_000;
 const REPLAY_MS_MAX = 60_000;
 /**
- * A threshold for telling whether the remote broker has sent all messages that it queued while the bridge was
- * offline. If fewer than this arrive before the SUBACK, the queue is assumed to be empty. Otherwise more may
- * follow, mixed with the retained messages sent for the subscription.
+ * When a bridge reconnects, the remote broker starts sending the messages that it queued in the meantime. If
+ * fewer than this many arrive before the SUBACK, the bridge assumes that it has them all. Otherwise more may
+ * follow, mixed with the retained messages that the broker sends in response to the SUBSCRIBE.
  */
 export const QUEUED_AT_ONCE = 10;
 const QUEUED_CACHED_MAX = 1_024;
@@ -39,8 +39,9 @@ export class Replay {
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
   /**
-   * The position of the oldest local message that the bridge had not yet forwarded when it connected. `#head`
-   * is the position of the newest local message at that time.
+   * The position of the oldest local message that the bridge had not yet forwarded when it connected. The
+   * remote broker has not seen the updates from here on, so its retained messages may be outdated. `#head` is
+   * the position of the newest local message at that time.
    */
   readonly #unsentFrom: number;
   readonly #head: number;
@@ -49,15 +50,15 @@ export class Replay {
   /** The local topics for which a retained message has already arrived on this connection. */
   readonly #seen = new Set<string>();
   /**
-   * For each topic, the payload of the last retained message that the remote broker queued while the bridge
-   * was offline. Such a message arrives twice: from the queue, and again when the bridge subscribes. The
-   * first copy may not be stored yet by then, so the second is recognized through this map.
+   * Used to drop a duplicate when the bridge reconnects. A retained message published while it was offline
+   * arrives twice: from its session's queue, and in response to its SUBSCRIBE. The first copy may not be
+   * stored yet when the second arrives, so its payload is remembered here, keyed by topic.
    */
   readonly #queued = new Map<string, Uint8Array>();
   #queuedCount = 0;
   /**
-   * Whether a live message has arrived (neither a retained copy nor from the session's queue), which means
-   * that the remote broker has finished resending retained messages.
+   * Whether a newly published message has arrived on this connection. After a SUBSCRIBE, the remote broker
+   * sends its existing retained messages first, so a new message shows that all of those have arrived.
    */
   #isLive = false;
 
@@ -95,13 +96,14 @@ export class Replay {
     const isCopy = this.#kind === "flagged";
     const goesOut = consumer.reads(topic);
     const ours = machine().retainedOf(topic, clock.nowMs());
-    // If the topic has no retained message, use its newest message, which may be the one that cleared it.
+    // Find out when this topic's retained value last changed locally. If there is no retained message, it may
+    // have been cleared, so use the position of the topic's newest message.
     const local = machine().topics.byName(topic);
     const position = ours?.position ?? local?.newestPosition ?? 0;
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
-    // Do not treat the incoming message as an old retained copy if this topic got a local publish after the
-    // bridge connected. It may be a remote client's reaction to that publish, so store it as a new retained
-    // message.
+    // A local client has published on this topic since the bridge connected. The incoming message may be a
+    // remote client's response to that, and not an old value sent because the bridge subscribed. So store it
+    // as the topic's new retained message.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
     // Decide whether this may be an old retained message that the remote broker sent because the bridge
     // subscribed. An empty message cannot be one, because brokers do not retain those (MQTT-3.3.1-7).

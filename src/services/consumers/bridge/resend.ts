@@ -16,16 +16,18 @@ interface RetainedRef {
 
 export class Resend {
   readonly #parts: ConsumerParts;
-  /** The retained messages still to be resent, newest first. */
+  /**
+   * The retained messages that have yet to be sent again to a remote broker that may have lost them. They are
+   * listed newest first, and sent from the end.
+   */
   #places: RetainedRef[];
 
   /**
-   * Collects the retained messages to resend to the remote broker. Those still waiting to be forwarded
-   * normally are left out.
+   * Collects the retained messages to send again to a remote broker that may have lost them. It skips those
+   * that the bridge has not forwarded yet, since they will be sent anyway.
    *
-   * A message that originally came from the remote broker is included only if it maps back to the same remote
-   * topic and predates this connection. `head` is the position of the newest local message when the bridge
-   * connected.
+   * A message that came from that broker is sent back only if it would land on its original topic. It must
+   * also have been received before this connection, that is, at or before the position `head`.
    */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);
@@ -46,17 +48,18 @@ export class Resend {
   }
 
   /**
-   * Removes the retained messages that originally came from the remote broker from the list to resend. Call
-   * this if that broker has not lost its data. Resending them could then only bring back messages that were
-   * deliberately deleted there.
+   * Limits the resend of retained messages to those that did not come from the remote broker. Call this if
+   * that broker turns out to still have its data. If one of its own messages is missing there, it was then
+   * deleted on purpose and must not be restored.
    */
   leaveOutIncoming(): void {
     this.#places = this.#places.filter(({ isIncoming }) => !isIncoming);
   }
 
   /**
-   * Returns the next message to resend without removing it. Skips messages that are no longer their topic's
-   * retained message, so that an old value never follows a newer one.
+   * Returns the next retained message to send again to the remote broker, without removing it from the list.
+   * Skips messages that have since been replaced or cleared, so that an old value does not overwrite a newer
+   * one there.
    */
   peek(consumer: Consumer): StoredMessage | undefined {
     const { machine, clock } = this.#parts;

@@ -48,9 +48,9 @@ const EVENT_BYTES = 200;
  */
 const EVICTION_RATIO = 1 / 32;
 /**
- * The granularity, as a fraction of the client event cache, with which eviction compares the memory used by
- * groups of clients. The largest groups lose entries first. Among groups of about the same size, the oldest
- * entries go first.
+ * When the cache of client events is full, it evicts from the group of clients that uses the most memory,
+ * such as those of one host and user. Each group's usage is first rounded down to a multiple of this fraction
+ * of the cache. Groups of similar size therefore tie, and lose their oldest entries first.
  */
 const SOURCE_STEP_RATIO = 1 / 64;
 const UNAUTHENTICATED_RATIO = 1 / 4;
@@ -181,9 +181,11 @@ export class ClientEvents {
     const history = admitted ??
       this.#unauthenticated.take(key) ?? { id, edge, named, events: [], source: "", bytes: 0 };
     const isAdmitted = named && happening.kind !== "connect_refused";
-    // Assign the client to a group (`source`). When the cache is full, the largest groups lose entries first.
-    // A rejected connection must not regroup a client that has connected before. Otherwise an attacker could
-    // use that client's id to move its history into a large group and have it evicted.
+    // Put the client in a group (`source`) for cache eviction, which takes from the largest groups first.
+    //
+    // If the client has connected successfully before, a rejected connection leaves its group unchanged.
+    // Anyone can send a CONNECT with its id, and could otherwise move its history into a large group to get
+    // it evicted.
     if (isAdmitted) history.source = `${edge} ${host} ${user}`;
     else if (admitted === undefined) history.source = `${host} ${happening.cause ?? happening.code}`;
     history.events = withEvent(history.events, this.#eventOf(client, happening), host);

@@ -75,8 +75,9 @@ export class ClientFinder {
     const found = new Map<string, NodeRow>();
     for (const row of [...sessions, ...rowsByNode(first.responses)]) keepLatest(found, row);
     const candidates = [...found.values()].sort(orderOf(search));
-    // Ask all nodes about each MQTT client that appears to be disconnected, this time by id. Another node may
-    // have newer information that it left out because it did not match the search.
+    // Double-check the MQTT clients that appear to be disconnected, by asking every node for them by id. For
+    // example, a client may have reconnected to another node, which left it out of a search for disconnected
+    // clients.
     const unsure = candidates.filter(({ edge, state }) => edge === "mqtt" && state !== "connected");
     const ids = unsure.slice(0, search.limit).map(({ id }) => id);
     const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.responses.keys()]);

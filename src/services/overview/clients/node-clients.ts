@@ -83,8 +83,9 @@ export class NodeClients {
   }
 
   /**
-   * Returns the names of this node's processes. Queries remove unresponsive processes from the returned set,
-   * so that a series of queries waits for each of them only once.
+   * Returns the names of this node's main process and worker processes, to pass to this class's query
+   * methods. Those methods remove a process from the set if it does not respond, so later queries with the
+   * same set do not wait for it again.
    */
   processes(): Set<string> {
     const { links } = this.#sources;
@@ -92,8 +93,9 @@ export class NodeClients {
   }
 
   /**
-   * Returns one page of the keys of the clients connected to `processes`, sorted and starting after
-   * `asked.after`. Each process contributes up to `asked.limit` keys, so the result may be longer than that.
+   * Lists one page of the clients connected to `processes`. Each client is given as a key made of its id and
+   * protocol. The keys are sorted, and start after `asked.after`. `asked.limit` applies to each process, so
+   * the result may be longer.
    */
   async keys(asked: KeysAfter, processes: Set<string>): Promise<string[]> {
     return [...new Set((await responsesOf(this.#keys, asked, processes)).flat())].sort();

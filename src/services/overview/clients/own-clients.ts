@@ -192,14 +192,16 @@ export class OwnClients {
   }
 
   /**
-   * Builds the row for a client that is not connected to this process. Returns `null` if the client is
-   * connected to another node or worker, unless this process has rejected its id since that connection began.
+   * Builds the search result for a client that this process has seen but that is not connected to it now.
+   *
+   * Returns `null` if the client has since connected to another process, which makes the events recorded here
+   * outdated. A rejection that is newer than that connection is still reported.
    */
   #absentRow({ id, edge, named, events }: ClientHistory): NodeRow | null {
     const { meters, nodeId, sessionOf, dateOf } = this.#sources;
     const session = edge === "mqtt" ? sessionOf(id) : undefined;
-    // The session may still name this process as its owner, because that changes only when the disconnect is
-    // committed.
+    // Check whether the client is connected to another process. If its session still names this process, the
+    // client has just disconnected from here, and that is not committed yet.
     const isElsewhere = session?.owner != null && session.owner.node !== nodeId();
     const event = mostRelevantEvent(events, isElsewhere ? dateOf(session.sinceMs) : null);
     if (event === null) return null;

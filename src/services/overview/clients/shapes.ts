@@ -99,7 +99,10 @@ const search = z.object({
   state: state.optional(),
   sort: z.enum(ORDERS),
   limit: z.number(),
-  /** Clients rejected after this timestamp are listed first among rows that otherwise sort equally. */
+  /**
+   * A tie-breaker for sorting the search results: clients that the broker has rejected since this time come
+   * first.
+   */
   recentSince: z.number(),
 });
 

@@ -151,9 +151,9 @@ export class LoginService implements Verdicts {
   }
 
   #guessesOf(user: string, password: string, token: string): GuessLimiter | null {
-    // Long secrets get a more lenient rate limit, so measure the length without padding. The login service
-    // may ignore trailing spaces or anything after a NUL, which would let an attacker make a short guess look
-    // long.
+    // Measure the secret's length without surrounding spaces or anything after a NUL, which the login service
+    // may ignore. Long secrets are hard to guess, so they are allowed more failed attempts. An attacker must
+    // not get that allowance by padding guesses at a short password.
     const [counted = ""] = (password || token).split("\0", 1);
     if (counted.trim().length < authenticationLimits.unguessableLength)
       return token === "" ? this.#passwords : this.#tokens;

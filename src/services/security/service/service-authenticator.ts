@@ -1,6 +1,7 @@
 /**
- * Authenticates clients through an external login service. It first records in the replicated access rules
- * that such a service is in use, because the cluster does not accept the service's users before that.
+ * Authenticates clients through an external login service. The cluster accepts users from such a service only
+ * after its replicated access rules say that one is in use. This module therefore commits that setting before
+ * the first login.
  */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import type { Identity } from "../../../base/access/model.js";
@@ -33,8 +34,9 @@ export class ServiceAuthenticator {
     this.#verdicts = verdicts;
     this.#broker = broker;
     this.#log = new RateLimitedLog(logger, clock);
-    // Record in the replicated state that a login service is in use, without waiting for the first login.
-    // Until then, access control may still be off on the nodes that have no login service configured.
+    // Keep trying to tell the cluster that a login service is in use, even if no client logs in. That makes
+    // all nodes require authentication. Until it succeeds, a node that has no login service configured may
+    // still let anyone in.
     this.#stopTrying = clock.every(RETRY_MS, () => void this.announce());
   }
 

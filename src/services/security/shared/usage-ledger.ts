@@ -30,13 +30,15 @@ export interface UsageResponse {
   /** The connections and subscriptions that the user holds or has reserved on the node's other processes. */
   readonly elsewhere: Counts;
   /**
-   * How much of its publish rate limit the user has used up across all of the node's processes. It is
-   * expressed as the time that the user would have to stop publishing for the allowance to refill completely.
+   * How much of its publish rate limit the user has used up across all of the node's processes, expressed as
+   * the time needed to earn it back. For example, a burst of 50 publishes at a limit of 100 per second gives
+   * 500 ms.
    */
   readonly debtMs: number;
   /**
-   * The number of this node's processes that currently share the user's publish rate limit. A process counts
-   * if the user has published through it since the allowance was last full.
+   * The number of this node's processes through which the user has recently published, and which therefore
+   * share the user's rate limit. The count starts over whenever the user's token bucket has refilled
+   * completely.
    */
   readonly spenders: number;
 }
@@ -117,11 +119,11 @@ export class UsageLedger {
   }
 
   /**
-   * Counts the publishes that `process` reports against the user's rate limit. Returns the milliseconds until
-   * the user's allowance has refilled completely.
+   * Deducts the publishes that `process` reports from the token bucket that limits the user's publish rate.
+   * Returns the milliseconds until the bucket is full again.
    *
-   * A change of the limit refills the allowance at once. Processes learn of a change at different times, so a
-   * report that is still based on the old limit is ignored.
+   * When the user's limit is changed, the bucket starts out full. A report from a process that still uses the
+   * old limit is ignored.
    */
   #charge(entry: Entry, process: string, { limits, revision, spentMs }: UsageReport): number {
     if (!hasSameRates(limits, entry.limits)) {
