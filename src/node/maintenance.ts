@@ -27,6 +27,7 @@ import { SelfRepair } from "../services/repair/self-repair.js";
 import { Eraser } from "../services/retention/eraser.js";
 import { MemberSettings } from "../services/retention/member-settings.js";
 import { createRetention, type RetentionService } from "../services/retention/service.js";
+import { snapshotSourceCheck } from "../services/retention/snapshot-source.js";
 import { nextOccurrence } from "../services/schedules/cron.js";
 import { CronTimes } from "../services/schedules/cron-times.js";
 import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
@@ -114,6 +115,13 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   const common = { ...group, nodeId: config.nodeId, storage, logger, onFailed: ports.lifecycle.fail };
   const repair = new SelfRepair({ ...common, clock: ports.clock, scrub: limits.scrub ?? usualLimits.scrub });
   const settings = new MemberSettings({ ...ports, ...common });
+  raft.maySendSnapshot = snapshotSourceCheck({
+    raft,
+    clock: ports.clock,
+    logger,
+    own: () => settings.current(),
+    settingsOf: (node) => settings.ofPeer(node),
+  });
   const retention = createRetention({ ...ports, ...common, settings: () => settings.current() });
   const eraser = new Eraser({
     ...common,

@@ -27,10 +27,7 @@ export function createMemberQuery<Result extends CallParams>(
     const at = (node: string): Promise<Result | null> =>
       node === nodeId
         ? here(question)
-        : raft.calls
-            .call(node, call, question, { timeoutMs: TIMEOUT_MS })
-            .then(({ params }) => shape.parse(params))
-            .catch(() => null);
+        : askPeer(raft, node, { call, shape, question, timeoutMs: TIMEOUT_MS });
     const nodes = [...new Set([nodeId, ...raft.peers().map(({ id }) => id)])].sort();
     const all = await Promise.all(nodes.map(async (node) => ({ node, response: await at(node) })));
     return {
@@ -38,4 +35,23 @@ export function createMemberQuery<Result extends CallParams>(
       unanswered: all.filter(({ response }) => response === null).map(({ node }) => node),
     };
   };
+}
+
+interface PeerRequest<Result> {
+  readonly call: string;
+  readonly shape: z.ZodType<Result>;
+  readonly question: CallParams;
+  readonly timeoutMs: number;
+}
+
+/** Sends an RPC to one other member. Resolves to `null` unless a valid response arrives in time. */
+export function askPeer<Result>(
+  raft: Pick<RaftNode, "calls">,
+  node: string,
+  { call, shape, question, timeoutMs }: PeerRequest<Result>,
+): Promise<Result | null> {
+  return raft.calls
+    .call(node, call, question, { timeoutMs })
+    .then(({ params }) => shape.parse(params))
+    .catch(() => null);
 }

@@ -9,12 +9,11 @@ import {
   type ServeConfig,
 } from "../../config/serve-config.js";
 import { SETTINGS } from "../../config/settings.js";
-import { createMemberQuery } from "../../replica/ask-members.js";
+import { askPeer, createMemberQuery } from "../../replica/ask-members.js";
 import { retentionSettingsShape } from "../../replica/cluster-control.js";
 import type { DataDirectory } from "../../replica/data-directory.js";
 import type { OverviewProblem } from "../overview/report.js";
 import type { MemberService } from "../service.js";
-import { snapshotSourceCheck } from "./snapshot-source.js";
 
 export interface MemberSettingsOptions {
   readonly nodeId: string;
@@ -49,14 +48,15 @@ export class MemberSettings implements MemberService {
   constructor(options: MemberSettingsOptions) {
     this.#options = options;
     this.#askMembers = createMemberQuery(options, CALL, retentionSettingsShape, async () => this.current());
-    options.raft.maySendSnapshot = snapshotSourceCheck({
-      ...options,
-      own: () => this.current(),
-      settingsOf: (node) =>
-        options.raft.calls
-          .call(node, CALL, {}, { timeoutMs: SNAPSHOT_CHECK_TIMEOUT_MS })
-          .then(({ params }) => retentionSettingsShape.parse(params))
-          .catch(() => null),
+  }
+
+  /** Asks another member for its retention settings. Resolves to `null` if it does not respond quickly. */
+  ofPeer(node: string): Promise<RetentionSettings | null> {
+    return askPeer(this.#options.raft, node, {
+      call: CALL,
+      shape: retentionSettingsShape,
+      question: {},
+      timeoutMs: SNAPSHOT_CHECK_TIMEOUT_MS,
     });
   }
 
