@@ -78,6 +78,7 @@ export const MAJORITY_TIME_SINCE = 9;
 export const LAST_OCCURRENCE_SINCE = 9;
 export const ALARM_TOPICS_SINCE = 9;
 export const RESTARTED_SILENCES_SINCE = 9;
+export const BACKLOG_FLOORS_SINCE = 9;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

@@ -211,6 +211,12 @@ export interface RetentionLimits {
    */
   readonly mayCompress?: boolean;
   /**
+   * Whether the store may record on disk that some removed messages all had QoS 0, which offline sessions do
+   * not receive. Without that record, a restarted node reports them to such sessions as lost. The file format
+   * needs cluster version 9.
+   */
+  readonly mayStoreBacklogFloors?: boolean;
+  /**
    * Chooses which unread messages to drop first when the backlogs of sessions and consumers exceed their disk
    * limit. Without this callback, the oldest go first. Called after `RetentionPolicy.holds`.
    *

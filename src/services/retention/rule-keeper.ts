@@ -10,7 +10,7 @@ import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { COMPRESSION_SINCE } from "../../state-machine/cluster-version.js";
+import { BACKLOG_FLOORS_SINCE, COMPRESSION_SINCE } from "../../state-machine/cluster-version.js";
 import type {
   BudgetUse,
   Command,
@@ -408,6 +408,7 @@ export class RuleKeeper implements RetentionControl {
       bytesMax: terms.bytes,
       heldBytesMax: terms.heldBytes,
       mayCompress: machine().clusterVersion >= COMPRESSION_SINCE,
+      mayStoreBacklogFloors: machine().clusterVersion >= BACKLOG_FLOORS_SINCE,
       topic: (id) => {
         const topic = machine().topics.byId(id);
         return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);

@@ -3,12 +3,14 @@
  * - `topics`: the position up to which retention has removed each topic's messages (`floor`).
  * - `dropped`: the deleted segment files. All numbers up to `dropped through` are deleted too.
  * - `holes`: other ranges of messages that are permanently missing, for example after disk damage.
+ * - `backlog`: the position after which a topic's removed messages all had QoS 0 (`BacklogFloor`).
  *
  *     header   magic u32 | version u32 | crc u32 of the rest | topics u32 | dropped u32 | holes u32 |
  *              dropped through f64
  *     topics   topic id f64, floor f64 ...
- *     dropped  version 1: segment number f64 ...   versions 2 and 3: first f64, last f64 ...
- *     holes    version 3: topic id f64, after f64, through f64, messages f64 ...
+ *     dropped  version 1: segment number f64 ...   from version 2: first f64, last f64 ...
+ *     holes    from version 3: topic id f64, after f64, through f64, messages f64 ...
+ *     backlog  version 4, up to the end of the file: topic id f64, position f64 ...
  *
  * The file is replaced as a whole, and made durable before a removal takes effect. A restart therefore
  * neither brings a removed message back nor mistakes a deleted segment for damage.
@@ -21,6 +23,7 @@ import { storeCorrupt } from "./segment-format.js";
 
 const HEADER_BYTES = 32;
 const HOLE_BYTES = 32;
+const BACKLOG_FLOOR_BYTES = 16;
 const MAGIC = 0x5254_474a; // "JGTR"
 /**
  * The maximum number of deleted segments that the `.trims` file lists one by one. Beyond it, they are stored
@@ -44,18 +47,15 @@ export interface Drops {
 /**
  * Records that the messages which retention removed from a topic after `position` were no loss to offline
  * sessions. They had QoS 0, which such sessions do not receive.
- *
- * The `.trims` file stores this pair in its list of missing ranges, as a dummy range that ends at position 0.
- * Release 1.0.0 ignores such a range, and so can still read the file.
  */
 export type BacklogFloor = readonly [topicId: number, position: number];
 
 export interface Trims extends Drops {
-  readonly version: 1 | 2 | 3;
+  readonly version: 1 | 2 | 3 | 4;
   /**
    * The ranges in which messages are permanently missing, sorted by start position. The messages were either
-   * lost to disk damage, or were QoS 0 messages that compaction dropped. Only format version 3 stores this
-   * list.
+   * lost to disk damage, or were QoS 0 messages that compaction dropped. The list needs format version 3 or
+   * later.
    */
   readonly lost?: readonly Hole[];
   /**
@@ -63,6 +63,7 @@ export interface Trims extends Drops {
    * that have lost nothing are omitted. A flat array avoids an object for each of possibly very many topics.
    */
   readonly floors: Float64Array;
+  /** Only format version 4 stores this list. */
   readonly backlogFloors?: readonly BacklogFloor[];
 }
 
@@ -106,11 +107,15 @@ export function withoutAbove({ droppedThrough, dropped }: Drops, segment: number
 }
 
 /**
- * Returns whether so many segments are dropped that they should be stored as ranges, instead of one by one as
- * in format version 1.
+ * Returns the oldest format version that suits the content of a `.trims` file, so that members of older
+ * releases can read it. `mayUseRanges` says whether all members support version 2.
  */
-export function wantsRanges({ dropped }: Drops): boolean {
-  return dropped.reduce((count, [first, last]) => count + last - first + 1, 0) > LISTED_MAX;
+export function trimsVersionFor(content: Omit<Trims, "version">, mayUseRanges: boolean): Trims["version"] {
+  const { backlogFloors = [], lost = [], dropped } = content;
+  if (backlogFloors.length > 0) return 4;
+  if (lost.length > 0) return 3;
+  const segments = dropped.reduce((count, [first, last]) => count + last - first + 1, 0);
+  return mayUseRanges && segments > LISTED_MAX ? 2 : 1;
 }
 
 export function encodeTrims(trims: Trims): Buffer {
@@ -118,15 +123,15 @@ export function encodeTrims(trims: Trims): Buffer {
   const numbers = dropped.flatMap(([first, last]) =>
     version > 1 ? [first, last] : Array.from({ length: last - first + 1 }, (_, i) => first + i),
   );
-  for (const [topicId, position] of backlogFloors) numbers.push(topicId, position, 0, 0);
   for (const { topicId, after, through, messages } of lost) numbers.push(topicId, after, through, messages);
+  for (const [topicId, position] of backlogFloors) numbers.push(topicId, position);
   const droppedAt = HEADER_BYTES + floors.byteLength;
   const bytes = Buffer.alloc(droppedAt + numbers.length * 8);
   bytes.writeUInt32LE(MAGIC, 0);
   bytes.writeUInt32LE(version, 4);
   bytes.writeUInt32LE(floors.length / 2, 12);
   bytes.writeUInt32LE(version > 1 ? dropped.length : numbers.length, 16);
-  bytes.writeUInt32LE(backlogFloors.length + lost.length, 20);
+  bytes.writeUInt32LE(lost.length, 20);
   bytes.writeDoubleLE(droppedThrough, 24);
   for (let i = 0; i < floors.length; i += 1) bytes.writeDoubleLE(floors[i] ?? 0, HEADER_BYTES + i * 8);
   for (const [i, number] of numbers.entries()) bytes.writeDoubleLE(number, droppedAt + i * 8);
@@ -138,7 +143,7 @@ export function encodeTrims(trims: Trims): Buffer {
 export function decodeTrims(bytes: Buffer, path: string): Trims {
   const version = bytes.length >= HEADER_BYTES && bytes.readUInt32LE(0) === MAGIC ? bytes.readUInt32LE(4) : 0;
   if (
-    (version !== 1 && version !== 2 && version !== 3) ||
+    (version !== 1 && version !== 2 && version !== 3 && version !== 4) ||
     crc32(bytes.subarray(12)) !== bytes.readUInt32LE(8)
   ) {
     throw storeCorrupt(path, "the list of trimmed topics does not check");
@@ -146,9 +151,13 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
   const topics = bytes.readUInt32LE(12);
   const drops = bytes.readUInt32LE(16);
   const dropBytes = version > 1 ? 16 : 8;
-  const holes = version === 3 ? bytes.readUInt32LE(20) : 0;
+  const holes = version >= 3 ? bytes.readUInt32LE(20) : 0;
   const holesAt = HEADER_BYTES + topics * 16 + drops * dropBytes;
-  if (bytes.length !== holesAt + holes * HOLE_BYTES || (version === 3 && holes === 0)) {
+  const backlogAt = holesAt + holes * HOLE_BYTES;
+  const backlogBytes = bytes.length - backlogAt;
+  const hasValidLength =
+    version === 4 ? backlogBytes > 0 && backlogBytes % BACKLOG_FLOOR_BYTES === 0 : backlogBytes === 0;
+  if (!hasValidLength || (version === 3 && holes === 0)) {
     throw storeCorrupt(path, "the list of trimmed topics is not as long as it says");
   }
   const floors = new Float64Array(topics * 2);
@@ -164,16 +173,17 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
     dropped.push([numberAt(at), numberAt(at + dropBytes - 8)]);
   }
   const lost: Hole[] = [];
-  const backlogFloors: BacklogFloor[] = [];
-  for (let at = holesAt; at < bytes.length; at += HOLE_BYTES) {
-    const hole = {
+  for (let at = holesAt; at < backlogAt; at += HOLE_BYTES) {
+    lost.push({
       topicId: numberAt(at),
       after: numberAt(at + 8),
       through: numberAt(at + 16),
       messages: numberAt(at + 24),
-    };
-    if (hole.through === 0) backlogFloors.push([hole.topicId, hole.after]);
-    else lost.push(hole);
+    });
+  }
+  const backlogFloors: BacklogFloor[] = [];
+  for (let at = backlogAt; at < bytes.length; at += BACKLOG_FLOOR_BYTES) {
+    backlogFloors.push([numberAt(at), numberAt(at + 8)]);
   }
   return {
     version,

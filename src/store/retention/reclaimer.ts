@@ -18,7 +18,7 @@ import type {
 import { isLive, withoutCovered } from "../messages/holes.js";
 import type { TrimsFile } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
-import { encodeTrims, type Trims, wantsRanges, withDropped } from "../messages/trims.js";
+import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/trims.js";
 import type { Hole } from "../repairs.js";
 import { surveyTopics } from "./partial-survey.js";
 import { Qos0Scans } from "./qos0-scan.js";
@@ -43,12 +43,7 @@ export class Reclaimer {
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
-  /**
-   * Whether the `.trims` file, which lists what retention has removed, may also record which removals cost
-   * offline sessions only QoS 0 messages. That needs version 3 of the file's format. Any member that supports
-   * compressed message files can read that version, so it is allowed once all members do.
-   */
-  #mayWriteHoles = false;
+  #mayStoreBacklogFloors = false;
   #lastRewrite: RewriteRound | null = null;
   /**
    * The QoS 0 messages that retention last found in the backlogs of offline sessions, which will not receive
@@ -91,7 +86,7 @@ export class Reclaimer {
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { writer } = this.#parts;
     this.#isSparseKnown = policy.isSparseKnown === true;
-    this.#mayWriteHoles = policy.mayCompress === true;
+    this.#mayStoreBacklogFloors = policy.mayStoreBacklogFloors === true;
     const round = new RetentionRound(this.#parts, policy);
     // Check `isClosed` after every await, because installing a snapshot may reopen the store at any time.
     if (writer.isClosed) return NOTHING_LOST;
@@ -255,17 +250,11 @@ export class Reclaimer {
     const { catalog, table, isSparseKnown } = this.#parts;
     const before = this.trimsFile;
     const drops = withDropped(before.trims, dropped);
-    const version = wantsRanges(drops) && isSparseKnown() ? 2 : 1;
     const lost = withoutCovered(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
     lost.sort((a, b) => a.after - b.after);
-    const backlogFloors = this.#mayWriteHoles ? table.backlogFloors(moved, onlyQos0) : [];
-    const trims: Trims = {
-      version: lost.length + backlogFloors.length > 0 ? 3 : version,
-      floors: table.floors(moved),
-      lost,
-      backlogFloors,
-      ...drops,
-    };
+    const backlogFloors = this.#mayStoreBacklogFloors ? table.backlogFloors(moved, onlyQos0) : [];
+    const content = { floors: table.floors(moved), lost, backlogFloors, ...drops };
+    const trims: Trims = { ...content, version: trimsVersionFor(content, isSparseKnown()) };
     const bytes = encodeTrims(trims);
     const number = before.number + 1;
     await writeAtomically(catalog.disk, catalog.directory, storeFileName(number, "trims"), bytes);

@@ -2,7 +2,9 @@
 import { createCipheriv } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import type { Disk } from "../../../common/disk.js";
+import { readWhole } from "../../../common/disk.js";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
+import { decodeTrims } from "../../../src/store/messages/trims.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, policy, readAll, rewriteAll, Stream, show } from "../contracts/message-store.stream.js";
 import { opened } from "./store-on-disk.js";
@@ -22,6 +24,7 @@ function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000
     bytesMax: 0,
     heldBytesMax,
     mayCompress: true,
+    mayStoreBacklogFloors: true,
     holds: async () => (_, qos) => (qos === 0 ? consumerAbove : 0),
   });
 }
@@ -154,4 +157,16 @@ it.each([
     stream.all.filter(({ qos }) => qos > 0).map(({ position }) => position),
   );
   expect(reads.bytes).toBeLessThan(payload.length);
+});
+
+it.each([
+  [1, false],
+  [4, true],
+])("writes trims version %i when mayStoreBacklogFloors is %s", async (version, mayStoreBacklogFloors) => {
+  const disk = new SimulatedDisk();
+  const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
+  store.append([new Stream().message(PICTURES, { qos: 0, payload: picture(30_000) })]);
+  await store.retain({ ...limits(undefined, 0), mayStoreBacklogFloors });
+  const path = disk.paths().find((path) => path.endsWith(".trims"))!;
+  expect(decodeTrims(await readWhole(disk, path), path).version).toBe(version);
 });

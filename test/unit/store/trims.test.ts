@@ -23,10 +23,17 @@ function with32(at: number, value: number): Buffer {
   return bytes;
 }
 
-test.each([1, 2] as const)("version %i is written and read as in its golden file", (version) => {
-  const golden = readGolden("trims.txt").get(`v${version}`)!;
-  expect(encodeTrims({ ...TRIMS, version })).toEqual(golden);
-  expect(decodeTrims(golden, PATH)).toEqual({ ...TRIMS, version });
+const lost = [{ topicId: 1, after: 30, through: 40, messages: 2 }];
+
+test.each<Trims>([
+  TRIMS,
+  { ...TRIMS, version: 2 },
+  { ...TRIMS, version: 3, lost },
+  { ...TRIMS, version: 4, lost, backlogFloors: [[7, 250]] },
+])("version $version is written and read as in its golden file", (trims) => {
+  const golden = readGolden("trims.txt").get(`v${trims.version}`)!;
+  expect(encodeTrims(trims)).toEqual(golden);
+  expect(decodeTrims(golden, PATH)).toEqual(trims);
 });
 
 test.each([
