@@ -11,9 +11,14 @@ const kind = {
   question: z.array(z.array(z.tuple([z.string(), z.number()]))),
   answer: z.array(z.object({ messages: z.number(), isExact: z.boolean(), inflow: z.number() })),
 };
+/**
+ * The query for offline sessions, whose count omits QoS 0 messages. It has its own name, because a member of
+ * release 1.0.0 would reject an additional field.
+ */
+const offlineKind = { ...kind, name: "unread-offline" };
 
 type Question = z.infer<typeof kind.question>;
-type Reader = { readonly cursors: Cursors };
+type Reader = { readonly cursors: Cursors; readonly isOffline?: boolean };
 
 const NOTHING: Unread = { messages: 0, isExact: true, inflow: 0 };
 const UNKNOWN: Unread = { messages: 0, isExact: false, inflow: 0 };
@@ -30,7 +35,8 @@ const FILTER_LENGTHS_MAX = 2 * 1024 * 1024;
 const CURSOR_LENGTH = 8;
 
 export class UnreadAtMember {
-  readonly #inquiry: NodeQuery<Question, Unread[]>;
+  readonly #query: NodeQuery<Question, Unread[]>;
+  readonly #offlineQuery: NodeQuery<Question, Unread[]>;
   readonly #head: () => number;
 
   /**
@@ -39,29 +45,41 @@ export class UnreadAtMember {
    */
   constructor(links: NodeLinks, head: () => number, count: UnreadCounter["count"]) {
     this.#head = head;
-    this.#inquiry = new NodeQuery(links, kind, async (question) => {
+    const respond = async (question: Question, isOffline: boolean): Promise<Unread[]> => {
       const response = question.map(() => UNKNOWN);
-      const readers = question.map((cursors, at) => ({ at, cursors: new Map(cursors) }));
+      const readers = question.map((cursors, at) => ({ at, cursors: new Map(cursors), isOffline }));
       await count(readers, ({ at }, unread) => {
         response[at] = unread;
       });
       return response;
-    });
+    };
+    this.#query = new NodeQuery(links, kind, (question) => respond(question, false));
+    this.#offlineQuery = new NodeQuery(links, offlineKind, (question) => respond(question, true));
   }
 
   readonly count: UnreadCounter["count"] = async (readers, counted) => {
     const head = this.#head();
     const isBehind = ({ cursors }: Reader): boolean => [...cursors.values()].some((after) => after < head);
     const behind = readers.filter(isBehind);
+    const counts = await Promise.all([this.#ask(behind, false), this.#ask(behind, true)]);
+    const found = new Map(counts.flat());
+    for (const reader of readers) counted(reader, found.get(reader) ?? NOTHING);
+  };
+
+  /** Asks the member for the unread messages of either the offline or the connected subscribers in `all`. */
+  async #ask(all: readonly Reader[], isOffline: boolean): Promise<[Reader, Unread][]> {
+    const readers = all.filter((reader) => (reader.isOffline ?? false) === isOffline);
+    if (readers.length === 0) return [];
     const question: Question = [];
     let length = 0;
-    for (const { cursors } of behind) {
+    for (const { cursors } of readers) {
       for (const filter of cursors.keys()) length += filter.length + CURSOR_LENGTH;
       if (length > FILTER_LENGTHS_MAX) break;
       question.push([...cursors]);
     }
-    const response = question.length === 0 ? null : await this.#inquiry.at(MY_MEMBER, question);
-    const found = new Map(behind.map((reader, at) => [reader, response?.[at] ?? UNKNOWN]));
-    for (const reader of readers) counted(reader, found.get(reader) ?? NOTHING);
-  };
+    let response = isOffline ? await this.#offlineQuery.at(MY_MEMBER, question) : null;
+    // A member of release 1.0.0 supports only the general query, for offline sessions too.
+    response ??= await this.#query.at(MY_MEMBER, question);
+    return readers.map((reader, at) => [reader, response?.[at] ?? UNKNOWN]);
+  }
 }
