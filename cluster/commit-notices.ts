@@ -8,18 +8,17 @@ import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
 
 const WAIT_MS = 1;
 /**
- * The maximum number of commit index updates that the leader sends to a follower immediately, before it tries
+ * Caps how many commit notifications the leader sends to a follower at once, without delay, before it tries
  * delaying one again.
  *
- * Delaying an update saves a message if an append follows, since appends carry the commit index too. If none
- * follows, the delay only added latency. Each time that happens, the leader doubles the number of updates
- * that it sends immediately. At this limit, fewer than 1% are delayed.
+ * The leader delays a notification in the hope that the next AppendEntries makes it unnecessary. Under light
+ * load that only adds latency, so the leader tries less and less often. At this cap, it delays fewer than 1%.
  */
 const PROMPT_MAX = 128;
 /**
- * After a follower forwards a proposal, the leader sends it this many commit index updates immediately.
- * Updates are normally delayed to save messages, but this follower is waiting to hear that its proposal has
- * committed. One is not enough, because the first updates may cover only earlier entries.
+ * How many commit notifications the leader sends without the usual short delay to a follower that has
+ * forwarded a client's write. That client is waiting for the commit. Several are needed, because earlier
+ * entries may commit first, each with its own notification.
  */
 const PROMPT_AFTER_PROPOSAL = 16;
 

@@ -151,9 +151,9 @@ export const COPIES = 3;
  */
 const SMALL_BYTES = 4096;
 /**
- * The most disk space that applying one batch of committed entries is expected to use. Free space is checked
- * only between batches. If a member needed for a quorum stops applying because its disk is full, it waits for
- * this much room before it continues.
+ * The most disk space that applying one batch of committed Raft entries is expected to use. A member that is
+ * needed for a quorum resumes after a full disk once it has this much room. Less would be unsafe, because
+ * free space is not checked during a batch.
  */
 const STEP_BYTES = 32 * 1024 * 1024;
 /**
@@ -305,9 +305,9 @@ export class DiskPressure {
     if (entries.length === 0 || index > this.#options.core.lastIndex) return true;
     const bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
     if (this.#reserve(index + entries.length, bytes, this.#floor("pause"), index)) return true;
-    // This append does not fit on disk, so drop it. If earlier entries are still waiting to be applied, the
-    // shortage may be temporary: they have worst-case space reserved, which is released when they are
-    // applied. Otherwise the disk really is full, so stop accepting appends.
+    // This append does not fit on disk. Pause replication, unless space is still reserved for earlier appends
+    // (`#admitted`). Those reservations assume the worst case, so there may be room again once their entries
+    // are applied.
     if (this.#admitted.length === 0) this.#pause(COPIES * bytes);
     return false;
   }
@@ -333,11 +333,11 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether an outgoing Raft message may be sent. It always may, unless this member has a full disk
-   * and the others form a quorum without it. The member then withholds:
+   * Returns whether an outgoing Raft message may be sent. A member with a full disk withholds two kinds,
+   * provided that the others form a quorum without it:
    * - Pre-votes, so that it cannot become leader.
-   * - Most heartbeat responses, because each makes the leader resend entries that the member cannot store. A
-   *   member that wants a snapshot does respond, because a response also prompts the leader to send that.
+   * - Most heartbeat responses, which would make the leader resend entries that do not fit. They are all sent
+   *   if the member wants a snapshot, because the leader waits for a response before sending one.
    */
   maySend({ kind }: PeerMessage): boolean {
     if (!this.#dropsAppends || !this.#isDispensable) return true;
@@ -393,12 +393,11 @@ export class DiskPressure {
   }
 
   /**
-   * Reserves disk space for log entries `after + 1` to `index`, whose total size is `bytes`. Earlier
-   * reservations for entries beyond `after` are released, because the new entries overwrite those.
+   * Reserves disk space for the log entries `after + 1` to `index`, whose total size is `bytes`. Returns
+   * false if that would leave less free space than the threshold `floor`.
    *
-   * Returns false if free space would fall below the threshold `floor`. If `floor` is "last", the lowest
-   * threshold, up to `SMALL_BYTES` are accepted regardless, so that commands that delete data can still
-   * commit.
+   * At the lowest threshold, "last", a small reservation always succeeds, so that commands that delete data
+   * can still commit.
    */
   #reserve(index: LogIndex, bytes: number, floor: FreeSpaceThreshold, after: LogIndex): boolean {
     const { space, core } = this.#options;
@@ -422,10 +421,9 @@ export class DiskPressure {
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
     const isSmall = !this.#isDispensable && lackedBytes <= COPIES * SMALL_BYTES;
-    // A member must resume replication despite its full disk in two cases:
-    // - It is the leader.
-    // - It had stopped applying entries to save space, and now too few voters have free space to form a
-    //   majority. Unless full members take part, no command that deletes data could commit.
+    // Whether the cluster needs this member to carry on despite its full disk. The leader is always needed. A
+    // follower that has stopped applying entries (`#holdsEntries`) is needed once too few voters have free
+    // space to form a majority. Otherwise not even a command that deletes data could commit.
     const isNeeded = core.isLeader || (this.#holdsEntries && this.#isGroupFull);
     if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || isNeeded)) {
       this.#lackedBytes = null;

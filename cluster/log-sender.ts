@@ -94,9 +94,8 @@ export class LogSender {
     this.#reading.delete(to);
     input(() => {
       if (read.status === "rejected") {
-        // Reading log entries for a lagging follower failed, which normally stops this node. A corrupt log
-        // file is tolerated if it has since been deleted, or is marked as damaged so that compaction will
-        // delete it. The follower can get the data from a snapshot or from a later leader instead.
+        // Do not stop the node over a corrupt log file that is already deleted, or marked for deletion. The
+        // follower that needed its entries can catch up from a snapshot, or from a later leader.
         if (isDamage(read.reason) && (from < log.firstIndex() || log.repairs?.damaged().length)) return;
         throw read.reason;
       }

@@ -271,12 +271,10 @@ export class MemberChanges {
    * Runs a membership operation, such as removing a member, on the Raft leader. Transient errors are retried
    * until a timeout.
    *
-   * - `here` performs the operation if this node is the leader.
    * - `method` is the RPC to call if another node is the leader.
    * - `first` holds the operation's parameters for the first attempt.
-   * - `waitsForSuccessor` also retries a failed leadership transfer. The retry names the old leader in a
-   *   `failedAt` parameter. If a different leader receives it, that leader knows that no transfer is needed
-   *   any more.
+   * - `here` performs the operation if this node is the leader.
+   * - `waitsForSuccessor` makes a failed leadership transfer count as a transient error.
    */
   async #onLeader(
     method: string,
@@ -386,10 +384,10 @@ export class MemberChanges {
     this.#assertLeads();
     const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
     const { failedAt } = params;
-    // If the request does not say who should become leader, choose the most up-to-date voter.
+    // Chooses the new leader if the transfer request names none: normally the most up-to-date voter.
     //
-    // The exception is a retry of a transfer that timed out on another leader, `failedAt`. Leadership has
-    // already moved away from that node, as the caller wanted, so this node stays leader.
+    // On a retry, `failedAt` is the leader that was first asked to step down. If that is not this node
+    // (`id`), leadership has already moved, so this node chooses itself.
     const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
     const to = params["id"] === "" ? unnamed() : idOf(params);
     if (to === id) return { params: { leaderId: id } };

@@ -60,12 +60,9 @@ export class RaftMembership {
   }
 
   /**
-   * Records a new Raft membership that takes effect at log entry `index`. `votes` lists its voters and
-   * learners.
-   *
-   * If `votes` comes from a snapshot, it also has the members' details, such as their addresses. Otherwise
-   * the previous details are kept. `change` is the request that caused the new membership, if any; for
-   * example, it supplies a new member's address.
+   * Records that the Raft voters and learners are those in `votes` from log entry `index` on. `change` is the
+   * request that caused this, if any. Members keep their known addresses and other details, unless `votes` or
+   * `change` supplies new ones.
    */
   changed(index: LogIndex, votes: ConfState, change: MembershipChange | null = null): void {
     assertInvariant(index > (this.#history.at(-1)?.index ?? 0), "membership changes go forward");

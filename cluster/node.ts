@@ -564,8 +564,8 @@ export class RaftNode {
 /** The number of ticks between runs of the periodic membership and snapshot checks. */
 const MAINTENANCE_TICKS = 4;
 /**
- * A single-member cluster needs no heartbeats or elections, so its Raft timer fires only once per this many
- * ticks. After startup, the timer first runs this many times at the normal rate.
+ * The factor by which the Raft timer slows down in a single-member cluster, which needs no heartbeats or
+ * elections. It is also the number of ticks after startup before the timer may slow down.
  */
 const IDLE_TICKS = 20;
 

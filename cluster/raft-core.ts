@@ -329,9 +329,9 @@ export class RaftCore {
   }
 
   /**
-   * Processes a Raft message from a peer. Do not pass a snapshot message (InstallSnapshot) here. The engine
-   * can handle those safely only between two Readys, so the Ready loop queues them and passes them to `step`
-   * at that point.
+   * Processes any Raft message from a peer except InstallSnapshot. The Raft library cannot safely take a
+   * snapshot message while its last batch of output (a Ready) is being processed. Queue such a message, and
+   * pass it to `step` between batches.
    */
   receive(message: PeerMessage): void {
     this.#input(({ raft }) => {
@@ -448,11 +448,11 @@ export class RaftCore {
   }
 
   /**
-   * Dequeues the AppendEntries messages that this leader may send while its own log write is still in
-   * progress. Returns none if this node is no longer the leader of `term`.
+   * Takes AppendEntries messages from the front of the leader's outgoing queue, so that they can be sent
+   * while its own disk write is in progress. Returns none if this node is no longer the leader of `term`.
    *
-   * `durable` is the last log index on this node's disk. A message must not announce a commit beyond that
-   * index before the write ends. Dequeuing stops at the first message that does, or that is of another type.
+   * It stops at a message whose commit index is above `durable`, the last log index on this node's disk. A
+   * crash could still lose the entries that such a message calls committed.
    */
   takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
     const { raft } = this.#engine;

@@ -142,9 +142,9 @@ export class Reads {
       const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
       const index = await Promise.race([firstResponse, attempt, overdue]).finally(cancel);
       if (isCount(index)) return index;
-      // Pause before asking the leader for a read index again. If the response to an earlier attempt arrives
-      // meanwhile, use it at once. A node that is shutting down might otherwise close its storage during the
-      // pause, before the read has run.
+      // Pause before retrying the ReadIndex request, but end the pause if a late response to an earlier
+      // attempt arrives. During a shutdown, waiting any longer could delay the read until the node's storage
+      // is closed.
       const lateIndex = await Promise.race([firstResponse, pause(after, PAUSE_MS)]);
       if (isCount(lateIndex)) return lateIndex;
     }

@@ -89,22 +89,19 @@ export class ReadyLoop {
   readonly #appliedBefore: LogIndex;
   #hardState: HardState;
   /**
-   * The log indexes of the membership changes that are uncommitted according to the commit index on disk, in
-   * ascending order. When one of them commits, the new commit index is written to disk at once, so that a
-   * crash cannot undo the change.
+   * The log indexes of the membership changes whose commit is not yet recorded on disk, in ascending order.
+   * Such a commit must be saved at once, so that a crash cannot undo the change.
    *
-   * At startup, the list holds every uncommitted index, which is safe and avoids reading the entries to check
-   * their type.
+   * At startup, every uncommitted entry is assumed to be a membership change. That is harmless, and saves
+   * reading the entries.
    */
   #uncommittedChanges: readonly LogIndex[];
   /** The index of the last committed entry that the loop has processed. */
   #applied: LogIndex;
   /**
-   * The log entries that remove a member from the cluster and have not been applied yet. Once the commit
-   * index reaches such an entry, this node stops sending messages to that member.
-   *
-   * They are recorded when they are appended, because the Raft engine does not hand out committed entries
-   * while the state machine is paused.
+   * The member removals that are in the Raft log but not yet applied. This node must stop sending to a member
+   * as soon as its removal commits. Applying can come much later if the state machine is busy, so removals
+   * are tracked from the moment they are appended.
    */
   #removals: readonly Removal[] = [];
   /**
@@ -173,11 +170,11 @@ export class ReadyLoop {
   }
 
   /**
-   * Compacts the Raft log during the replay at startup if disk space is low. That makes room before the state
-   * machine applies new entries, which need disk space.
+   * If disk space is low during the log replay at startup, compacts the Raft log to make room for the state
+   * machine's writes.
    *
-   * `ready` may begin with entries that the state machine had applied before the restart. Those are processed
-   * before the compaction. Returns `ready` without the entries processed here.
+   * `ready` is the next batch of entries to replay. It is processed up to the first entry that is new to the
+   * state machine, and then the log is compacted. Returns the rest of the batch.
    */
   async #freeSpaceFor(ready: CoreReady): Promise<CoreReady> {
     const { keeper } = this.#options;
@@ -325,13 +322,13 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns whether entries that commit during this Raft Ready's disk write may be applied without waiting
-   * for the write to end. There are two conditions:
+   * Returns whether the node may keep applying committed entries while it writes this batch of Raft work to
+   * disk. Both of these must hold:
    *
-   * - The Ready is ordinary replication. It has new commands and messages for peers, but no snapshot,
-   *   membership change, new term or new vote.
-   * - An entry of the current term is already on disk. Raft commits entries of older terms only together with
-   *   one of the current term, and an entry that is still being written could be lost in a crash.
+   * - The batch is ordinary replication of commands, with no snapshot, membership change, new term or new
+   *   vote.
+   * - An entry of the current term is already on disk. Raft needs one to commit entries of older terms, so
+   *   their commit could otherwise depend on this unfinished write.
    */
   #isRoutine({ entries, messages, snapshot, hardState }: CoreReady): boolean {
     const firstNew = entries[0]?.index;

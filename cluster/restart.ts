@@ -126,12 +126,12 @@ async function recoverMachine(
 }
 
 /**
- * Makes the Raft log consistent with `snapshot`, in case a crash interrupted the snapshot's installation. As
- * in Raft's InstallSnapshot, a log that lacks the snapshot's last entry is discarded, and continues after the
- * snapshot. Any committed entries that it held are covered by the snapshot.
+ * Discards the Raft log unless it contains the last entry of `snapshot`, as Raft's InstallSnapshot requires.
+ * The log then continues after the snapshot. Startup does this in case a crash interrupted the snapshot's
+ * installation.
  *
- * Call this before restoring the state machine from the snapshot. Otherwise a crash between the two steps
- * would leave the state ahead of the log, which startup treats as corruption.
+ * Call this before restoring the state machine from the snapshot. The state on disk must never be ahead of
+ * the log, because startup treats that as corruption.
  */
 async function resetLogToSnapshot(
   snapshot: SnapshotMeta,
@@ -148,10 +148,9 @@ async function resetLogToSnapshot(
 }
 
 /**
- * Loads the cluster membership at startup, and returns the log index at which that membership was saved.
- *
- * Both the last log compaction and the newest snapshot have saved a membership. The more recent one is used,
- * but the snapshot is ignored if it is ahead of the state machine.
+ * Loads the most recently saved cluster membership into `membership` at startup, and returns its log index.
+ * It comes from the start of the Raft log, or from a newer snapshot whose index the state machine has already
+ * reached.
  */
 function adoptMembership(
   { machine, snapshots }: Stores,
@@ -177,12 +176,11 @@ function adoptMembership(
 const PAGE_BYTES = 1024 * 1024;
 
 /**
- * Searches the Raft log after index `from` for each member's latest address and tag. A tag is the random id
- * of a member's data directory, and is used to recognize a member that has lost its disk. The search is
- * skipped if `roster`, the list of members loaded at startup, already has every tag.
+ * Returns the members' tags and addresses that the Raft log records after index `from`. A tag is the random
+ * id of a member's data directory, so a changed tag reveals a lost disk. Returns an empty map if the member
+ * list `roster` already has every tag.
  *
- * The search continues past the saved commit index, which may be out of date. A tag is correct even if its
- * entry never commits, because the member itself reported it to the leader.
+ * Uncommitted entries count too. Their tags are just as reliable, because each member reported its own.
  */
 export function tagsInLog(
   log: LogStore,

@@ -105,11 +105,8 @@ export class SnapshotKeeper {
    */
   #isAsked = false;
   /**
-   * The log index of the last snapshot that a caller explicitly requested through `refresh`. The log is
-   * compacted up to this index without the usual delay.
-   *
-   * For example, a lagging follower may have asked to be sent a snapshot. Raft sends one only after the
-   * entries that the follower is missing have been compacted away.
+   * The log index of the last snapshot requested through `refresh()`. The log is compacted up to here without
+   * the usual delay. That forces Raft to send a lagging follower the snapshot instead of the old entries.
    */
   #askedIndex: LogIndex = 0;
   #rounds = 0;
@@ -276,12 +273,12 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns the index up to which the Raft log may be compacted now, or 0 if no compaction is due.
+   * Returns the index up to which the Raft log may be compacted now, or 0 if no compaction is due. This is
+   * normally a snapshot's index. It is lower, and `isPartial` is true, if another node still needs entries
+   * that the snapshot covers.
    *
-   * After a snapshot, compaction normally waits until the log has grown by half of the usual amount between
-   * snapshots. Slightly lagging followers can catch up from the log meanwhile. The result is then the
-   * snapshot's index. If a node still needs older entries, the result stops before those, and `isPartial` is
-   * true.
+   * Compaction is usually due only halfway to the next snapshot, so that slightly lagging followers can still
+   * catch up from the log.
    */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;

@@ -26,9 +26,9 @@ interface ClockReading {
    */
   readonly offsetMs: number;
   /**
-   * The time that a voter reported for the cluster's replicated clock, which timestamps log entries, minus
-   * this node's monotonic time. Adding the current monotonic time gives an estimate of what the voter would
-   * report now. It is `null` if the voter reported only its wall clock.
+   * How far the voter's copy of the cluster's replicated clock is ahead of this node's monotonic clock.
+   * Unlike a timestamp, this difference stays valid as time passes. It is `null` if the voter reported only
+   * its wall clock.
    */
   readonly logOffsetMs: number | null;
   readonly ageMs: number;
@@ -64,8 +64,8 @@ export class WallClocks {
    * Asks all Raft voters for their wall-clock times. Returns an interval that contains the true time if a
    * majority of the clocks are correct, or `null` if no majority responds in time.
    *
-   * The leader's response also has the time on the clock with which it timestamps log entries. That time is
-   * passed to `onLeaderTime` at once, without waiting for the other voters.
+   * `onLeaderTime` is called as soon as the leader responds. It gets the timestamp that the leader would give
+   * a new log entry, so that this node can synchronize with the leader.
    */
   async poll(onLeaderTime: (time: LeaderTime) => void): Promise<ClockPoll | null> {
     const asked = this.#voters();

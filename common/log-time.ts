@@ -51,17 +51,15 @@ export interface ClockPoll extends TimeBounds {
    */
   readonly ageMs: number;
   /**
-   * The latest Raft term in which this node had seen another node as leader, when it polled the voters'
-   * clocks. That leader may have reset the cluster's replicated clock, so a time that this node learned in an
-   * earlier term is out of date.
+   * The last Raft term in which this node was another leader's follower. If this node last synchronized its
+   * clock before that term, it must not rely on the clock, because that leader may have adjusted the
+   * cluster's time.
    */
   readonly term: number;
   /**
-   * The median of the times that the voters reported for the cluster's replicated clock, which timestamps log
-   * entries. It is `null` unless a majority reported a time.
-   *
-   * A voter that reported none counts as later than all others. For example, three voters with the times 10,
-   * 12 and none give 12.
+   * The time on the cluster's replicated clock, according to the voters whose copies of that clock are still
+   * running. It is the lowest time that a majority of all voters are at or below. For example, if two of
+   * three voters report 10 and 12, it is 12. It is `null` unless a majority reported a time.
    */
   readonly runningMs: number | null;
   /** Whether the node that asked for the voters' clocks is itself the only Raft voter. */

@@ -55,11 +55,9 @@ interface Waiting {
 export class Scheduler {
   readonly #clock: SchedulerClock;
   /**
-   * The tasks waiting to run, in one queue per category of work, such as "maintenance". The categories take
-   * turns.
-   *
-   * Tasks done for users are stored in `#ofUsers` instead, and each is represented here by the placeholder
-   * `"user"`. The placeholders share one queue, so all users together get only as many turns as one category.
+   * The tasks waiting to run, grouped by category of work, such as "maintenance". The categories take turns,
+   * and all users' tasks together count as one category. An entry of `"user"` means "run the next task from
+   * `#ofUsers`".
    */
   readonly #waiting = new RoundRobin<Waiting | "user">();
   readonly #ofUsers = new RoundRobin<Waiting>();
@@ -182,9 +180,9 @@ export class Scheduler {
       const taken = this.#waiting.take();
       const next = taken === "user" ? this.#ofUsers.take() : taken;
       next?.run();
-      // An async task has only had its promise resolved so far, and does its real work in microtasks. Wait
-      // for those before checking the elapsed time and starting the next task. Calling `nextTick` from a
-      // microtask does that, because its callback runs once no microtasks are left.
+      // An async task does its work in microtasks, after `run()` has returned. Let those run before checking
+      // the elapsed time and starting the next task. A `nextTick` callback scheduled from a microtask runs
+      // once no microtasks are left.
       if (next?.isAsync) {
         queueMicrotask(() => process.nextTick(() => this.#serve(this.isDue() ? 0 : left - 1)));
         return;

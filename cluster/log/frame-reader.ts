@@ -108,10 +108,10 @@ export class FrameReader {
 
   /**
    * Returns `length` bytes of the log file from offset `position`, or fewer at the end of the file. The
-   * result is a view of the read buffer.
+   * result is a view of the read buffer, not a copy.
    *
-   * Set `some` if a shorter result will do. If the bytes already buffered at `position` are longer than a
-   * frame header, they are then returned without a disk read.
+   * With `some`, it may return just the part that is already in memory, to save a disk read. Such a part is
+   * always longer than `FRAME_HEADER_BYTES`.
    */
   #view(position: number, length: number, some = false): Buffer {
     const wanted = Math.min(length, this.#options.end - position);

@@ -307,12 +307,12 @@ interface Tail {
 }
 
 /**
- * Measures how many bytes an interrupted write left at the end of a Raft log file, after the last valid
- * frame.
+ * Describes the end of a Raft log file after a crash: where the last complete append is, and how many bytes
+ * an interrupted append left after it. `sequence` is the serial number that the interrupted append would
+ * have.
  *
- * A new file starts out as zeros, so the write extends to the last non-zero byte. That test fails in a reused
- * file, which is full of old data. There the size is read from the interrupted write's own header, which must
- * carry the expected sequence number, `sequence`.
+ * In a new, zero-filled file, those bytes end at the last non-zero byte. A reused file is full of old data,
+ * so there the length is taken from the interrupted append's header.
  */
 function tailOf(segment: SegmentFile, reader: FrameReader, sequence: number, lastFrameBytes: number): Tail {
   const { end } = segment;

@@ -279,9 +279,9 @@ export class PeerLink {
     const { peer, lane, onWarning, nowMs, timings } = this.#options;
     const wasUp = this.#isUp;
     if (wasUp && nowMs() - this.#upMs >= timings.silenceMs) this.#failures = 0;
-    // If the peer closed the connection during the TLS handshake, it may be an older release without TLS, so
-    // try plaintext next. A mere timeout must not trigger this. Socket errors have a `code` property, and
-    // this node's own timeout errors do not.
+    // Try plaintext next if the peer hung up during the TLS handshake, because it may be an older release
+    // without TLS. The test for `code` accepts socket errors, but excludes this node's own timeouts, which
+    // have no such property.
     this.#triesPlain = this.#isTls && this.#isConnected && this.#handshake === null && "code" in reason;
     this.#connection = null;
     this.#handshake = null;

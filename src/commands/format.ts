@@ -48,17 +48,16 @@ export const HEADER_BYTES = 30;
 /**
  * A flag in the header of a Raft log entry, which says that the header has two more fields:
  * - The deadline after which the entry's commands are rejected.
- * - How far the entry's timestamp may be behind. The cluster's clock stops during an outage, and is then
- *   moved forward by an estimate of the downtime, which may be too low.
+ * - The most by which the entry's timestamp may be too early, because the leader could only estimate how long
+ *   a cluster outage lasted.
  */
 export const HAS_DEADLINE = 0x01;
 export const FOLLOWS = 0x02;
 export const OUTLIVED_LEADER = 0x04;
 /**
  * A flag that the leader sets in a log entry's header when disk space is short. Applying an entry normally
- * also stores any timed messages that have become due, such as delayed publishes. With this flag, they wait
- * for a later entry, and take no further space yet. The flag is valid with or without a deadline in the
- * header.
+ * also publishes any scheduled messages that have become due. This flag postpones them to a later entry, to
+ * save space. It does not require `HAS_DEADLINE`.
  */
 export const LACKS_CAPACITY = 0x08;
 export const DEADLINE_AT = 30;

@@ -1,20 +1,17 @@
 /**
  * Maintains the cluster's replicated clock, called log time, on which all timeouts and delays are measured.
  *
- * Normal operation: the clock advances with the leader's monotonic clock, and never changes speed. The leader
- * writes it into every log entry, and the other nodes only copy it. A new leader continues from its copy.
+ * The clock advances with the leader's monotonic clock. The leader writes its time into every log entry, and
+ * the other nodes copy it. A new leader continues from its copy.
  *
- * After an outage or a system suspend: the leader has no current copy, and does not know how much time has
- * passed. Before it timestamps anything, it asks the voters for their wall clock times. It then moves the
- * clock forward by the downtime that a majority confirms. The clock jumps for no other reason.
+ * The clock stops while the cluster is down or suspended. Afterwards, the leader measures the downtime with
+ * the voters' wall clocks, and moves the clock forward by as much as a majority confirms. If they say 60 to
+ * 70 s, it adds 60 s. The uncertain 10 s are recorded (`lagMs`), so that they are not counted as part of the
+ * next outage. The clock jumps for no other reason.
  *
- * If the voters disagree, say between 60 and 70 s of downtime, the clock gains only 60 s. Log entries record
- * the other 10 s (`lagMs`), so that they are not counted as part of the next outage.
- *
- * Calendar dates are this clock plus an offset. When a majority's wall clocks change, the leader adjusts only
- * the offset, so timeouts are unaffected. The exception is a large step forward soon after an outage. It
- * shows that the wall clocks were behind at boot, and measured too little downtime. Timeouts from before the
- * outage are then shortened by that step (state-machine/stream/missed-downtime.ts).
+ * Calendar dates are this clock plus an offset. Setting the wall clocks changes only that offset, so timeouts
+ * are unaffected. For the one exception, wall clocks that were wrong when the downtime was measured, see
+ * state-machine/stream/missed-downtime.ts.
  */
 
 import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
@@ -48,9 +45,9 @@ export interface LogClockOptions {
    */
   readonly hasCalendar: () => boolean;
   /**
-   * Returns the size of the last backward adjustment of the cluster's date and time, or 0 if there was none
-   * recently. For example, after the leader has set the time back from 12:00 to 11:00, this returns one hour
-   * until it is 12:00 again.
+   * Returns how far the cluster's date and time were recently set back, or 0 if they were not. After a change
+   * from 12:00 to 11:00, this is one hour until it is 12:00 again. If a reboot undoes the change, this keeps
+   * that hour from being mistaken for downtime.
    */
   readonly setBackMs: () => number;
   /** Called when the wall clock jumps. `jumpMs` is positive for a jump forward. */
@@ -77,9 +74,9 @@ export interface ClockReport extends LogTime, TimeBounds {
  */
 interface ClusterOutage extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
   /**
-   * How far the wall clocks were ahead of the cluster's replicated clock before the outage, at most. For
-   * example, if this is 0 and they are 10 minutes ahead afterwards, the replicated clock has missed 10
-   * minutes of the outage.
+   * An upper bound on wall-clock time minus the cluster's replicated time, just before the outage. The
+   * replicated clock stops during an outage, so any growth of this difference is downtime that has not been
+   * counted yet.
    */
   readonly offsetMs: number;
   readonly resumedMs: number;
@@ -136,15 +133,17 @@ export class LogClock implements Clock {
    */
   #suspendedMs = 0;
   /**
-   * The timestamp of the last Raft log entry that this node has applied. It is kept to notice when a newer
-   * entry has been applied, so that the node can measure the time that has passed since then.
+   * The timestamp of the last Raft log entry that this node has applied. `#entrySeenMs` is the local
+   * monotonic time at which this clock first saw that timestamp.
    */
   #entryMs = 0;
   #entrySeenMs = 0;
   /**
-   * How far the wall clocks may be ahead of the cluster's replicated clock, at most, or `null` if the
-   * difference is known. For example, suppose that the clocks were equal before an outage, which the voters
-   * measure as 60 to 70 s. The replicated clock is moved forward by only 60 s, so this becomes 10 s.
+   * An upper bound on wall-clock time minus the cluster's replicated time, while that difference is
+   * uncertain. Otherwise `null`.
+   *
+   * For example, the two are equal, and then the cluster is down for an estimated 60 to 70 s. The replicated
+   * clock is moved forward by 60 s, so it may still be 10 s behind.
    */
   #offsetMaxMs: number | null = null;
   /**
@@ -280,9 +279,9 @@ export class LogClock implements Clock {
     this.#isAlone = poll.isAlone;
     if (!this.#options.isReadyLeader()) return 0;
     if (!hasTime) this.resume(poll);
-    // Record how far this leader's clock is behind the voters' wall clocks, so that `correction()` can make
-    // up the difference. A new leader is slightly behind, because the old leader's time reached it with a
-    // network delay. Uncorrected, these delays would add up over many elections.
+    // A new leader's clock is slightly behind, because the old leader's time reached it with a network delay.
+    // Record the difference from the voters' wall clocks, so that the cluster's date can be corrected later.
+    // Otherwise these delays would add up over many elections.
     else if (this.#needsPoll) this.#offsetMaxMs ??= poll.earliestMs - this.#timeMs;
     this.#needsPoll = false;
     const lagMs = Math.min(this.#lagMs, poll.latestMs - this.#timeMs - this.#offsetMs);
@@ -293,9 +292,10 @@ export class LogClock implements Clock {
   /**
    * Moves the cluster's replicated clock forward after an outage, by the time that the cluster was down.
    *
-   * According to the voters' wall clocks, it is now between `earliestMs` and `latestMs`. The downtime is
-   * counted only up to `earliestMs`. If some voters kept running, their copies of the replicated clock never
-   * stopped. `runningMs` is the time that they show, and limits the jump.
+   * - `earliestMs` and `latestMs` bound the current time, according to the voters' wall clocks. The earlier
+   *   one is used, so that the downtime is not overestimated.
+   * - `runningMs` is the replicated clock's time on the voters that stayed up, if they are a majority. It
+   *   limits the jump.
    */
   resume({ earliestMs, latestMs, runningMs = null, term = 0 }: TimeBounds & Partial<ClockPoll>): void {
     this.#advance();
@@ -304,9 +304,9 @@ export class LogClock implements Clock {
     const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
     const continuedMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
     const confirmedMs = Math.min(earliestMs - offsetMs, continuedMs ?? Number.POSITIVE_INFINITY);
-    // Get how far the wall clocks were set back shortly before the outage, if at all. Suppose that it was one
-    // hour, and that a reboot put them right again. That would look like an hour of downtime. So the next
-    // lines ignore a measured downtime that is about this long or longer.
+    // Do not mistake a wall clock correction for downtime. If the clocks were recently set back by an hour
+    // (`backMs`), a reboot that puts them right looks like an hour's outage. So the next lines ignore a
+    // measured downtime of about `backMs` or more.
     const backMs = continuedMs === null ? this.#options.setBackMs() : 0;
     const isCorrected = backMs > 0 && confirmedMs - leastMs >= UNDO_JUMP_RATIO * backMs - 2 * SLACK_MS;
     this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
@@ -318,10 +318,11 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Checks the date and time in the replicated state against the voters' wall clocks, which say that it is
-   * between `earliestMs` and `latestMs`. If it is too far outside that range, returns a command that corrects
-   * it. Returns `null` otherwise, and also if this node is not the leader or the cluster version lacks that
-   * command.
+   * Returns a command that corrects the cluster's replicated date and time, if it has drifted too far from
+   * the voters' wall clocks. Those put the current time between `earliestMs` and `latestMs`.
+   *
+   * Returns `null` if no correction is needed, this node is not the leader, or the cluster version is too old
+   * for the command.
    */
   correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
     if (!this.#options.isReadyLeader() || !this.#options.hasCalendar()) return null;

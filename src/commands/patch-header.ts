@@ -45,10 +45,9 @@ export function markOverdue(payload: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a copy of an encoded batch of commands, flagged as created before the current Raft leader was
- * known. The state machine then distrusts the arrival times in the commands, because the proposing node's
- * clock may differ from the new leader's. Only a header with a deadline can carry this flag, so any other
- * batch is returned unchanged.
+ * Returns a copy of an encoded batch of commands, flagged as having waited through a Raft leader change. The
+ * flag warns the state machine that times in the batch, such as when an MQTT CONNECT arrived, may not match
+ * the new leader's clock. A batch without a deadline cannot carry the flag, and is returned unchanged.
  */
 export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
   const flags = payload[format.FLAGS_AT] ?? 0;

@@ -215,9 +215,9 @@ function checkPeers(checker: Checker): void {
 }
 
 /**
- * Chooses the setting to blame in the error "the Raft port is open to other machines, but there is no cluster
- * secret". `reachable` is a non-loopback peer address found in the configuration. Returns the setting that
- * contains it, or the listen address setting (`peerHost`) if none was found.
+ * Returns the setting that exposes the Raft port to other machines, so that the error about a missing cluster
+ * secret can name it. `reachable` is a non-loopback address from `--initial-cluster` or `--peer-advertise`.
+ * If there is none, the cause is the listen address (`peerHost`).
  */
 function openKey(checker: Checker, reachable: string | undefined): SettingKey {
   if (reachable === undefined) return "peerHost";

@@ -54,9 +54,9 @@ export async function dryRunNode(
   try {
     front = new Front(config, { logger }, tls, "");
     if (!isEdge) return await keptAlive(checkDirectory(front, tell));
-    // Log the authentication warnings, except "clients need no credentials", which `isClosed: true`
-    // suppresses. `serve --check` cannot tell whether that one applies. A node with `--edge-of` gets its
-    // access rules from the cluster, and the check does not contact the cluster.
+    // Log the authentication warnings on the assumption that clients must log in (`isClosed`). A dry run
+    // cannot know whether they must: this node gets its access rules from the cluster, which the dry run does
+    // not contact.
     front.warnAboutAuthentication({ isClosed: true });
     tell("an edge has no data directory, and its members were not asked");
     return { isInUse: false };

@@ -254,8 +254,8 @@ export class EdgeCore implements ReplicationHalf {
    */
   #followState(): void {
     const { submitter, listener, clock } = this.serving;
-    // Read the clock only for the side effect: if it is behind the timestamp of the last applied log entry,
-    // it moves forward to that timestamp.
+    // Bring this node's clock up to date. Reading it has the side effect of advancing it to at least the
+    // timestamp of the last applied log entry.
     clock.nowMs();
     const { incarnation } = this.mirror.machine.origins.lastOf(this.ports.config.nodeId);
     if (incarnation !== this.#incarnation) {

@@ -45,8 +45,9 @@ export interface Attachment {
   readonly members: readonly string[];
   readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
   /**
-   * A secret with which a client can authenticate to this process as an administrator. A standalone edge node
-   * generates a random one, but has no data directory in which to leave it for the CLI.
+   * A secret with which a client can authenticate to this process as an administrator. On a standalone edge
+   * node, it is a random value that no client knows, because there is no data directory from which the CLI
+   * could read it.
    */
   readonly localSecret: string;
   /**

@@ -95,10 +95,9 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   const versionUpgrader = createClusterVersionUpgrader(ports, group);
   const topics = new EmptyTopicRemover({
     ...shared,
-    // Remove empty topics only on the leader, and only if publishing creates topics automatically
-    // (`autoCreate`). Without that setting, users have created every topic on purpose, so all must be kept.
-    // The topics themselves cannot be relied on to show this, because Jangada's first release did not record
-    // how a topic was created.
+    // The leader removes empty topics only if topics are created automatically (`autoCreate`). Otherwise
+    // users created them on purpose, and they must stay. This cannot be decided for each topic alone, because
+    // Jangada's first release did not record how a topic was created.
     isLeader: () => config.autoCreate && raft.isLeader,
     machine: () => replica.machine,
     store: storage.store,

@@ -86,8 +86,8 @@ export class WipedFounderGuard {
   }
 
   /**
-   * Returns whether this node is its cluster's only member and was not restored from a backup. Such a node
-   * may have lost its data and started a second cluster by accident. A restored node is excluded because it
+   * Returns whether this node may have started a new cluster by accident, after losing its data. That is
+   * possible if it is its cluster's only member. A node restored from a backup does not count, because it
    * starts a new cluster on purpose.
    */
   #isLoneFounder(): boolean {

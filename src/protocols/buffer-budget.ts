@@ -186,9 +186,9 @@ export class BufferBudget {
     const ranked: (Candidate & { readonly olderBytes: number })[] = [];
     for (const candidate of this.#candidates()) {
       const { account, bytes } = candidate;
-      // Rank this connection by the memory that its user's other connections occupy, counting those that
-      // started buffering earlier. The more they occupy, the sooner this one is closed. Its own bytes are
-      // left out, or a large upload would be closed just as it nears completion.
+      // The bytes held by the same user's connections that started buffering before this one. The higher this
+      // is, the sooner this connection is closed to free memory. Its own bytes do not count, or a large
+      // upload would be closed just as it nears completion.
       const olderBytes = bytesByUser.get(account.user) ?? 0;
       bytesByUser.set(account.user, olderBytes + bytes);
       if (bytes >= leastBytes) ranked.push({ ...candidate, olderBytes });

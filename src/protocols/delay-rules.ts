@@ -79,9 +79,9 @@ export function scheduleOf(
  */
 export function timingAt({ delayMs, atMs, schedule }: DelayTiming, nowMs: number): DelayTiming {
   if (schedule === undefined) return { delayMs, atMs };
-  // Only a cron schedule needs its first occurrence computed. Skip that too if the requested start, `atMs`,
-  // is far beyond the maximum delay. The state machine will then reject the publish as too far in the future,
-  // which names the real mistake.
+  // Return the timing unchanged if there is no cron expression to evaluate. Do the same if the start time,
+  // `atMs`, is far beyond the maximum delay, so that the client gets the state machine's clear "too far in
+  // the future" error.
   if (!("cron" in schedule) || atMs - nowMs > 2 * limits.delayDaysMax * DAY_MS)
     return { delayMs, atMs, schedule };
   return { delayMs: 0, atMs: nextOccurrence(schedule, Math.max(nowMs + delayMs, atMs - 1)), schedule };

@@ -90,8 +90,8 @@ async function trackPresence(room: string, name: string, people: People, signal:
       for await (const list of jangada.presences(hereTopic(room, "+"), { ...own, signal })) {
         people.keep(new Set(list.map(nameOf)));
         for (const one of list) {
-          // The list of online users arrives in full after every change, so skip the entries that were
-          // already handled. An entry such as `here 30` shows its user for 30 seconds, and handling it again
+          // Handle each user's presence announcement only once, although every update repeats the whole list.
+          // An announcement such as `here 30` shows the user as online for 30 seconds, and handling it again
           // would restart that countdown.
           if (!heard.has(one)) people.hear(nameOf(one), one.info || "here");
           heard.add(one);

@@ -17,15 +17,15 @@ const WINDOW_MS_MAX = 10_000;
 const AFTER_LOSS = 1.25;
 const AFTER_WIN = 0.9;
 /**
- * A client's maximum backoff delay halves for every period of this length since its last compare-and-swap
- * attempt. Long delays therefore shrink more between attempts than short ones, so that one unlucky client
- * does not keep waiting far longer than its competitors.
+ * The half-life of the backoff after compare-and-swap conflicts: a client's maximum delay halves for every 3
+ * seconds since its last attempt. This keeps one unlucky client from always waiting far longer than its
+ * competitors.
  */
 const HALF_LIFE_MS = 3_000;
 /**
- * Makes a client that has won a contended compare-and-swap leave time for other writers. The upper limit of
- * its next random delay is at least this many times the duration of the winning attempt. After a 10 ms
- * attempt, for example, a delay of 0 to 40 ms leaves room for two other attempts on average.
+ * After winning a contended compare-and-swap, a client pauses for a random time so that other writers get a
+ * turn. The range of that pause is long enough for at least this many attempts. For example, if its own
+ * attempt took 10 ms, the range is at least 0 to 40 ms.
  */
 const TRIES_IN_WINDOW_MIN = 4;
 /** How long a topic's backoff state is kept after its last conflict. */

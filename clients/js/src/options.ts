@@ -170,9 +170,9 @@ function checkUnknown(
   );
   const intended = misspelt ?? meaning?.options?.find((option) => known.includes(option));
   if (meaning === undefined && intended === undefined) return;
-  // An unknown option set to `null` normally means "not set", so ignore it. The exception is a wrong name for
-  // `ifVersion` (`MEANINGS[0]`), such as `ifMatch: null`. There, `null` means "write only if no value
-  // exists", and ignoring that could overwrite a value.
+  // Ignore an unknown option whose value is `null`, unless the caller seems to have meant `ifVersion`
+  // (`MEANINGS[0]`). `ifVersion: null` means "write only if no value exists", so ignoring a misnamed
+  // `ifMatch: null` could overwrite a value.
   if (given[name] === null && meaning !== MEANINGS[0]) return;
   const remedy = intended === undefined ? `it takes ${known.join(", ")}` : `use ${intended}`;
   if (meaning?.sure?.test(word) || isMeant(intended, given[name], given))

@@ -55,10 +55,10 @@ export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
    */
   lose(): void;
   /**
-   * Declares that the worker is no longer running this job, but keeps its lease to acknowledge it later.
+   * Marks this job as no longer running, without acknowledging it. The worker keeps the job's lease.
    *
-   * A job that is suspected of crashing workers starts only when no other job is running. Without this call,
-   * it would keep waiting for this job's acknowledgement.
+   * Call this when postponing the acknowledgement. Some jobs must run alone, and cannot start while this job
+   * counts as running.
    */
   setAside(): void;
 }

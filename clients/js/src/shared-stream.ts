@@ -224,23 +224,19 @@ export class SharedStream {
   }
 
   /**
-   * Returns whether a subscriber that is catching up over its own connection can switch to the connection
-   * that browser tabs share. It can if its last event, `id`, is among the shared connection's buffered
-   * events, because it then misses nothing.
-   *
-   * Also returns true if this tab has not tried the shared connection yet. The subscriber then connected on
-   * its own only to fetch retained messages, not because it was behind.
+   * Returns whether a subscriber that has read up to the event `id` should leave its private SSE connection
+   * for the one that browser tabs share. It should in two cases:
+   * - This tab has not tried the shared connection yet. The private one was only for retained messages.
+   * - The shared connection's buffer can continue right after `id`, so the subscriber will miss nothing.
    */
   #canJoinAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
   }
 
   /**
-   * Tries to switch the subscriber `reader` from its own connection to the one that browser tabs share, while
-   * no messages are arriving. Returns false if switching could skip or repeat an event.
-   *
-   * Called when the subscriber's own connection gets a heartbeat, which says that all events up to the id
-   * `upTo` have been sent.
+   * Tries to move an idle subscriber from its private SSE connection to the one that browser tabs share.
+   * Returns false if that could skip or repeat an event. `upTo` is the event id that the private connection
+   * has reached, according to its latest heartbeat.
    */
   #joinWhenIdle(reader: Reader, upTo: Mark): boolean {
     if (this.#turn === undefined) {
@@ -285,10 +281,9 @@ export class SharedStream {
         await this.#leadFrom(this.#tail === undefined ? first.cursor : cursorAt(this.#tail.ends), signal);
         return;
       } catch (refusal) {
-        // The connection that browser tabs share has failed permanently. If it had been working, fail all
-        // subscribers in this tab. If it never opened, the cause may be an invalid starting event id, which
-        // came from the subscriber `first`. Then fail only `first`, and try again with the next subscriber's
-        // id.
+        // Pass the shared SSE connection's fatal error on to this tab's subscribers. If the connection never
+        // opened (there is no `#tail` buffer), fail only `first`, the subscriber that chose the starting
+        // event id. That id may be what the node rejected, so the loop tries the next subscriber's.
         this.#refuse(refusal, this.#tail === undefined ? [first] : [...this.#readers]);
       }
     }
@@ -296,8 +291,8 @@ export class SharedStream {
 
   async #leadFrom(start: Cursor, signal: AbortSignal): Promise<void> {
     // The id of the last event received on this connection. It is broadcast with the next event, so that tabs
-    // can tell whether they missed one. It is not read from this tab's event buffer, because a previously
-    // frozen tab may wake up and broadcast outdated events into that buffer.
+    // can tell whether they missed one. This tab's event buffer is no reliable source for it, because another
+    // tab may still send outdated events there.
     let after = markOf(start);
     const items = this.#readFrom(start, signal, (state) => this.#broadcast({ kind: "state", state }));
     for await (const item of items) {
@@ -342,9 +337,9 @@ export class SharedStream {
         this.#sendTail();
         break;
       case "content":
-        // The browser tab that holds the shared connection reports whether it is open or lost. This report is
-        // meant for a newly joined tab, but every tab receives it. So use it only if this tab is new or does
-        // not know the connection's state yet.
+        // Another browser tab has reported whether the shared SSE connection is up. Such reports are for
+        // newcomers, so ignore it if this tab already has both an event buffer (`#tail`) and a connection
+        // state.
         if (message.state !== undefined && (this.#tail === undefined || this.#state === undefined))
           this.#show(message.state);
         if (this.#tail !== undefined) break;
@@ -402,11 +397,9 @@ export class SharedStream {
 }
 
 /**
- * Returns whether the cursor's event id was fetched from a node moments ago.
- *
- * The connection that browser tabs share may not have reached such an id yet, but soon will. A subscriber
- * that starts there needs no connection of its own: it reads the shared one, and skips the events up to that
- * id.
+ * Returns whether a subscription starts at an event id that a node supplied moments ago. Such a subscription
+ * needs no SSE connection of its own to catch up. It can wait for the connection that browser tabs share to
+ * reach that id.
  */
 function isFresh(cursor: Cursor): boolean {
   return typeof cursor === "object" && cursor.isFresh === true;

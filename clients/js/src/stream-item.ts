@@ -79,8 +79,8 @@ export function positionIn(id: string): number {
  * Where a subscription starts: at the next published message ("live"), at the oldest stored message
  * ("earliest"), or `after` an event id.
  *
- * `isFresh` marks an id that a node supplied moments ago. A browser tab may then start from it on another
- * tab's connection, even if that connection has not reached the id yet.
+ * `isFresh` says that a node supplied the id moments ago. The subscription can then share another browser
+ * tab's connection, instead of opening its own to catch up.
  */
 export type Cursor = "live" | "earliest" | { readonly after: string; readonly isFresh?: true };
 

@@ -84,8 +84,9 @@ export class Tail {
   }
 
   /**
-   * Returns the buffer index of the next event for a subscriber whose last event had the id `mark`. Returns
-   * `undefined` unless `mark` is the id of a buffered event, or the id just before the oldest one.
+   * Returns the buffer index at which to continue reading after the event whose id is `mark`. Returns
+   * `undefined` if the buffer does not know that id. It knows the ids of the events that it holds, and the id
+   * after which it starts.
    */
   placeAfter(mark: Mark): number | undefined {
     const index = this.#items.findLastIndex(({ id }) => id === mark);
@@ -94,11 +95,9 @@ export class Tail {
   }
 
   /**
-   * Returns the index of the oldest buffered event, or `undefined` if the buffer starts later than the event
-   * id `mark`.
-   *
-   * Used to resume from an id that no buffered event has. For example, with the events 10, 20 and 30
-   * buffered, a subscriber that resumes after 25 reads from the oldest and skips 10 and 20.
+   * Returns the buffer's first index if the buffer reaches back to the event id `mark`, and otherwise
+   * `undefined`. A subscriber that resumes after `mark` can read from that index without missing anything,
+   * but must itself skip the events up to `mark`.
    */
   placeBefore(mark: Mark): number | undefined {
     return isAtOrBefore(this.#begins, mark) ? this.#first : undefined;
@@ -138,9 +137,8 @@ export class Tail {
   }
 
   /**
-   * Returns whether this buffer is up to date at least as far as the event id `mark`, as shown by its newest
-   * event or a later heartbeat. For the special value "live", returns whether the buffer is receiving new
-   * messages rather than replaying past ones.
+   * Returns whether this buffer has caught up with the event id `mark`, so that no event up to that id is
+   * still to come. `mark` can also be "live", which asks whether the buffer has caught up with the present.
    */
   isQuietAfter(mark: Mark): boolean {
     return mark === "live" ? this.#isPresent : positionIn(mark) <= positionIn(this.#quietUpTo);
@@ -162,9 +160,8 @@ export class Tail {
   }
 
   #restart(begins: Mark): void {
-    // This buffer missed some events, so every subscriber must refetch from a node. Subscribers do that when
-    // their next event has been evicted, so mark all their indexes as evicted. The + 1 includes up-to-date
-    // subscribers, which are waiting at index `end`.
+    // Move the buffer's first index past every subscriber's read position, which can be as high as `end`.
+    // Each subscriber then finds its next event gone, and asks a node for the events that this buffer missed.
     this.#first = this.end + 1;
     this.#items = [];
     this.#characters = 0;

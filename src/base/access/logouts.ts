@@ -9,9 +9,8 @@ export interface Logout {
   /** The identifier of the revoked cookie, as in `Identity.cookie`. */
   readonly cookie: string;
   /**
-   * The position of this logout in the history of access control changes, each of which increments a revision
-   * counter. A session cookie records the counter's value when it is issued. So a cookie with a lower value
-   * was issued before this logout.
+   * The version number of the access rules at this logout. Session cookies carry the version at which they
+   * were issued, so this tells which cookies are older than the logout.
    */
   readonly revision: number;
 }
@@ -20,11 +19,10 @@ export interface UserLogouts {
   /** The user's most recent logouts, oldest first. */
   readonly recent: readonly Logout[];
   /**
-   * A cutoff that revokes all of the user's older session cookies. Each cookie records the version number of
-   * the access rules at which it was issued, and is rejected if that number is below this one.
+   * All of this user's session cookies that were issued before this version of the access rules are revoked.
    *
-   * Only a limited number of logouts are remembered individually. When the oldest is forgotten, the cutoff is
-   * raised past its cookie, which would otherwise become valid again.
+   * Only a limited number of logouts are remembered. When the oldest is forgotten, this number is raised so
+   * that the logged-out cookie does not become valid again.
    */
   readonly endsBefore: number;
   /**

@@ -96,10 +96,9 @@ export class Permissions {
   /**
    * Returns whether the client may publish to `topic`.
    *
-   * `clientId` matters only for `$SYS/broker/connection/ID/state`, where a mosquitto bridge reports its
-   * status. A client needs no explicit permission for that topic if ID is its own client id and it may write
-   * to `#`. Without the second condition, anyone could connect with an offline bridge's id and forge its
-   * status.
+   * As a special case, a mosquitto bridge may report its status on `$SYS/broker/connection/ID/state`, where
+   * ID is its `clientId`. This requires write permission for `#`, because otherwise anyone could connect with
+   * an offline bridge's id and forge its status.
    */
   mayWrite(topic: string, clientId = ""): boolean {
     if (this.isAdmin || this.#write.has(topic)) return true;
@@ -139,9 +138,8 @@ export class Permissions {
   }
 
   mayReadAll(filters: readonly string[]): boolean {
-    // For a long list, first try an exact lookup among the filters that the client was granted, which is
-    // faster than wildcard matching. Exact matches are common. For example, if a client that may read only
-    // `a/1` to `a/5000` subscribes to `#`, the list consists of those same 5,000 filters.
+    // If there are many `filters` to check, put the client's read permissions in a set. A filter is often
+    // identical to one of those permissions, and a set lookup finds that faster than wildcard matching.
     const granted = new Set(filters.length > FEW_FILTERS ? this.read : []);
     return filters.every((filter) => granted.has(filter) || this.mayRead(filter));
   }

@@ -37,10 +37,8 @@ export class EqualityIndex<Item> {
   }
 
   /**
-   * Looks up the conditions that a JSON field's value satisfies, and appends their associated items to
-   * `into`. For example, the field `id` with the value 7 finds every item that was indexed under `id = 7`.
-   *
-   * `field` must be one of the objects returned by `fields()`, because an equal copy is not recognized.
+   * Appends to `into` every item that was indexed under the condition `field = value`, such as `id = 7`.
+   * `field` is compared by identity, so it must be one of the objects that `fields()` returns.
    */
   collect(field: FieldPath, value: FieldValue, into: Item[]): void {
     const byValue = this.#byField.get(field);

@@ -180,9 +180,8 @@ function spells(bytes: Uint8Array, start: number, end: number, text: string): bo
 export class Elements {
   readonly byIndex: ReadonlyMap<number, PathNode>;
   /**
-   * The fields that must be read from each element of a JSON array to find the wanted elements, stored as a
-   * trie. For example, the path `a[n=temp]` means the element of `a` whose field `n` is "temp", so `n` must
-   * be read from each element.
+   * The fields to read from each element of a JSON array, to decide whether the element is wanted. For the
+   * path `a[n=temp]`, which selects the element of `a` whose `n` is "temp", this holds `n`.
    */
   readonly tested = new PathNode();
   readonly #byCondition: EqualityIndex<PathNode>;

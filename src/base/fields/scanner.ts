@@ -157,11 +157,10 @@ class Scan {
 
   /**
    * Extracts the fields listed in `node` from the JSON object or array at offset `start`. Returns the offset
-   * after the object or array, unless the scan stops early because all fields are found.
+   * of its end, or an earlier one if all fields have been found.
    *
-   * An object without requested fields is skipped by `afterValue` instead. Both functions must agree on where
-   * an object ends, even in malformed JSON. Otherwise requesting `a.x` could change the value found for a
-   * later field `b`.
+   * Even in malformed JSON, this must find the same end as `afterValue`, which skips unwanted values.
+   * Otherwise a field's value could depend on which other fields were requested.
    */
   #descend(start: number, node: PathNode): number {
     const bytes = this.#bytes;
@@ -186,12 +185,11 @@ class Scan {
   }
 
   /**
-   * Handles duplicate JSON keys. `node` stands for the key that was just read, and is `undefined` if no
-   * requested field uses that key. Returns `node` if the key's value should be read, and `undefined` to skip
-   * it.
+   * Decides whether to read the value of the JSON key that the scan has just reached. `node` lists the fields
+   * wanted from that value, if any. Returns `node` to read the value, or `undefined` to skip it.
    *
-   * In `{"a":1,"a":2}`, a scan started by `Scan.first` keeps 1 and skips the second value. One started by
-   * `Scan.whole` replaces 1 with 2, as `JSON.parse` does.
+   * For a duplicate key, `Scan.first` keeps the first value. `Scan.whole` keeps the last, as `JSON.parse`
+   * does.
    */
   #enter(node: PathNode | undefined): PathNode | undefined {
     if (node === undefined) return undefined;

@@ -150,11 +150,9 @@ const HEAP_RATIO_MAX = 0.95;
  *
  * - `lasting`: data that stays until it is deleted, such as a topic.
  * - `passing`: data that is freed in normal operation, such as an idempotency key.
- * - `connection`: a new connection. Clients must still be able to connect to a node at its limit, to continue
- *   their work or delete data.
- * - `session`: a new MQTT session. Every member stores every session, so one member at this level blocks new
- *   sessions in the whole cluster. A flood of connections cannot push a member that far, because connections
- *   are rejected at a lower level.
+ * - `connection`: a new connection. Clients must still reach a full node, to keep working or to delete data.
+ * - `session`: a new MQTT session, which needs room on every member. This is above `connection`, so that a
+ *   flood of connections to one member cannot block new sessions in the whole cluster.
  */
 export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
 
@@ -173,11 +171,9 @@ const CLIENT_COSTS = Object.freeze({
    */
   otherSocket: 6 * KIB,
   /**
-   * The extra bytes that a TLS connection counts towards the node's memory limit: 3 KiB for its heap objects,
-   * and 8 KiB for the 20 KiB that it uses outside the heap.
-   *
-   * Counting 8 KiB is enough because the limit is at most 40% of the real memory (`TOTAL_RATIO`). Each
-   * counted byte therefore stands for 2.5 real bytes.
+   * The extra bytes that a TLS connection counts towards the node's memory limit. It really uses 3 KiB of
+   * heap and 20 KiB outside the heap. Only 40% of the latter (8 KiB) is counted, because the limit itself is
+   * at most 40% of the node's memory (`TOTAL_RATIO`).
    */
   tls: 11 * KIB,
 });
@@ -293,12 +289,11 @@ function copiedBytesOf({ outsideBytes, reservedBytes = 0 }: StateSize): number {
 }
 
 /**
- * Returns how many bytes one user's data counts towards the node's memory limit. `held` is the size of that
- * user's data, and `all` is the size of the whole replicated state.
+ * Returns how many bytes one user's data counts towards the node's memory limit, including the temporary
+ * copies needed to save it to disk. `held` is the size of that user's data, and `all` is the size of the
+ * whole replicated state.
  *
- * The node reserves memory for copying payloads when it saves the state to disk, and this function adds the
- * user's share of that reserve. It does not add the overhead per topic (`ACTIVE_TOPIC_BYTES`), which the
- * caller must include in `held.memoryBytes`.
+ * `held.memoryBytes` must already include the overhead per topic (`ACTIVE_TOPIC_BYTES`).
  */
 export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSize): number {
   return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / copiedBytesOf(all));
@@ -366,9 +361,9 @@ export function bodyHeapBytes({ objects, values, characters }: JsonSize): number
 }
 
 /**
- * Converts a limit on the objects in a JSON request body to a limit on its values. For example, a body that
- * may have 1,000 objects may have 6,000 values in total. Six is enough for an upload of access rules
- * (`PUT /access`), where each user or permission is an object with four to six values.
+ * How many values a JSON request body may contain for each object that it is allowed. For example, a body
+ * limited to 1,000 objects is also limited to 6,000 values. Six is enough for `PUT /access`, where each user
+ * or permission is an object with four to six values.
  */
 export const VALUES_PER_ENTRY = 6;
 

@@ -39,9 +39,8 @@ export function limitMemory({ heapBytes, totalBytes }: Memory, hostFlags: string
   // V8 rounds the semi-space size up to a power of two.
   const semi = 2 ** Math.ceil(Math.log2(young / SEMI_SPACES));
   const limitBytes = getHeapStatistics().heap_size_limit;
-  // Check whether the host application's heap size flags are really in effect. They are not if, for example,
-  // it added them to NODE_OPTIONS after it started. Flags in effect would override the heap limit that this
-  // worker thread was created with. So if that limit is unchanged, ignore the flags.
+  // If this thread has exactly the heap limit that it asked for, the host program's flags (such as
+  // `--max-old-space-size`) had no effect. That happens when the host sets NODE_OPTIONS after it has started.
   const flags = limitBytes === (old + SEMI_SPACES * semi) * MIB ? "" : hostFlags;
   const oldBytes = oldSpaceBytes(limitBytes, `--max-semi-space-size=${semi} ${flags}`);
   budget = { heapBytes: Math.min(heapBytes, oldBytes), totalBytes };

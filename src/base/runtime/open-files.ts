@@ -15,9 +15,8 @@ const FILES_PER_SEGMENT = 2;
  */
 const SEGMENTS_OPEN_MAX = 64;
 /**
- * The safety factor for the file descriptors reserved for the Raft log, which keeps all its files open. The
- * log is normally compacted after each snapshot. While compaction waits for a lagging follower, the log can
- * grow to this many times its usual growth between snapshots.
+ * File descriptors are reserved for a Raft log of this many times the size that triggers a snapshot. The log
+ * keeps all its files open, and can grow that large while compaction waits for a lagging follower.
  */
 const LOG_SNAPSHOTS_MAX = 8;
 /**

@@ -138,12 +138,9 @@ export class StallSensor {
     const ms = 1_000 * seconds;
     if (ms < STALL_MS_MIN || this.#meter === undefined) return;
     const nowMs = this.#clock.monotonicMs();
-    // A log write also looks slow if a blocked event loop delayed its callback. So do not blame the disk in
-    // either of these cases:
-    //
-    // - The timer that detects event loop stalls is long overdue, which means that a stall has only just
-    //   ended.
-    // - The last recorded stall ended during the second half of the write.
+    // A log write also looks slow if a blocked event loop delayed its callback. So blame the disk only if the
+    // loop was responsive during the second half of the write. A periodic timer that is long overdue
+    // (`#dueMs`) shows that the loop was blocked until just now.
     const isLoopLate = nowMs - this.#dueMs > ms / 2;
     if (!isLoopLate && this.#stalledUntilMs < nowMs - ms / 2) this.#report("disk", ms, {});
   }

@@ -111,13 +111,12 @@ function typedText(key: string, text: string): unknown {
 }
 
 /**
- * Returns a deep copy of the parsed access rules file `root`, in which numeric and boolean fields are
+ * Returns a deep copy of `root`, a parsed YAML file of access rules, with its numeric and boolean fields
  * converted from strings.
  *
- * Calls `refuse` if the copy has more than `valuesMax` values, too much text or too deep nesting. Even a
- * small file can cause that, because each YAML alias is copied in full.
- *
- * The first entry with a value in curly quotation marks is added to `curly`, so that the caller can warn.
+ * - `refuse` is called if the copy gets too large, for example with more than `valuesMax` values. YAML
+ *   aliases can make even a small file expand that much.
+ * - `curly` receives the first entry that has a value in typographic quotes, so that the caller can warn.
  */
 function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[]): object {
   let values = 0;

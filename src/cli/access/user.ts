@@ -163,9 +163,8 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
     response,
     `${password === null ? "removed" : "changed"} the password of ${name}`,
   );
-  // Warn if messages that this user has scheduled for later can no longer be published. That can happen when
-  // a password is added or removed. The cluster regards "alice with a password" and "alice with a token" as
-  // different users, so the messages' sender may no longer be valid.
+  // Warn if the password change has blocked messages that this user scheduled for later. After a password is
+  // added or removed, the cluster may no longer accept the login under which they were scheduled.
   await warn(stoppedDelayWarnings(base));
 }
 

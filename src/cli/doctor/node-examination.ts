@@ -32,9 +32,9 @@ export async function examineNode(
     const facts = await nodeFacts(base);
     const metrics = await metricsOf(base);
     const version = facts.version === undefined ? "" : `, version ${facts.version}`;
-    // Find out whether this is an edge node, which serves clients without taking part in Raft. Only edge
-    // nodes export this metric. They have no disk to check. Their cluster status (`group`) comes from a Raft
-    // member and has that member's id, so their own id is read from `facts`.
+    // Only edge nodes, which serve clients without taking part in Raft, export this metric. They need
+    // different handling below: they have no disk to check, and their cluster status carries a Raft member's
+    // node id instead of their own.
     const isEdge = metrics.sums.has("jangada_edge_has_member");
     const name = isEdge ? facts.nodeId : group.nodeId;
     return [

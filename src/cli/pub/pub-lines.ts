@@ -112,10 +112,9 @@ export interface LinesRequest {
  * Publishes each line of a file or standard input as a message, several per HTTP request. Throws
  * `ClientFailure` on an error, or at the end if any lines had to be skipped.
  *
- * When a pipe goes idle, the lines read so far are normally sent at once. `--ndjson` does not do that if the
- * user chose the idempotency key (`isAgain`). The node deduplicates only identical requests, so a rerun must
- * group the lines in the same way, whatever the timing. `--records` needs no such rule, because it finds the
- * earlier grouping by trial (see pub-records.ts).
+ * A partial batch is sent when the input pauses, except with `--ndjson` and a user-chosen idempotency key
+ * (`isAgain`). There, batches must not depend on timing, because the node recognizes a rerun only if its
+ * requests are identical.
  */
 export async function publishLines(
   publisher: TopicPublisher,
@@ -147,9 +146,9 @@ export async function publishLines(
   let wasRetained = false;
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of askedSkip === undefined ? unlessIndentedJson(batches, kind) : batches) {
-      // Record how many input lines could be to blame if this batch is rejected. If it is just one, the error
-      // message tells the user how to skip that line. With `--records` it is always one, because that mode
-      // splits a rejected batch until it has isolated the invalid line.
+      // Record how many input lines a rejected request would contain. If it is just one, the error message
+      // can tell the user which line to skip. With `--records` it is always one, because that mode retries
+      // with smaller batches until only the invalid line is left.
       underWay = kind === RECORDS ? 1 : batch.lines;
       yield batch;
       underWay = 0;

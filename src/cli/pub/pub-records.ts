@@ -48,11 +48,9 @@ export class RecordRequests {
   readonly #nextKey: () => string;
   readonly #waiting: Line[] = [];
   /**
-   * How many of the next publish requests start with one message instead of a full batch. It is set when the
-   * node is likely to reject batches, to save those failed attempts. There are two cases:
-   * - The node does not support batches. The value is then `Infinity`.
-   * - An earlier run sent these messages one by one. Each idempotency key is then valid only for that same
-   *   single message.
+   * How many of the next messages to try publishing one at a time, because the node would probably reject a
+   * batch. This is `Infinity` if the node does not support batches. It is also set when repeating an earlier
+   * run that sent the messages one at a time, because a reused idempotency key requires an identical request.
    */
   #singles = 0;
 
@@ -74,9 +72,9 @@ export class RecordRequests {
         while (this.#waiting[0] !== undefined) yield await this.#step(this.#waiting[0]);
       } catch (failure) {
         if (!(failure instanceof ClientFailure && failure.code === CONFLICT) || this.#isFull()) throw failure;
-        // An earlier run used this idempotency key for a different request body. It may simply have sent more
-        // lines at once, say 8 where this run has read only 4 so far. So read more input and try again. The
-        // error is thrown later if that does not help.
+        // The node rejected the request because an earlier run used its idempotency key for a different body.
+        // That run may have sent a longer batch, say 8 lines where this run has read only 4. Postpone the
+        // error and read more input, so that this run can send the identical batch.
         conflict = failure;
       }
     }
@@ -115,9 +113,9 @@ export class RecordRequests {
       try {
         if (size > 1) return await this.#postMany(size);
         const response = await this.#publisher.post(first, this.#nextKey());
-        // Detect a rerun of a command that sent its messages one by one. The node accepts a used idempotency
-        // key only with the original body, and it has just rejected a batch but accepted one message. The
-        // remaining messages were probably sent alone too, so try that first for them.
+        // A batch failed with an idempotency key conflict, but its first message alone was accepted. So an
+        // earlier run of this command sent that message alone. It probably did the same with the waiting
+        // messages, so try those one at a time too.
         if (refusal?.code === CONFLICT) this.#singles = this.#waiting.length;
         return [response];
       } catch (failure) {

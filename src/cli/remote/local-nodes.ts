@@ -63,12 +63,12 @@ export function localNodes(directory: string): readonly LocalSecret[] {
 }
 
 /**
- * Finds a running node on this machine, from the addresses that nodes write to the data directory
- * `directory`. Each address is probed, because a killed node leaves its entry behind. Other machines'
- * addresses are ignored, so that a forged entry cannot make the CLI send credentials there.
+ * Returns the addresses and administrator secret of a running local node, as recorded in the data directory
+ * `directory`. Returns `undefined` if none is listening. Addresses of other machines are ignored, so that a
+ * forged file cannot make the CLI send credentials there.
  *
- * `usualAddress` is the caller's fallback HTTP address, and is tried first. Returns `undefined` if no node is
- * listening, or if the directory lists nothing but that fallback.
+ * A node at the caller's default address, `usualAddress`, is preferred. If no other address is recorded,
+ * there is nothing to choose, and the result is `undefined` too.
  */
 export async function runningNode(directory: string, usualAddress: string): Promise<LocalSecret | undefined> {
   const nodes = localNodes(directory);

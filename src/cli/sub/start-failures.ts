@@ -17,9 +17,9 @@ const CAUSES: ReadonlyMap<number, string> = new Map([
   [127, "it, or a program that it calls, was not found (exit status 127)"],
 ]);
 /**
- * If a previously working `--exec` command fails to start, `jangada sub` assumes that the job is at fault,
- * and reports the job as failed. It does so for at most this many jobs in a row. After that, the command
- * itself is probably broken, so further jobs are left unacknowledged.
+ * How many queue jobs in a row `jangada sub` reports as failed when a previously working `--exec` command
+ * does not start for them. A few such failures may be caused by the jobs' contents. More suggest that the
+ * command is broken, so further jobs are left unacknowledged.
  */
 const BLAMED_MAX = 3;
 /**
@@ -52,10 +52,9 @@ export class StartFailures<Job> {
   }
 
   /**
-   * Decides whether the job `id` is at fault when the `--exec` command fails to start for it. Returns true if
-   * the command has worked before, and this is one of the first few jobs to fail since. The caller then
-   * reports the job as failed. Otherwise the command may be broken, and the caller passes the job to `keep()`
-   * to decide later.
+   * Returns whether to report the job `id` as failed, after the `--exec` command did not start for it. That
+   * is so for the first few such jobs since the command last worked. If more fail, or the command has never
+   * worked, the command itself may be broken. The caller then passes the job to `keep()`, to decide later.
    */
   blames(id: string): boolean {
     if (this.#blamed !== undefined && this.#blamed.size < BLAMED_MAX) this.#blamed.add(id);

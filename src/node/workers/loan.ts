@@ -49,11 +49,11 @@ const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
  */
 const FLOOD = 50;
 /**
- * How many more connections the busiest worker process may have than the least busy one. The tolerance is
- * this number, or `DRIFT_RATIO` times the busiest worker's count if that is larger.
+ * The tolerated difference in connection count between the busiest and the least busy worker process. With
+ * many connections, it grows to `DRIFT_RATIO` of the busiest worker's count.
  *
- * Above the tolerance, workers stop accepting connections themselves, so that the main process can distribute
- * new ones evenly. They may accept again once the difference is below half the tolerance.
+ * Beyond it, the main process takes over accepting connections to spread them evenly, until the difference is
+ * below half the tolerance.
  */
 const DRIFT = 200;
 const DRIFT_RATIO = 0.15;
@@ -92,8 +92,8 @@ export class Loan {
    * Each worker returns a duplicate of that socket. The first to arrive is used, and later ones are closed.
    */
   returned(received: Server): void {
-    // A worker has sent the listening socket back to this process, and Node.js has reset its accept backlog
-    // to the default on arrival. Call `listen` on it again to restore our own backlog size.
+    // The next lines wrap the listening socket from the worker in a new server, to set its accept backlog
+    // again. Node.js resets the backlog to the default when it passes a socket between processes.
     const { create, onError } = this.#options.use;
     const server = create().on("error", onError).listen(received, limits.acceptBacklog);
     if (this.#phase === "asked back") this.#keep(server);

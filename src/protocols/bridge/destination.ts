@@ -22,9 +22,8 @@ import { checkedAuthorities, checkedPair } from "./pem.js";
 type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 
 /**
- * The defaults of the MQTT bridge settings that were added in cluster version 7. The rate limit's default,
- * `NO_RATE`, is split off because webhooks have that setting too. The rest, `LATER_FIELDS`, apply only to
- * bridges.
+ * The defaults of the settings that were added in cluster version 7. `NO_RATE` means "no rate limit", for
+ * both MQTT bridges and webhooks. `LATER_FIELDS` holds the settings that only bridges have.
  */
 const { maxRate: NO_RATE, ...LATER_FIELDS } = VERSION_7_DEFAULTS;
 

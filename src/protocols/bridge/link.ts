@@ -58,11 +58,11 @@ interface PendingAck {
   /** Called with the reason code of the PUBACK, SUBACK or UNSUBACK. */
   readonly onResponse: (code: number) => void;
   /**
-   * The hash of a published message that the remote broker may send back to the bridge. The bridge uses it to
-   * recognize and discard that copy.
+   * The hash of the published message, if the bridge expects the remote broker to send that message back. The
+   * bridge discards an incoming message with this hash as its own.
    *
-   * If the connection closes before the PUBACK, the message may never have arrived. The bridge then stops
-   * discarding messages with this hash.
+   * It is kept here to cancel that expectation if the connection closes before the PUBACK, since the broker
+   * may never have received the message.
    */
   readonly fingerprint?: string | undefined;
 }
@@ -223,12 +223,11 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * Tests whether the remote broker honours No Local, that is, does not send the bridge's own messages back.
-   * After a publish is acknowledged, this sends a PINGREQ. The test passes if the message has still not come
-   * back shortly after the PINGRESP.
+   * Tests whether the remote broker honours MQTT 5's No Local option. Call this after a PUBACK. The test
+   * passes if the published message has not come back after a ping round trip and a short wait.
    *
-   * Until then, the bridge discards incoming messages that look like its own. That can drop an identical
-   * message from another client, so it is worth finding out early.
+   * The bridge can then stop filtering out copies of its own messages, which risks dropping an identical
+   * message from another client.
    */
   #testNoLocal(): void {
     const echoes = this.#echoes;

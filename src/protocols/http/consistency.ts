@@ -83,11 +83,9 @@ export function positionHeader({ broker }: Pick<HttpContext, "broker">): Readonl
 }
 
 /**
- * Returns whether the message with this event id was lost when the cluster was restored from a backup or
- * recovered. Pass `broker.positionOf(eventId)` as `position`.
- *
- * An event id begins with its message's sequence number. `positionOf` normally returns that same number, but
- * returns a lower one for a lost message.
+ * Returns whether a client's event id names a message that no longer exists, because the cluster was restored
+ * from a backup or recovered to an older state. `position` is where the broker will resume that client, from
+ * `broker.positionOf(eventId)`.
  */
 export function isLost(eventId: string, position: number): boolean {
   return Number.parseInt(eventId, 10) > position;

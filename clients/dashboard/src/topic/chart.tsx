@@ -46,9 +46,9 @@ interface ChartProps {
 
 export function Chart(props: ChartProps): VNode {
   const { subject, axis, opening } = props;
-  // Use the shorter of two time ranges: the one shared by all charts (`axis.range`), and this chart's default
-  // (`opening`). The shared range shrinks to a new chart's default only after that chart has rendered once.
-  // Until then, it could make this chart load far too much data.
+  // All charts on the screen share one time range, `axis.range`. Cap it at this chart's own limit, `opening`.
+  // The shared range takes that limit into account only after this chart's first render, which could
+  // otherwise load far too much data.
   const range = shorter(axis.range, opening ?? "all");
   return (
     <Charting

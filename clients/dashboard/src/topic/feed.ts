@@ -178,9 +178,9 @@ export class MessageList {
     const newest = await newestPage(this.#read, this.#count(POLL_MESSAGES));
     const isNew = ({ id }: Stored): boolean => positionOf(id) > positionOf(cursor);
     const fresh = newest.messages.filter(isNew);
-    // Find the oldest unread message. If it is not the oldest of those just fetched (`fresh`), the list has
-    // skipped messages and must show a gap. If the fetch returned fewer unread messages than were asked for,
-    // it got them all, and no extra request is needed.
+    // `fresh` holds only the newest unread messages. Get the oldest unread one too, to tell whether any were
+    // skipped and the list must show a gap. No extra request is needed if `fresh` is shorter than requested,
+    // because it then holds them all.
     const first =
       fresh.length < newest.asked
         ? fresh
@@ -200,9 +200,9 @@ export class MessageList {
 
   #prepend(page: Page, missing?: Line["missing"]): void {
     const end = page.next ?? page.position;
-    // Save the event id from which the next poll continues. Do not move it backwards, which would list
-    // messages twice. An older id can come from a lagging node behind a load balancer. The exception is a
-    // response with `gap`: the node could not continue from the saved id, so its id is always taken.
+    // Continue the next poll from the end of this page. If that would be a step backwards, as when a lagging
+    // node answered, keep the old cursor so that no message is listed twice. But always replace a cursor from
+    // which the node could not continue (`page.gap`).
     if (this.#cursor === null || positionOf(end) > positionOf(this.#cursor) || page.gap) this.#cursor = end;
     if (page.messages.length === 0) return;
     this.#measure(page.messages);
@@ -223,8 +223,8 @@ export class MessageList {
    */
   #append(older: readonly Line[]): void {
     this.#linesMax = LINES.paging;
-    // The list may end with a notice that messages were skipped before its oldest row. Remove that notice,
-    // because `older` continues the list from exactly that row.
+    // Remove any "messages are missing here" marker from the list's bottom row. The `older` messages that are
+    // being added below that row fill the gap.
     const held = this.#state.lines.map((line, at, { length }) =>
       at === length - 1 && older.length > 0 ? { message: line.message } : line,
     );

@@ -88,9 +88,9 @@ function drawnLines(
   return lines.map((line, nth) => {
     const { points } = line;
     const { time = 0, last = 0 } = points.findLast(({ count }) => count > 0) ?? points[0] ?? {};
-    // Decide which time the caption shows for the latest value. Normally it is the newest message's publish
-    // time. But a device may timestamp a reading at 10:00 and publish it at 12:00. The publish time is then
-    // beyond the chart's last point, so that point's time is shown instead.
+    // Check that the newest message (`current`) was published before the end of the period that the chart's
+    // last point covers. It may not be: a device can take a reading at 10:00 and publish it at 12:00. The
+    // caption then shows the point's time, 10:00, instead of the publish time.
     const isOfLastStep = current !== undefined && current.atMs < time + stepMs;
     const newest = isOfLastStep ? current : { text: current?.text ?? formatValue(last), atMs: time };
     const dueMs = overdueAtMs(points, isOfLastStep ? current.atMs : time + stepMs, isState);
@@ -112,9 +112,8 @@ function Drawn({
   current,
 }: FigureProps & { readonly charted: ChartData }): VNode {
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
-  // Do not recompute the lines when only `current`, the topic's newest message, changes. That message can
-  // arrive before the chart's points (`charted`) are reloaded, and must not be combined with points that do
-  // not include it yet.
+  // `current`, the topic's newest message, is deliberately not a dependency. `drawnLines` expects the chart's
+  // data (`charted`) to include that message, but the message can arrive before the data is reloaded.
   const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
   const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn);
   const unit = unitOf(subject);

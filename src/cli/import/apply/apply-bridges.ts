@@ -16,9 +16,8 @@ const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** The bridge fields that a node masks as `***` in its responses. */
 const SECRETS = ["password", "key"];
 /**
- * The values that an imported bridge's settings have if mosquitto.conf omits them. A repeated import uses
- * them to notice deleted lines. For example, if the existing bridge has `cleanSession: true` and the file no
- * longer mentions it, the two differ.
+ * The defaults for bridge settings that mosquitto.conf omits. A repeated import compares the existing bridge
+ * with them, to notice that a setting has been deleted from the file since the last import.
  */
 const UNSET = {
   fallbacks: [],
@@ -161,9 +160,9 @@ async function reportLink(run: ImportRun, name: string, isFresh: boolean): Promi
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
-    // Ignore a connection error that the bridge already had before this loop, because its old settings may
-    // have caused it. On the last poll, report it anyway: a repeated error keeps its first timestamp (`at`),
-    // so the new settings may be failing with the same error.
+    // An error with an unchanged timestamp (`at`) may stem from the bridge's old settings, so keep waiting.
+    // Treat it as new on the loop's last iteration, though. If the new settings fail in the same way, the
+    // timestamp does not change either.
     const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
     if (lastError && isNew)
       return noteWarning(

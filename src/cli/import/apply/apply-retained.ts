@@ -65,12 +65,11 @@ export async function applyRetained(
 }
 
 /**
- * Returns which of the MQTT bridges in `names` can be kept from forwarding the imported retained `messages`.
- * mosquitto has already forwarded those, so they would be duplicates.
+ * Returns the MQTT bridges in `names` whose queues should be emptied after the retained `messages` are
+ * imported. mosquitto has already forwarded those messages, so a bridge would send duplicates.
  *
- * The caller prevents that by discarding the bridge's whole queue after the import. This is safe only for a
- * bridge that was never started and has nothing else queued. For other bridges, a warning about the
- * duplicates is printed.
+ * A bridge qualifies only if it was never started and has nothing else queued. For the others, this prints a
+ * warning about the duplicates.
  */
 async function idleBridges(
   run: ImportRun,

@@ -83,9 +83,9 @@ export async function writeRetained(
   for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
     if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
     const present = await presentOf(base, unsure);
-    // Remember how many QoS 0 messages have not been found on the node yet. The loop gives up when a check
-    // does not lower that number. Adding 1 the first time allows a second check in any case, because the
-    // first may run before the node has committed anything.
+    // Remember how many QoS 0 messages were unconfirmed before this check, because the loop ends when a check
+    // confirms none. The first check may come before the node has committed anything, so the + 1 keeps it
+    // from ending the loop.
     before = Number.isFinite(before) ? unsure.length : unsure.length + 1;
     unsure = unsure.filter(({ topic }) => present.get(topic) !== true);
   }

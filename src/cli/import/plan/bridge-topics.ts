@@ -64,12 +64,11 @@ function cleanWaysOf(section: Section): Drops {
 }
 
 /**
- * Converts one `topic` line of a mosquitto bridge to Jangada's rules for which topics the bridge forwards. A
- * two-way line becomes two rules if its directions behave differently while the bridge is disconnected.
+ * Converts one `topic` line of a mosquitto bridge to Jangada's forwarding rules.
  *
- * - `drops` says, for each direction, whether this line's messages are discarded during a disconnection.
- * - `isClean` says whether the bridge discards them by default. A rule overrides that with its `outage`
- *   field.
+ * `drops` says, for each direction, whether this line's messages are discarded instead of queued while the
+ * bridge is disconnected. `isClean` is the bridge's default for that choice. A two-way line becomes two rules
+ * if its directions differ.
  */
 function mappingsOf(
   { pattern, direction, localPrefix, prefix }: Written,

@@ -29,9 +29,9 @@ const reachOf = ({ host }: Listener): number => (isWildcard(host) ? 2 : Number(!
 /**
  * Assigns mosquitto's listeners to the Jangada node's ports, and returns the listeners that got a port.
  *
- * mosquitto has an address and a certificate per listener, but a node has only one of each. They are taken
- * from the first listener in the result, which is sorted with TLS before plain text, and then with 0.0.0.0
- * before specific addresses and loopback.
+ * All of a node's ports share one address and one certificate, so one listener must supply them. A TLS
+ * listener is preferred, and then the one with the most widely reachable address. It comes first in the
+ * result.
  */
 export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
   const candidates = sectionsOf(conf, draft)

@@ -20,9 +20,8 @@ export function planLocalClients(conf: Conf, taken: readonly Listener[], auth: A
     const needsCredentials = !auth.isAnonymous && allowsAnonymous(conf, section);
     if (!needsCredentials && !isSocket) continue;
     const { address, before } = relayTargetOf(conf, line, taken, draft);
-    // Clear the import report's earlier notes on this mosquitto listener, to replace them with the advice
-    // below. They may suggest another port or a TCP proxy. Neither helps this listener's clients, which use a
-    // Unix socket or have no credentials.
+    // Remove the import report's earlier advice for this mosquitto listener, such as "use another port". That
+    // would not help clients that use a Unix socket or have no credentials. Advice for those is added below.
     line.verdicts.length = 0;
     line.addVerdict(
       "dropped",
@@ -40,10 +39,10 @@ function allowsAnonymous(conf: Conf, section: Section): boolean {
 }
 
 /**
- * Helps to word the import report's advice for a mosquitto listener (`line`) that Jangada cannot replace,
- * such as a Unix socket. The advice is to run a proxy such as socat in its place. Returns:
- * - `address`: the node's unencrypted MQTT address, to which the proxy should connect.
- * - `before`: text that tells the user which node settings to change first, if any.
+ * Works out where a proxy such as socat should forward to, when the import report suggests one in place of an
+ * unsupported mosquitto listener (`line`). Returns:
+ * - `address`: the node's unencrypted MQTT address.
+ * - `before`: instructions for any node settings that the user must change first.
  */
 function relayTargetOf(
   conf: Conf,

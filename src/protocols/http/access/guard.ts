@@ -80,10 +80,9 @@ export class Guard {
     const header = this.#headerOf(request);
     if (header === "") return ANONYMOUS_IDENTITY;
     const cached = this.#cached.get(request.socket);
-    // Reuse the identity cached for this connection only if the request has the same credentials in the same
-    // header. The header matters because `Authorization` lets a client obtain a new login cookie, whereas a
-    // cookie must not. By copying its cookie into `Authorization`, a client could otherwise get a second
-    // cookie that stays valid after logout.
+    // Reuse this connection's cached identity only for the same credentials in the same HTTP header. A
+    // cookie's value must not be accepted in `Authorization`, because that header entitles a client to a new
+    // login cookie. The client could thus get a second cookie that survives its logout.
     const isSame =
       cached?.header === header && cached.isAuthorization === Boolean(request.headers.authorization);
     if (isSame && cached.untilMs === null) return cached.identity;

@@ -57,11 +57,11 @@ export function reauthorizeFilters(gate: Gate, identity: Identity, before: Filte
 }
 
 /**
- * Asks for the quota that one event stream needs, then calls `open`. A stream needs one connection, plus one
- * subscription per topic filter. Asking may be asynchronous, because all of the node's processes share the
- * user's quota.
+ * Tries to obtain the user's quota for one SSE stream, then calls `open`. A stream counts as one connection,
+ * plus one subscription per topic filter. The result may be a promise, because the quota is shared with the
+ * node's other processes.
  *
- * `open` is called whether or not the quota was granted, and must find out with `checkStreamQuota`.
+ * This does not enforce the quota. `open` is always called, and must call `checkStreamQuota`.
  */
 export function withStreamQuota<Result>(
   gate: Gate,

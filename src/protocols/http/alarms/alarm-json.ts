@@ -121,10 +121,9 @@ type Clocks = Pick<NodeBroker, "state" | "nowMs">;
 export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<typeof alarmSchema> {
   const { name, settings, criteria, counts, mutedUntilMs, watches } = rule;
   const { raised, unreadable } = counts;
-  // Count the topics that meet the alarm's condition, but not yet for long enough to raise the alarm.
-  //
-  // An alarm without `when` detects topics that have stopped publishing. Report 0 for it, because every
-  // healthy topic is silent between two messages and would be counted.
+  // The number of topics that meet the alarm's condition (`when`), but not yet for long enough to raise it.
+  // An alarm without a condition is raised by silence instead. Report 0 for such an alarm, because even a
+  // healthy topic is silent between messages.
   const waiting = criteria.when === null ? 0 : counts.waiting;
   const listed = new Set<Watch>();
   const list = (total: number, isWanted: (watch: Watch) => boolean): void => {

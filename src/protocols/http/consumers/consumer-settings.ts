@@ -252,9 +252,9 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Routing
   const earlier = isBridgeDestination(before.destination) ? readBridge(before.destination) : null;
   const bridge = makeBridge(name, given, earlier);
   const mapped = mappedFilters(bridge.mappings, "out");
-  // Work out which of the bridge's topic filters the user wrote. The stored list also contains filters
-  // generated from the bridge's topic mappings, and so may a list that a client has read and sent back.
-  // Remove those here, because they are added afresh from the current mappings below.
+  // Find the topic filters that were generated from the bridge's `mappings`, to separate them from those that
+  // the user wrote. Even the request may contain generated filters, if the client is sending back settings
+  // that it has read.
   const ofMappings = given.filters === undefined ? mappedFilters(earlier?.mappings ?? [], "out") : mapped;
   const own = (given.filters ?? before.filters).filter((filter) => !ofMappings.includes(filter));
   checkTopics(own, bridge);
@@ -315,11 +315,8 @@ export function assertSettingsSupported(clusterVersion: number, given: Given): v
 }
 
 /**
- * Returns a consumer's settings in a form that every cluster member can decode. Older releases do not know
- * the `hasOwnRetries` flag, so it is omitted until all members are upgraded.
- *
- * The flag says that the user chose the retry options. Without it, options count as user-chosen only if they
- * differ from the defaults.
+ * Returns a consumer's settings in a form that every cluster member can decode. Until all members are
+ * upgraded, this omits `hasOwnRetries`, the flag that says that the user set the retry options explicitly.
  */
 export function storable(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
   const { hasOwnRetries: _flag, ...older } = settings;

@@ -34,9 +34,9 @@ export class OpenPulls {
     context.gate.onChange((isTouched) => {
       for (const { name, identity, pull } of this.#open) {
         if (!isTouched(identity)) continue;
-        // The access rules have changed, so store the user's current quota limits, which `usage.of` does as a
-        // side effect. Each waiting pull request counts as a connection, and must also count towards a
-        // connection limit that was set only just now.
+        // Store the user's quota limits, which may have changed with the access rules. `usage.of` does that
+        // as a side effect. This waiting request then counts towards the user's connection limit, even if
+        // that limit is new.
         context.gate.usage.of(identity.user, context.gate.permissionsOf(identity).limits);
         const consumer = context.consumers.byName(name);
         if (consumer !== undefined && !isAuthorizedWorker(context, identity, consumer)) pull.cancel();

@@ -95,9 +95,8 @@ export function retriesOf(
  * Returns whether an update only repeats a consumer's current `maxAttempts` and `backoffSeconds`, as when a
  * client writes back the settings that it has read.
  *
- * Such values must not be recorded as chosen by the user, because that changes how a webhook retries. With
- * user-chosen values, every HTTP 500 uses up one of a message's attempts, even during an outage of the
- * endpoint.
+ * That must not count as setting a custom retry policy. Unlike the default policy, a custom one lets a
+ * webhook use up a message's attempts on HTTP 500s while the endpoint is down.
  */
 export function isEcho(
   before: RetrySettings | undefined,

@@ -39,9 +39,9 @@ export async function guessLast(
   const distance = (through - (await search(SAMPLE_MESSAGES, through))) / (SAMPLE_MESSAGES - 1);
   const guess = Math.max(0, Math.floor(through - last * distance));
   const newer = await read(guess, 2 * last, through).catch((error: unknown) => {
-    // The estimated start may be too early, so this read may have failed on corrupt messages that are older
-    // than those requested. Return `null`, so that the caller finds the exact start and reads only from
-    // there.
+    // `not_ready` can mean that the read hit a corrupt message. The read began at a guessed position, so that
+    // message may be older than any that the client asked for. Return `null`, so that the caller retries from
+    // the exact position.
     if (error instanceof JangadaError && error.code === "not_ready") return null;
     throw error;
   });

@@ -92,8 +92,8 @@ export async function readLine(
       const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
       return inTurn(() => responseBudget.make(response, source.pageBytes, read));
     },
-    // Unlike `page` above, do not wait in the queue for reads of stored messages. That queue keeps the main
-    // thread free for publishers, and a scan does almost all of its work off the main thread.
+    // Scans the topic's stored messages without waiting. Other reads are queued (`inTurn`) to keep the main
+    // thread free for publishers, but a scan does almost all of its work on another thread.
     scan(after, upTo, plan) {
       assertClientConnected(response);
       return broker.messages.scan(
