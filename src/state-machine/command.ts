@@ -59,9 +59,11 @@ export interface Deadline {
    */
   readonly atMs: number;
   /**
-   * Whether this batch of commands must fail if the same node's previous batch missed its deadline. Suppose
-   * that a client publishes A and then B, and A times out. If B succeeded, the retry of A would be stored
-   * after B. The flag is set if callers were still waiting for the previous batch when this one was created.
+   * Whether to reject this batch of commands if the same node's previous batch timed out. It is set if the
+   * previous batch was still pending when this one was created.
+   *
+   * This keeps a client's messages in order. If message 1 timed out but message 2 succeeded, the client's
+   * retry of 1 would be stored after 2.
    */
   readonly follows: boolean;
   /**

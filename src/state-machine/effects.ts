@@ -281,9 +281,11 @@ export interface SharedItem {
   readonly topicId: number;
   readonly position: number;
   /**
-   * The position of the stream's newest message when this message was assigned to its subscriber. It orders
-   * this message among those from the client's other subscriptions. Before cluster version 3, a node that
-   * resumes the session needs that order to work out the packet identifiers.
+   * When this message was assigned to its subscriber, expressed as the newest stream position at that moment.
+   * It determines where the message goes among the client's other messages.
+   *
+   * Before cluster version 3, packet identifiers are not stored, so a node that resumes the session
+   * reconstructs them from this order.
    */
   readonly asOf: number;
   /**

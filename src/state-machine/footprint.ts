@@ -28,8 +28,8 @@ export const COSTS = Object.freeze({
   /** Bytes per topic that has idempotency keys, for the list of those keys. */
   keysOfTopic: 100,
   /**
-   * Bytes of memory for the list of one user's idempotency keys. The next entry, `holding`, is for one user's
-   * resource usage counters.
+   * Bytes of overhead per user: `keysOfUser` for the list of the user's idempotency keys, and `holding` for
+   * the counters that track the user's quotas.
    */
   keysOfUser: 400,
   holding: 200,
@@ -65,8 +65,8 @@ export const COSTS = Object.freeze({
   /** Bytes per job in a consumer's table, and per waiting pull request. */
   job: 220,
   /**
-   * Bytes of memory for one small bookkeeping entry of a consumer: a topic's job queue, the position at which
-   * to resume reading a topic, or a range of dead letters that were redelivered or discarded.
+   * Bytes of overhead for each per-topic job queue (lane) of a consumer. The same estimate is used for two
+   * other small objects: a paused topic's read position, and a range of handled dead letters.
    */
   lane: 100,
   presence: 380,

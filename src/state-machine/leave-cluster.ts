@@ -39,9 +39,9 @@ export function leaveCluster(state: State): void {
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // Mark the old cluster's connections as closed, so that their retained "online" messages get cleared.
-  // Otherwise a new node with an old node's id and restart count would seem to still have those connections.
-  // From cluster version 7, the new cluster does this at startup instead (`applyGenesis`).
+  // Clients that were connected when this state was saved are not connected to the new cluster, so let their
+  // retained "online" messages be cleared. That might otherwise never happen, because a new node can be
+  // mistaken for the old node that served them. From cluster version 7, `applyGenesis` does this instead.
   if (state.clusterVersion < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;

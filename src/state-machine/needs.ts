@@ -108,9 +108,9 @@ export class Needs {
    */
   mayBeRepeat = false;
   /**
-   * Whether the command contains other commands, as a transaction does. If so, resource limits are checked
-   * only after the transaction's own conditions have passed. An error also names the topic that caused it,
-   * since there may be several.
+   * Whether the command bundles several writes, as a transaction does. Such a command checks the resource
+   * limits itself, so that a failed precondition is reported first. If a write exceeds a limit, the error
+   * names that write's topic.
    */
   hasParts = false;
   /**

@@ -107,12 +107,11 @@ export interface TopicStats {
 }
 
 /**
- * Tells retention which of a topic's messages a session, shared subscription or consumer still needs. For
- * example, a result of 100 means that the messages after position 100 are needed. Infinity means that none
- * are.
+ * Tells retention which of a topic's messages subscribers have yet to receive. A result of 100 means that the
+ * messages after position 100 must be kept, and Infinity that none must.
  *
- * Pass a `qos` of 0 to ask about QoS 0 messages, or 1 to ask about QoS 1 and 2. Wherever QoS 0 messages are
- * needed, those of QoS 1 and 2 are needed too.
+ * Pass a `qos` of 0 to ask about QoS 0 messages, or 1 for QoS 1 and 2. The result for QoS 0 is never the
+ * lower of the two.
  */
 export type HoldAbove = (topicId: number, qos: 0 | 1) => number;
 
@@ -204,10 +203,8 @@ export interface RetentionLimits {
    */
   readonly heldBytesMax?: number;
   /**
-   * Whether the store may compress its message files.
-   *
-   * This also lets it drop individual QoS 0 messages from the backlogs of offline sessions, which will not
-   * receive them. Only the compression code can leave single messages out when it copies a file.
+   * Whether the store may compress its message files. If false, it also cannot free the space of unneeded QoS
+   * 0 messages that lie between needed messages, because those are filtered out during compression.
    */
   readonly mayCompress?: boolean;
   /**
@@ -217,12 +214,13 @@ export interface RetentionLimits {
    */
   readonly mayStoreBacklogFloors?: boolean;
   /**
-   * Chooses which unread messages to drop first when the backlogs of sessions and consumers exceed their disk
-   * limit. Without this callback, the oldest go first. Called after `RetentionPolicy.holds`.
+   * Chooses which unread messages to drop when subscribers' backlogs exceed their disk limit, for example
+   * those of the user with the most unread data. By default, the oldest go first. Called after
+   * `RetentionPolicy.holds`.
    *
-   * Each cell of `table` has the size of one topic's unread messages in one range of stream positions. Return
-   * an integer rank for each cell. Higher ranks are dropped first, and older messages on a tie. A topic can
-   * lose only its oldest messages, so its newer cells must not rank higher than its older ones.
+   * `table` groups the unread messages by topic and age. Return an integer for each group: the highest is
+   * dropped first, and the older group on a tie. Within a topic, newer groups must not get higher numbers,
+   * because a topic can lose only its oldest messages.
    */
   readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
@@ -319,11 +317,9 @@ export interface RewriteOutcome {
 }
 
 /**
- * A request to erase the messages of deleted topics from disk. It applies to the files that cover the stream
- * positions above `after` and up to `through`.
- *
- * A dead letter contains a copy of a failed message. Such copies are erased too, if the original's topic is
- * listed in `deleted`.
+ * A request to erase the messages of deleted topics from disk, in the files that cover the stream positions
+ * above `after` and up to `through`. `deleted` names those topics, so that copies of their messages in
+ * dead-letter topics can be found and erased too.
  */
 export interface Erasure {
   readonly after: number;

@@ -96,8 +96,8 @@ const GROUPS_IN_CACHE = 4;
 const THREAD_TASK_BYTES_MIN = 1024 * 1024;
 
 /**
- * The minimum amount of message data for which a time series query uses a worker thread. The unit is the
- * target size of one chunk of a compressed file (`pieceBytes`).
+ * A time series query uses a worker thread only if the topic has enough data to fill this many compression
+ * chunks. With the default chunk size of 12 KiB, that is 192 KiB.
  */
 const SCAN_PIECES_MIN = 16;
 
@@ -493,9 +493,9 @@ export class SegmentStore implements MessageStore {
     const parsed = parseStoreFileName(file.name);
     const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
     try {
-      // Keep a segment out of the snapshot if both its file and its index were lost. Startup has put an empty
-      // file in its place, which the checksum test below would accept. A peer that installed the snapshot
-      // would then replace its own intact messages with that empty file.
+      // Throw if this segment is damaged and has lost its index, so that it cannot get into a snapshot.
+      // Verifying checksums is not enough, because startup replaces a missing segment with a valid but empty
+      // file. A peer that installed the snapshot would overwrite its own intact messages with that file.
       this.#opened?.catalog.suspects.assertWhole(number);
       const { disk, runMaintenance } = this.#options;
       await (file.bytes - file.from < THREAD_TASK_BYTES_MIN

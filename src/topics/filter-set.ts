@@ -40,11 +40,11 @@ export interface Match {
    */
   readonly subscriptionIds: readonly number[];
   /**
-   * The options of each PUBLISH, when a message is sent to a client once per matching subscription
-   * (MQTT-3.3.4-5). Set only if at least two of those subscriptions have a Subscription Identifier.
+   * If set, the client receives the message several times, and each element has the options for one PUBLISH
+   * (MQTT-3.3.4-5). This happens when at least two matching subscriptions have a Subscription Identifier.
    *
-   * Each subscription with an identifier gets its own PUBLISH, provided that there are at most
-   * `limits.copiesMax` of them. All subscriptions without an identifier share one.
+   * Each such subscription gets its own PUBLISH, unless there are more than `limits.copiesMax`. Subscriptions
+   * without an identifier share one PUBLISH.
    */
   readonly copies?: readonly Match[];
 }
@@ -224,9 +224,9 @@ function combined(filters: readonly Filter[]): Match | null {
   const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
   const copies = [...ids].flatMap((id) => {
     const alike = filters.filter(({ subscriptionId = 0 }) => subscriptionId === id);
-    // Subscriptions with the same Subscription Identifier may differ in Retain As Published. Use one combined
-    // setting for all of them. When a session retransmits a PUBLISH, it no longer knows which of these
-    // subscriptions it was for, and so could not choose between their settings.
+    // Merge the options of the subscriptions that have this Subscription Identifier: Retain As Published
+    // applies to all of them if any has it. A session remembers the identifier of a sent PUBLISH, but not its
+    // subscription. With differing options, it could not tell which to use for a retransmission.
     const copy = joined(alike);
     return id === 0 || identified > limits.copiesMax ? [copy] : alike.map(({ qos }) => ({ ...copy, qos }));
   });

@@ -55,9 +55,9 @@ export class FlushTimer {
   }
 
   /**
-   * Tells the timer that the current delivery to subscribers has caused a socket write that Node.js will
-   * perform later, as it does for HTTP/2. The timer then counts that write as part of the delivery's
-   * duration, from which it computes the pause before the next delivery.
+   * Reports a socket write that Node.js will perform only after the delivery code has returned, as it does
+   * for HTTP/2. The pause between deliveries to subscribers is proportional to the time that they take, so
+   * the time for this write must be measured too.
    */
   wroteLater(): void {
     this.#laterWrites += 1;
@@ -116,9 +116,9 @@ export class FlushTimer {
     this.#restFor(endMs - startMs);
     const laterMsMax = this.#laterWrites * LATER_WRITE_MS_MAX;
     if (laterMsMax === 0) return;
-    // The callback below measures the socket writes that Node.js has deferred, and postpones the next
-    // delivery accordingly. Do not let it postpone a delivery that is already scheduled at this point. Urgent
-    // deliveries also run this code, so a steady stream of them could postpone the regular one forever.
+    // The callback below may postpone the next delivery to subscribers, to leave CPU time for publishers.
+    // Allow that only if no delivery is scheduled yet (`#cancelTurn` is null). Otherwise repeated calls could
+    // postpone the same delivery forever.
     const mayPutOff = this.#cancelTurn === null;
     clock.soon(() => {
       this.#restFor(Math.min(laterMsMax, clock.monotonicMs() - endMs));

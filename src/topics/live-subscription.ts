@@ -217,9 +217,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #step(): "more" | "full" | "done" {
     for (let step = 0; step < STEPS_PER_TURN; step += 1) {
       if (!this.#canStep() || this.#join()) return "done";
-      // There is nothing more to read, but the subscriber is not up to date yet. This happens while a
-      // snapshot is being installed: a pending change of filters can lie at a position whose messages have
-      // not arrived. `skipped()` resumes delivery when they have.
+      // Stop if the subscriber has read everything that this node has. It can still count as behind while a
+      // Raft snapshot is being installed, if it must receive the snapshot's messages before its new filters
+      // apply. `skipped()` resumes delivery once those messages arrive.
       if (this.#cursor >= this.#broker.flushedThrough) return "done";
       const page = this.#nextPage();
       if (page === "full") return "full";
@@ -280,17 +280,16 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   /**
    * Returns whether this lagging subscriber has received all matching messages up to `position`.
    *
-   * Some may still be waiting in the queue that it shares with subscribers of the same filters. To find out,
-   * this method may flush that queue, which delivers messages to those other subscribers.
+   * As a side effect, it may deliver pending messages to other subscribers with the same filters. They all
+   * share one queue, which must be emptied before the answer is known.
    */
   #isAt(position: number): boolean {
     const broker = this.#broker;
     if (this.#cursor < position && this.#isAheadOfStore(position)) return false;
     if (this.#cursor < position && this.#cursor >= broker.flushedThrough) {
       broker.flush();
-      // `flushedThrough` is where the last batch sent from the shared queue ends. If it is still not ahead of
-      // this subscriber's cursor, the flush found the queue empty. There is then no matching message up to
-      // `position`, and the cursor can jump there.
+      // If the queue has produced nothing beyond this subscriber's cursor even after the flush above, no
+      // message up to `position` matched its filters. Move the cursor straight there.
       if (this.#isOpen() && this.#cursor >= broker.flushedThrough) this.#cursor = position;
     }
     return this.#isOpen() && this.#cursor >= position;
@@ -340,9 +339,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
       this.#gapReportedThrough = trimmedThrough;
       this.#guard(() => this.#sink.gap(after, trimmedThrough));
     }
-    // A batch with `skipped` set was read for a session that had been offline, and may lack QoS 0 messages.
-    // Use it only up to `backlogThrough`, where this session's own offline period ends. After that, the
-    // session must get QoS 0 messages too. The batch can extend further if it was read for another session.
+    // Work out up to which position this session may use the batch. If `skipped` is set, QoS 0 messages may
+    // have been left out of it. That is acceptable only for the time when this session was offline, which
+    // ends at `backlogThrough`. Batches are shared between sessions, so this one may reach further.
     const usableThrough = batch.skipped === null ? batch.through : (this.#sink.backlogThrough ?? 0);
     const through = Math.min(batch.through, usableThrough, this.#changes[0]?.at ?? batch.through);
     if (!this.#isOpen() || this.#cursor >= through) return;
@@ -421,9 +420,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #enter(): void {
     this.#state = "behind";
     this.#broker.members.add(this);
-    // A joining subscriber gets messages straight from the shared queue only if nothing queued so far is
-    // newer than its cursor. Otherwise it first catches up from the store. The store omits the messages of a
-    // topic that was just deleted, whereas the queue may still hold them.
+    // A joining subscriber is up to date only if its cursor is past everything that was queued for delivery
+    // before it joined. Otherwise it must catch up from the store. Taking those messages from the queue could
+    // give it messages of a topic that has just been deleted.
     const isUpToDate = this.#cursor >= this.#broker.queuedThrough;
     if (isUpToDate && !this.#isStalled && this.#changes.length === 0) this.#goLive();
     else if (!this.#isStalled) this.#fanout.catchUp.wake(this);

@@ -68,11 +68,11 @@ export class PageReader {
    */
   #backlogFilters: FilterSet | null = null;
   /**
-   * Used to tell a lagging subscriber that it missed messages of topics that no longer exist. A topic can be
-   * removed automatically once retention has emptied it. This is the newest position at which such a topic
-   * had a message that matches the filters.
+   * The position of the last message in any matching topic that retention has since emptied and removed. A
+   * subscriber whose cursor is below it is told that it missed messages.
    *
-   * The value is cached. `#endedAt` is the count of topic removals at the time that it was computed.
+   * The value is recomputed when more topics have been removed. `#endedAt` has the number of removals at the
+   * last computation.
    */
   #endedThrough = 0;
   #endedAt = -1;

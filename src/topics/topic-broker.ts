@@ -107,8 +107,9 @@ export class TopicBroker {
   goesLive(subscription: BrokerMember): void {
     this.live.add(subscription);
     if (this.live.size < this.members.size) return;
-    // All subscribers of these filters have now caught up. If there is only one, drop the old messages that
-    // were cached for it. Its filters are probably unique to that client, so nobody else would use the cache.
+    // Every subscriber of this queue has now caught up. If there is only one, free the old messages that were
+    // cached for it. Its topic filters are probably unique to that client, so nobody else would read the same
+    // messages.
     if (this.members.size === 1) this.pages?.dropCached();
     this.pages = null;
   }
@@ -378,15 +379,14 @@ export class Flusher {
   /**
    * Returns the position of the newest message that subscribers can receive.
    *
-   * It may run subscriber callbacks. Messages that were loaded at startup or from a snapshot bypass the
-   * delivery queues. If this method finds such messages, it tells the subscribers to read them from the
-   * store. That check is skipped when it is called during a delivery.
+   * This call can run subscriber callbacks, unless a delivery is already in progress. If startup or a Raft
+   * snapshot has added messages that the subscribers have not heard of, it notifies them first.
    */
   presentHead(): number {
     const head = this.options.head();
-    // If a restart or a snapshot has put messages up to `head` into the store, tell the subscribers to read
-    // them. `advance` does that for any unseen messages before the range that it is given, so pass an empty
-    // range just after `head`.
+    // Notify the subscribers of any messages up to `head` that they have not heard of, such as those from a
+    // Raft snapshot. The range from `head + 1` to `head` is empty on purpose: there is nothing new to queue,
+    // and `advance` only has to notice the gap before it.
     if (!this.isActive) this.advance(head + 1, head);
     return this.#head;
   }

@@ -168,9 +168,9 @@ export function isGeneratedPassword(hash: string, password: Uint8Array): boolean
 /**
  * Cuts the password off at its first NUL byte if `hash` was imported from mosquitto, which does the same.
  *
- * Some firmware appends a NUL to the password, and PBKDF2 gives the same hash with or without it. But once
- * one form is cached as correct, any other is rejected without hashing. Cutting off the NUL makes both forms
- * the same, so both kinds of device can log in.
+ * Some devices send "secret\0" where others send "secret", and both match the hash. The broker caches the
+ * password that logged in, and then rejects any different one. Without the cut, one kind of device would lock
+ * out the other.
  */
 function hashedPart(hash: string, password: Uint8Array): Uint8Array {
   const end = hash.startsWith("$6$") || hash.startsWith("$7$") ? password.indexOf(0) : -1;

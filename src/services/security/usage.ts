@@ -93,11 +93,11 @@ export class UserAccount {
    */
   elsewhere = NONE;
   /**
-   * Whether this process tells the node's other processes how many connections and subscriptions the user
-   * has, so that limits apply to the total.
+   * Whether this process reports the user's connection and subscription counts, so that a limit can be
+   * enforced across all of the node's processes.
    *
-   * It is set when the user first has such a limit, and never cleared. A user may log in with one token that
-   * has a limit and then with one that has none, and the first token's limit must still be enforced.
+   * Reporting starts when the user first has such a limit, and never stops. A later login with an unlimited
+   * token must not lift the limit for the user's other clients.
    */
   isCountShared = false;
   readonly #usage: UsageTracker;
@@ -227,10 +227,9 @@ export class UserAccount {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;
     const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
     this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
-    // A user that publishes too fast is delayed, and is rejected once the delay would exceed `#waitMsMax`.
-    // Each process lets an initial burst through, so a user on three processes can get three bursts ahead
-    // before being slowed at all. Allow one more burst of delay per extra process, so that this user is not
-    // rejected.
+    // Set the longest time for which a rate-limited publish may wait before it is rejected instead. Allow
+    // longer if the user publishes through several processes (`spenders`). Each of them lets an initial burst
+    // through, and later publishes must wait to make up for all of those bursts.
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
   }
 

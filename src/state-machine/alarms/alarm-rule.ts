@@ -26,14 +26,16 @@ export class Watch {
   /** The alarm state of the topic. Change it only through `AlarmRule.move`. */
   phase: Phase = "normal";
   /**
-   * When the topic fell silent or began to meet the alarm's condition, on the cluster's replicated clock. The
-   * alarm's timer counts from `heardMs` instead, which is on a clock that stops during outages (`Uptime`).
+   * When the topic fell silent or began to meet the alarm's condition, on the cluster's replicated clock.
+   * This is the time shown in the alarm's notification. `heardMs` is the same moment with cluster downtime
+   * subtracted, and is used for the alarm's timer.
    */
   sinceMs = 0;
   heardMs = 0;
   /**
-   * A sequence number that decides which topic's alarm is raised first if several timers started in the same
-   * millisecond. It is 0 if the timer was started from a stored message when the alarm rule was set.
+   * A tie-breaker for alarm timers that started in the same millisecond: the lower number fires first. Timers
+   * are numbered as they start. Those that a new or edited alarm rule starts for already existing topics all
+   * get 0.
    */
   turn = 0;
   /**

@@ -94,9 +94,9 @@ export class Alarms {
   /** The alarm messages that are not published yet, keyed by alarm topic, oldest first. */
   readonly #unsent = new Map<string, records.UnsentAlarms>();
   /**
-   * The alarms that are raised and cleared over and over within the current log entry, as when a batch of
-   * readings hovers around a threshold. To save time, only the latest reading that would raise or clear each
-   * alarm is kept here. `endFlapping` applies it afterwards.
+   * The alarms whose updates are postponed, each with the latest reading to apply. A batch of readings that
+   * hover around a threshold can raise and clear one alarm many times. To save time, the later changes are
+   * skipped, and `endFlapping` sets the final state.
    */
   readonly #flapping = new Map<Watch, AlarmReading>();
   /**
@@ -576,10 +576,11 @@ export class Alarms {
   }
 
   /**
-   * Adds the memory of one topic's alarm state to the usage of the topic's creator (`sign` is 1), or
-   * subtracts it (`sign` is -1). The amount normally includes a reserve for the retained message that
-   * announces the alarm. While the alarm is raised, that message is counted like any other, so the reserve is
-   * left out.
+   * Counts the memory for monitoring one topic against the user who created the topic (`sign` is 1), or
+   * releases it (`sign` is -1).
+   *
+   * The amount includes room for the alarm's future retained notification. That part is left out once the
+   * alarm is raised, because the notification is then counted with the other retained messages.
    */
   #chargeWatch({ rule, topic, user, phase }: Watch, sign: 1 | -1): void {
     this.#charge(

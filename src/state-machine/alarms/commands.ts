@@ -56,8 +56,8 @@ export interface LastReading extends AlarmReading {
    */
   readonly position: number;
   /**
-   * The timestamp of the topic's last stored message. The alarm timer must not count outages, so it starts at
-   * `countedFromMs` instead. For a message at 10:00 followed by a 5-minute outage, that is 10:05.
+   * When the topic's last message was stored. The next field, `countedFromMs`, is this time plus any cluster
+   * downtime since. The alarm's timer starts there, so that an outage does not bring the alarm closer.
    */
   readonly sinceMs: number;
   readonly countedFromMs: number;

@@ -7,8 +7,10 @@ import type { AlarmsView } from "./alarms.js";
 
 /**
  * While a full disk rejects publishes, the timers of "no message received" alarms are restarted to prevent
- * false alarms. A timer is restarted only if it has run for more than this fraction of its length. Do not
- * change the value: nodes of different releases must restart the same timers.
+ * false alarms. Timers that have barely begun are left alone: with 0.1, a 10-minute timer is restarted only
+ * after its first minute.
+ *
+ * Do not change the value, because nodes of different releases must restart the same timers.
  */
 export const RESTART_AFTER_RATIO = 0.1;
 

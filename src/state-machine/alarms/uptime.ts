@@ -52,12 +52,12 @@ export class Uptime {
   }
 
   /**
-   * Advances the clock for alarm timers when a log entry with the timestamp `timeMs` is applied.
+   * Advances the clock for alarm timers to `timeMs`, the timestamp of a new log entry. To avoid early alarms,
+   * two kinds of time are not counted:
    *
-   * - `expectedMs` is when the leader's next entry was due, or 0 if none was. An entry well after that means
-   *   that the cluster was down, so the time since the previous entry is not counted.
-   * - `slew` is how much too fast the leader's timestamps may be running. With 0.05, only 95% of the elapsed
-   *   time is counted, so that no alarm is raised early.
+   * - Outages. A running leader would have written an entry by `expectedMs` (0 if none was due). If this
+   *   entry is much later, all time since the previous entry is skipped.
+   * - The fraction `slew` by which the leader's clock may be running fast, such as 0.05 for 5%.
    */
   advance(timeMs: number, expectedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;
@@ -79,11 +79,11 @@ export class Uptime {
   }
 
   /**
-   * Returns when an alarm timer of `lengthMs` fires, on the cluster's replicated clock. `fromMs` is the value
-   * of `this.nowMs` when the timer started. Cluster downtime does not count towards the length.
+   * Returns when an alarm timer fires, on the cluster's replicated clock. That is normally after `lengthMs`
+   * of cluster uptime. `fromMs` is the value of `this.nowMs` when the timer started.
    *
-   * After an outage, the alarm also waits for clients to reconnect. It waits at most `HELD_MS_MAX` past the
-   * timer's normal end, or past the alarm rule's last edit (`ruleSetMs`) if that is later.
+   * After an outage, the timer is extended so that devices can reconnect first. The extension is limited to
+   * `HELD_MS_MAX`. Editing the alarm rule, last done at `ruleSetMs`, renews that allowance.
    */
   endOf(fromMs: number, lengthMs: number, ruleSetMs: number): number {
     const endMs = fromMs + lengthMs + this.#downMs;

@@ -149,11 +149,12 @@ export interface FillCommand extends OfConsumer {
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
   /**
-   * The consumer's next job id at the time the leader read these messages. The command is rejected if that id
-   * has changed. Added in cluster version 7.
+   * Detects whether the consumer has changed since the leader read these messages. It is the consumer's job
+   * id counter at the time of the read, and the command is rejected if the counter has moved. Added in
+   * cluster version 7.
    *
-   * This prevents lost messages. The leader leaves out a topic that is paused because it has too many queued
-   * jobs. If the topic has been resumed since, this command would move the consumer past its messages.
+   * For example, the read may have left out a paused topic that has since resumed. Applying the command would
+   * then skip that topic's messages for good.
    */
   readonly asOf?: number;
 }
@@ -186,11 +187,11 @@ export interface FillLanesCommand extends OfConsumer {
 }
 
 /**
- * Identifies one dead letter to redeliver or discard, by its stream `position`. The consumer must have no
- * other dead letter between `after` and `position`.
+ * Identifies one dead letter to redeliver or discard, by its stream `position`.
  *
- * `after` lets handled dead letters be stored compactly, as ranges. With dead letters at 10 and 25, passing
- * `after` = 10 for the second marks 11 to 25 as handled, which merges with a range that ends at 10.
+ * `after` is an earlier position, such as that of the previous dead letter. There must be no dead letter
+ * between the two. The consumer marks this whole range as handled, so that consecutive handled dead letters
+ * can be stored as a single range.
  */
 export interface LetterSource extends JobSource {
   readonly after: number;

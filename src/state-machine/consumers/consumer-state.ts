@@ -105,11 +105,11 @@ export class ConsumerState implements Consumer {
    */
   newest = 0;
   /**
-   * Retention is known to have deleted the consumer's messages up to this stream position. Remembering it
-   * keeps the same loss from being reported twice.
+   * The stream position of the newest message that this consumer knows retention has deleted. Only deletions
+   * beyond it are reported as lost messages, so no loss is reported twice.
    *
-   * Rewinding the consumer sets it to `UNKNOWN` until the next read, so that messages that were already gone
-   * are not reported as lost.
+   * After the consumer is rewound, it is `UNKNOWN` and the first read reports no loss. Asking for more
+   * history than exists is not a failure.
    */
   trimmedThrough = 0;
   /**
@@ -120,9 +120,9 @@ export class ConsumerState implements Consumer {
   failingSinceMs = 0;
   probeAtMs = 0;
   /**
-   * When the cluster lost its leader, or 0 once the consumer has handled the leader change. Workers cannot
-   * extend their job leases without a leader, so a nonzero value makes the next batch of commands renew them.
-   * The time is that of the last commands applied under the old leader.
+   * When the last commands were applied before a leader change, or 0 if no leader change remains to be
+   * handled. While it is set, the consumer still has to renew its workers' job leases. The workers could not
+   * extend those themselves while there was no leader.
    */
   leaderlessSinceMs = 0;
   pulls: WaitingPull[] = [];
@@ -318,9 +318,11 @@ export class ConsumerState implements Consumer {
     if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
-      // Queue the new message as a job only if the consumer is below its limit on buffered jobs. Otherwise
-      // the leader reads the message from disk and queues it later. Going over the limit is left to the
-      // leader, because the state machine cannot know whether the nodes have memory to spare.
+      // Decide whether the consumer can handle the new message now. It can if its job queue has room. It also
+      // can if this topic is paused (has a bookmark), because no job is added then.
+      //
+      // Otherwise the leader queues the message later from disk. Only the leader may exceed the queue's
+      // normal limit, because the state machine cannot know whether the nodes have memory to spare.
       const hasCapacity = (this.capacity > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
       if (hasCapacity)
         this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
@@ -343,9 +345,9 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Queues stored messages that the leader has read from disk as jobs of this consumer, and advances the read
-   * position. If retention deleted some messages before they were read, a loss is recorded. Rewinding the
-   * consumer to messages that are already deleted does not count as a loss.
+   * Adds `jobs`, which the leader has read from disk, to this consumer's queue, and moves its read position
+   * to `through`. If retention deleted messages that the consumer was still due to receive, that is recorded
+   * as a loss.
    */
   fill({ isRedrive, after, through, trimmedThrough, jobs }: FillCommand, nowMs: number): void {
     for (const job of jobs) {
@@ -363,16 +365,18 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Queues more `jobs` for a topic that the consumer had paused because too many of its jobs were queued.
-   * `bookmark` marks where the topic was paused. If skipped messages remain after stream position `through`,
-   * a new bookmark is set there. `newest` is the position of the topic's last message.
+   * Continues a topic that the consumer had stopped reading because too many of its jobs were queued.
+   *
+   * `bookmark` records where reading stopped, and `jobs` has the topic's messages from there up to stream
+   * position `through`. If the topic has still not caught up, a new bookmark is left for the rest. `newest`
+   * is the position of the topic's last message.
    */
   fillLane(bookmark: JobState, { through, jobs }: LaneFill, newest: number): void {
     const { table } = this;
     table.remove(bookmark);
-    // Skip a job id, which invalidates any batch of jobs that the leader has read but not yet committed (see
-    // `FillCommand.asOf`). Such a batch leaves out this topic, which was paused until now. Applying it would
-    // move the consumer past the topic's messages without delivering them.
+    // Invalidate any read that the leader began for this consumer while this topic was paused. That read
+    // leaves the topic out, so using it now would lose messages. Incrementing the job id counter is enough,
+    // because a read is rejected if the counter has changed since it began (`FillCommand.asOf`).
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
     if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
@@ -416,9 +420,11 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Returns the next jobs of the same topic, which an MQTT bridge sends along when it retries the failed job
-   * `leased`. If the remote broker accepts them, the failed message is at fault rather than that broker. Jobs
-   * of the same topic are used because the bridge may forward no other topic.
+   * Returns the jobs queued behind the failed job `leased` in its topic, for an MQTT bridge to send together
+   * with the retry.
+   *
+   * They test whether the remote broker works: if it accepts them, the failed message itself is at fault. The
+   * bridge cannot rely on other topics for this test, because there may be none.
    */
   #witnessesOf(leased: JobState): readonly JobState[] {
     const jobs: JobState[] = [];

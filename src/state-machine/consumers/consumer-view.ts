@@ -157,9 +157,9 @@ export interface Consumer {
   readonly hungry: ReadonlySet<ConsumerJob>;
   readonly laneMax: number;
   /**
-   * The id that the consumer's next job will get. When the leader reads messages from disk for the consumer,
-   * a change of this value shows that the read is out of date. An id is sometimes skipped just to signal
-   * that.
+   * The id that the consumer's next job will get. It also serves as a version number of the job queue: jobs
+   * that the leader has read from disk are rejected if it changed during the read. Job ids can therefore have
+   * gaps.
    */
   readonly nextNumber: number;
   /**
@@ -210,9 +210,11 @@ export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason
 );
 
 /**
- * The name of the MQTT user property in which a dead letter keeps the deadline of a failed request-reply
- * request. The request is not redelivered after that deadline. An ordinary message expiry would also hide the
- * dead letter from operators. This property is written before the dead letter's `ORIGIN` properties.
+ * The name of the MQTT user property that stores a request's deadline when the request becomes a dead letter.
+ * The request is not redelivered after that time.
+ *
+ * MQTT's own message expiry is not used, because operators must still be able to see the dead letter
+ * afterwards. This property comes before the other dead-letter properties, which `ORIGIN` lists.
  */
 export const EXPIRY = "jangada-expires-at";
 

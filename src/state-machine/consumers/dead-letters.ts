@@ -19,8 +19,8 @@ export class DeadLetters {
   /** The stream position up to which every dead letter has been redriven or discarded. */
   cursor = 0;
   /**
-   * The stream position up to which an operator has asked to redeliver all dead letters. They are queued in
-   * batches, and `cursor` shows how far that has got.
+   * Records an operator's request to redeliver all dead letters: it covers those up to this stream position.
+   * The request must be remembered because the dead letters are put back in the job queue gradually.
    */
   redrivenThrough = 0;
   /**
@@ -62,8 +62,8 @@ export class DeadLetters {
 
   settle({ after, through }: PositionRange): void {
     const { settled } = this;
-    // An operator may have asked to redeliver all dead letters up to position `this.floor`. Leave those out
-    // of the range being marked as handled, because the redelivery skips handled dead letters.
+    // Mark only the dead letters after position `this.floor` as handled. Earlier ones may be waiting for a
+    // redelivery that an operator requested, and marking them would cancel it.
     const range = { after: Math.max(after, this.floor), through };
     const first = this.#firstReaching(range.after);
     let end = first;

@@ -183,9 +183,8 @@ function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: n
 }
 
 /**
- * Tests whether a consumer's failing endpoint has recovered, by queuing one failed message for another
- * delivery. It also marks the endpoint as down, because this runs only if no delivery has succeeded since the
- * failures began.
+ * Retries one failed message to find out whether the consumer's push endpoint has recovered. No push has
+ * succeeded since the failures began, so the endpoint is reported as down in the meantime.
  */
 function probe(consumer: ConsumerState, nowMs: number): void {
   const { table } = consumer;
@@ -196,9 +195,11 @@ function probe(consumer: ConsumerState, nowMs: number): void {
 }
 
 /**
- * Restarts the periodic test deliveries to a failing push endpoint if a job is waiting for it to recover. The
- * tests stop when no failed job is available to send. One may become available later, when the job ahead of
- * it in its topic is gone, and without a test it would never be retried.
+ * Makes sure that a retry is scheduled if a failed job is waiting for the consumer's push endpoint to
+ * recover.
+ *
+ * The retry timer stops while no job can be sent, for example because each is queued behind another job of
+ * its topic. Without this call, a job that later reaches the front of its queue would wait forever.
  */
 export function keepProbing(consumer: ConsumerState, nowMs: number): void {
   const isHeld = consumer.isPushed && (consumer.table.held.first?.blamedFrom ?? 0) > consumer.counts.done;

@@ -29,11 +29,11 @@ export class JobState implements ConsumerJob {
   /** Whether the job was last leased together with other jobs. */
   isInBatch = false;
   /**
-   * Used to decide whether a failed push is the fault of this job's message or of the endpoint. It is 0 until
-   * the job fails.
+   * This job's failed pushes count towards its retry limit only once the consumer has completed this many
+   * jobs in total. It is 0 if the job has never failed.
    *
-   * If the job fails when the consumer has completed 10 jobs, this becomes 11. Once 11 are complete, the
-   * endpoint has evidently accepted another message, so this job's next failure uses up one of its attempts.
+   * A failure sets it to the current total plus 1. Another job thus has to succeed first, which proves that
+   * the endpoint is not simply down.
    */
   blamedFrom = 0;
   /** The job's index in the `Heap` that contains it. */
@@ -154,9 +154,9 @@ export class JobTable {
   }
 
   /**
-   * Returns a topic's oldest queued job, which is tracked only if the consumer delivers each topic in order.
-   * If there is none and reading of the topic is paused, it returns the placeholder job that marks where to
-   * resume.
+   * Returns the job at the front of a topic's queue. Only consumers that deliver each topic in order have
+   * such queues. If the topic has no queued job but has messages that were put off for later, returns a
+   * placeholder job with the position at which those begin.
    */
   firstOf(topicId: number): JobState | undefined {
     return this.#lanes?.get(topicId)?.first ?? this.bookmarks.get(topicId);
@@ -212,9 +212,9 @@ export class JobTable {
   }
 
   /**
-   * Records that pushing a job to the endpoint has failed. The endpoint may be down, so the job's failures
-   * count against it only after another job has succeeded. `blamedFrom` is what the consumer's total of
-   * completed jobs will be at that point: the current total plus 1.
+   * Records that pushing `job` to the endpoint has failed. Pass the consumer's number of completed jobs plus
+   * 1 as `blamedFrom`. Until that many are complete, the endpoint may simply be down, so the job's failures
+   * do not count towards its retry limit.
    */
   setBlamedFrom(job: JobState, blamedFrom: number): void {
     const isFirstFailure = job.blamedFrom === 0;

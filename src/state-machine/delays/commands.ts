@@ -61,8 +61,9 @@ export interface Occurrence {
   readonly nextMs: number;
   /**
    * The time of a cron schedule's last missed run, if it missed several. If an hourly schedule was due at
-   * 09:00 and the cluster was down until 11:30, this is 11:00. It is written to the Raft log only if the
-   * command sets `delaysThroughMs`.
+   * 09:00 and the cluster was down until 11:30, this is 11:00.
+   *
+   * Only the newer form of the command, which has the field `delaysThroughMs`, encodes this value.
    */
   readonly lastMs?: number;
 }

@@ -82,9 +82,9 @@ export function continues(
   if (before.startMs === schedule.startMs) return true;
   const isPending = old.dueMs <= nowMs;
   if ("cron" in schedule) {
-    // A client registered the same cron schedule again just before a run, say at 08:59:59 for 09:00, and the
-    // command is applied after 09:00. If the old schedule has run or is about to, keep its due time, so that
-    // the 09:00 message is not published twice.
+    // The new schedule's first run is already due, as when a client registers "daily at 09:00" again at
+    // 08:59:59. Return true, which keeps the old schedule's timing, if the old schedule has run or is about
+    // to. Otherwise the 09:00 message could be published twice.
     if (dueMs <= nowMs) return isPending || old.hasOccurred;
     return isPending && !isPostponed(schedule, dateMs);
   }

@@ -1,13 +1,14 @@
 /**
- * Tracks presence topics, which show whether a client is online. Such a topic has a retained "online" message
- * while any connection registered on it is open. Added in cluster version 6. The state is saved in these
- * key-value records:
+ * Tracks presence topics, which show whether a client is online. A connection names its presence topic, and
+ * that topic has a retained "online" message while any such connection is open. Added in cluster version 6.
+ * The state is saved in these key-value records:
  *
  *     v/<number>  topic endsAtMs count (node incarnation hold graceMs)...
  *     v/0         no fields; it exists while connect and disconnect events are turned on
  *
- * The group in parentheses repeats for each connection: its node, that node's restart count, its registration
- * id, and the time it is given to reconnect. The "online" message is not cleared before `endsAtMs`.
+ * The group in parentheses repeats for each connection: its node, that node's restart count, an id that the
+ * node assigned, and the time it is given to reconnect. The "online" message is not cleared before
+ * `endsAtMs`.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import { DueTimes } from "../due-times.js";

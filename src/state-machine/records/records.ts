@@ -66,8 +66,9 @@ const RECORD_VERSION_CLUSTER_VERSION = 4;
  */
 export const RECORD_VERSION_LAG = 5;
 /**
- * The format version of the record that identifies a node's last Raft proposal, if that proposal missed its
- * deadline. The version number itself stores that fact; the fields are the same. Added in cluster version 7.
+ * A format version that doubles as a flag. Each node has a saved record about its last Raft proposal. The
+ * record is written with this version if the proposal missed its deadline, and is otherwise identical. Added
+ * in cluster version 7.
  */
 export const RECORD_VERSION_LATE = 3;
 /**

@@ -79,9 +79,10 @@ export interface OpenSessionCommand {
    */
   readonly arrivedMs?: number;
   /**
-   * The timestamp of the last log entry that the node had applied when it submitted this CONNECT. A
-   * connection made by then is older, so this CONNECT may take over its client id. This test still works when
-   * `arrivedMs` is unreliable, as after a new leader has restarted the cluster's clock from an earlier time.
+   * The timestamp of the last log entry that the node had applied when it submitted this CONNECT.
+   *
+   * A CONNECT may replace only an older connection of the same client. Any connection that was in the log by
+   * this time is certainly older, even if a leader change has made the nodes' clocks disagree.
    */
   readonly seenMs?: number;
 }
@@ -171,9 +172,11 @@ export interface SessionProgress extends OfSession {
    */
   readonly source: number;
   /**
-   * A cumulative acknowledgement: delivery is complete for all messages up to this stream position. It is 0
-   * if there is nothing new to report, and always 0 for a shared subscription. When it reaches the position
-   * at which the client subscribed, all retained messages for that SUBSCRIBE count as delivered.
+   * A cumulative acknowledgement: all messages up to this stream position are delivered. It is 0 if there is
+   * nothing new to report, and always 0 for a shared subscription.
+   *
+   * To acknowledge all retained messages of a SUBSCRIBE, pass the position that the stream had when the
+   * client subscribed.
    */
   readonly through: number;
   /**
@@ -204,9 +207,9 @@ export interface SessionProgress extends OfSession {
    */
   readonly window?: number;
   /**
-   * If set, the session gives its unsent messages back to the shared subscription, for other subscribers. The
-   * list has the stream positions of the messages to keep, because sending them has already begun. Added in
-   * cluster version 6.
+   * The stream positions of the shared subscription messages that the session has begun to send to its
+   * client. If this field is present, the session keeps those, and returns its unsent messages so that other
+   * subscribers can get them. Added in cluster version 6.
    */
   readonly begun?: readonly number[];
 }

@@ -107,9 +107,9 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
    * Returns false if nothing had to be recorded.
    */
   lose(position: number): boolean {
-    // A subscription that replays older messages needs no note that a retained message was deleted. Its
-    // unacknowledged messages are all listed in `Session.inflight`, so their QoS 2 handshakes can be
-    // completed from that list.
+    // If this SUBSCRIBE also asked for message history (`historyAfter`), do not record the deleted retained
+    // message. The record would only serve to finish the message's QoS 2 handshake. For such a SUBSCRIBE, the
+    // session's list of in-flight messages already has what is needed.
     if (this.historyAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;

@@ -134,13 +134,13 @@ export class Origins {
   readonly #changed = new Set<string>();
 
   /**
-   * Decides whether to apply a Raft proposal from the node `origin`. It is accepted, and remembered, only if
-   * `sequence` is the node's next number. `incarnation` increases when the node restarts, and `sequence` then
-   * begins again at 1. Two more kinds of proposal are dropped as duplicates:
+   * Decides whether to apply a Raft proposal from the node `origin`, so that each is applied once and in
+   * order. A node numbers its proposals from 1 (`sequence`) after each restart (`incarnation`). Only the next
+   * number is accepted, and it is then recorded.
    *
-   * - Those from before the node's restart, because no caller is waiting for them.
-   * - Those from an unregistered edge node (not a Raft member). Its sequence number is forgotten when it is
-   *   unregistered, so a late copy of its first proposal would look new.
+   * Proposals from before a restart are dropped, because no caller is waiting for them. So are those from an
+   * unregistered edge node (a server that is not a Raft member). No number is on record for such a node, so a
+   * duplicate could not be detected.
    */
   admit(origin: string, incarnation: number, sequence: number): Applied["outcome"] {
     const known = this.#byName.get(origin);

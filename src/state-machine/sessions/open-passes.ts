@@ -92,8 +92,9 @@ export class OpenPasses {
     if (message.qos < 2) return;
     const passes = this.#oldestFirst;
     /**
-     * The sessions that the loop below can skip, because they already remember the maximum number of deleted
-     * but unacknowledged retained messages.
+     * The loop below adds the deleted retained message to a list in each session that may be in the middle of
+     * delivering it. These are the sessions whose list turned out to be full, so that they are not tried
+     * again.
      */
     const full = new Set<SessionState>();
     for (let i = firstIndex(passes, ({ pass }) => pass.asOf >= message.position); i < passes.length; i += 1) {
@@ -125,11 +126,12 @@ export class OpenPasses {
 }
 
 /**
- * Limits how many deleted retained messages a session remembers. They are remembered in case they were
- * already sent, and their QoS 2 handshake must be completed. Only the first `unsettledMax` can have been
- * sent, because no more may be in flight, so an entry beyond that is dropped.
+ * Enforces the limit on how many deleted retained messages a session tracks for unfinished QoS 2 handshakes.
+ * If there are more than `limits.unsettledMax`, the last is dropped. That is safe: no more than that may be
+ * in flight, so it cannot have been sent.
  *
- * Returns the element of `passes` (one per unfinished SUBSCRIBE) that lost an entry, or `null` if none did.
+ * `passes` has the delivery state of each unfinished SUBSCRIBE. Returns the one from which a message was
+ * dropped, or `null`.
  */
 function forgetBeyond({ passes }: SessionState): PassProgress | null {
   let count = 0;

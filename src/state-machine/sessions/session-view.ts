@@ -29,15 +29,15 @@ export interface DeliveryState {
    */
   readonly through: number;
   /**
-   * Like the cumulative acknowledgement `through`, but it may pass over unacknowledged messages, which
-   * `Session.inflight` lists. If the client has acknowledged messages 1 to 10 except 7, `through` is 6 and
-   * this is 10. It is 0 unless it is ahead of `through`.
+   * Every message up to this stream position is delivered, except those listed in `Session.inflight`. For
+   * example, if the client has acknowledged 1 to 10 except 7, this is 10 and the list has 7. It is 0 if it
+   * would add nothing to the cumulative acknowledgement `through`.
    */
   readonly inflightThrough: number;
   /**
-   * The stream positions of the messages that the client has acknowledged out of order, sorted ascending. For
-   * example, after acknowledgements for 1, 2 and 5, `through` is 2 and this is [5]. Only positions above both
-   * `through` and `inflightThrough` are listed.
+   * The stream positions of the messages that the client has acknowledged out of order, sorted ascending.
+   * After acknowledgements for 1, 2 and 5, for example, this is [5]. A position leaves the list once a
+   * cumulative acknowledgement (`through` or `inflightThrough`) covers it.
    */
   readonly done: readonly number[];
   /**
@@ -56,9 +56,10 @@ export interface RetainedPass extends DeliveryState {
   readonly source: number;
   readonly asOf: number;
   /**
-   * The subscriptions of one SUBSCRIBE whose retained messages are being sent. The list changes only if the
-   * client also asked for a replay of older messages and then unsubscribes, which stops that filter's replay.
-   * The array is then replaced, not modified.
+   * The subscriptions for which these retained messages are being sent, all from one SUBSCRIBE.
+   *
+   * An UNSUBSCRIBE normally leaves the list unchanged. If the SUBSCRIBE also asked for message history, the
+   * list is replaced by a copy without the unsubscribed filter, so that no more history is sent for it.
    */
   readonly subscriptions: readonly SubscriptionOptions[];
   /**

@@ -73,9 +73,9 @@ export class SharedGroups {
   #wasFull = false;
 
   /**
-   * `takeNumber` allocates the id of each new shared subscription. Replicated acknowledgements use one id
-   * field to name either a shared subscription or the retained messages of one SUBSCRIBE. Both kinds of id
-   * must therefore come from the same counter, so that they never collide.
+   * Creates an empty set of shared subscriptions. `takeNumber` returns the id for each new one. It must use
+   * the counter that also numbers the deliveries of retained messages. An acknowledgement refers to either by
+   * id alone, so the ids must never collide.
    */
   constructor(ceilings: SharedGroupLimits, takeNumber: () => number, clusterVersion: () => number) {
     this.#tally = {

@@ -28,25 +28,25 @@ interface Era {
    */
   readonly idleMs: number;
   /**
-   * What to add to a timestamp of the cluster's replicated clock to get the time that the nodes' wall clocks
-   * showed. It applies to this period of uptime, and stays unchanged even if those clocks later prove wrong.
+   * The nodes' wall-clock time minus the cluster's replicated clock, as observed during this period. It is a
+   * historical record, and is not changed if the wall clock later proves to have been wrong.
    */
   readonly offsetMs: number;
 }
 
 /**
- * One row of the table that converts Raft log timestamps to wall-clock dates. For the `runMs` milliseconds
- * from timestamp `fromMs`, the date is the timestamp plus `offsetMs`. If the wall clock of that time later
- * proved wrong, `offsetMs` is the corrected value.
+ * A period in which the cluster ran without an outage or a clock change, used to convert Raft log timestamps
+ * to dates. It starts at the timestamp `fromMs` and lasts `runMs`. Adding `offsetMs` to a timestamp gives the
+ * date, corrected for any wall-clock error that was discovered later.
  */
 interface Placed {
   readonly fromMs: number;
   readonly runMs: number;
   offsetMs: number;
   /**
-   * The latest wall-clock date that a message from this period of uptime can be given. If the period ended
-   * with the clock being set back from 12:05 to 12:00, this is 12:00. Its last messages thus never appear
-   * newer than those that followed.
+   * An upper limit on the dates reported for messages from this period, so that dates never go backwards. If
+   * the period ended with the clock being set back from 12:05 to 12:00, the messages of its last five minutes
+   * are all dated 12:00.
    */
   latestMs: number;
 }
@@ -71,9 +71,9 @@ const IDLE_MS_MIN = 120_000;
  */
 const ERAS_MAX = 4_096;
 /**
- * When the history of outages and wall-clock corrections is full, old entries are merged. This many of the
- * newest entries are never merged. A recent clock change may still prove to be a mistake, and its entry is
- * then needed to repair the dates of messages.
+ * The cluster keeps a list of its outages and wall-clock changes, from which it computes the dates of
+ * messages. When the list is full, entries are merged, except for this many of the newest. A recent clock
+ * change may yet prove to be a mistake, and can be undone only while it has its own entry.
  */
 const ERAS_KEPT = 16;
 /**
@@ -258,18 +258,18 @@ function place(eras: readonly Era[]): Placed[] {
   const newestFirst = placed.toReversed();
   newestFirst.reduce((next, era, at) => {
     let overlapMs = endOf(era) - startOf(next);
-    // A positive overlap means that the wall clock was set back, say from 12:00 to 09:00. If it was soon set
-    // forward again, 09:00 was a mistake, so move the dates recorded in between forward. Loop, because the
-    // clock may have been put right in several steps.
+    // `overlapMs` is how far the wall clock was set back at the end of this period, say 3 hours. If the clock
+    // was soon set forward again, that was a mistake, so add the 3 hours to the dates recorded in between.
+    // Loop, because the clock may have been put right in several steps.
     while (overlapMs > 0) {
       const behind = erasBehind(newestFirst, at, overlapMs);
       if (behind === null) break;
       for (const later of behind.eras) later.offsetMs += behind.byMs;
       overlapMs -= behind.byMs;
     }
-    // If the wall clock was set back by more than the length of this period of uptime, assume that it was
-    // ahead throughout, and move all of the period's dates back. A smaller step is taken as gradual drift, so
-    // the period is not moved.
+    // The wall clock was set back by `overlapMs` after running for `era.runMs`. A clock cannot drift by, say,
+    // an hour in ten minutes. In such a case it was wrong from the start, so move all dates of this period
+    // back. A smaller error is taken as drift, and the period is not moved.
     if (overlapMs > era.runMs) era.offsetMs -= overlapMs;
     return era;
   });
@@ -281,15 +281,13 @@ function place(eras: readonly Era[]): Placed[] {
 }
 
 /**
- * Decides whether setting the wall clock back was a mistake. `newestFirst` lists the cluster's periods of
- * uptime, and the clock went back by `overlapMs` after the one at index `at`. A jump from 12:00 to 09:00, for
- * example, was a mistake if both of these hold:
+ * Finds the periods during which the wall clock was mistakenly behind. Returns them with the amount to add to
+ * their dates, or `null` if there are none.
  *
- * - The clock later jumped forward by about 3 hours or more.
- * - The cluster ran for less time between the two jumps than it had originally run after 09:00.
- *
- * Returns the periods between the jumps and how far to move their dates forward, or `null` if it was no
- * mistake.
+ * The clock was set back by `overlapMs` after the period `newestFirst[at]`, say from 12:00 to 09:00. That
+ * counts as a mistake if it soon jumped forward again by about 3 hours or more. "Soon" means in less running
+ * time than the cluster had spent past 09:00 before the change: the clock setting that was in use longer is
+ * trusted.
  */
 function erasBehind(
   newestFirst: readonly Placed[],
@@ -299,9 +297,9 @@ function erasBehind(
   const eras = [] as Placed[];
   const [first] = newestFirst.slice(at - 1, at);
   let leftMs = 0;
-  // The wall clock was set back, say from 12:00 to 09:00. Add up how long the cluster had already run with
-  // its clock past 09:00. Check every earlier period of uptime, because other clock changes may have left
-  // their dates out of order.
+  // The wall clock was set back, say from 12:00 to 09:00, and the setting that was in use longer will be
+  // trusted. For the old setting, add up how long the cluster ran with its clock past 09:00. Any earlier
+  // period may contribute, because the clock may have been changed before.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {

@@ -19,8 +19,8 @@ import type {
 } from "./commands.js";
 
 /**
- * The flag bits that say which optional fields are present in an encoded `genesis` command, the command that
- * sets the cluster's random suffix for event ids.
+ * `RENEWS` and `THROUGH` are flag bits of an encoded `GenesisCommand`. Each is set if the command has the
+ * optional field of the same name.
  */
 const RENEWS = 0x08;
 const THROUGH = 0x10;

@@ -12,16 +12,18 @@ export interface GenesisCommand {
   /** The new stream tag: four characters from [a-z0-9] that become part of every event id. */
   readonly streamTag: string;
   /**
-   * The current suffix of event ids, if this command is to replace it. On a mismatch the command is ignored.
+   * The event id suffix to replace. The command is ignored unless this is the current suffix.
    *
-   * An event id is a message's position plus the suffix. A node that starts from an older copy of its data
-   * assigns some positions a second time, so it needs a new suffix to keep the ids unique.
+   * An event id consists of a message's sequence number and the cluster's random suffix. After a restore from
+   * an older backup, some sequence numbers are used a second time, so only a new suffix keeps the ids unique.
    */
   readonly renews?: string;
   /**
-   * The position of the newest message in the restored backup. A restore changes the suffix of event ids, and
-   * the new suffix applies after this position. The command must state it, because the node may already have
-   * published more messages at startup, such as overdue delayed ones. Added in cluster version 7.
+   * The position of the newest message in the restored backup. Later messages get event ids with a new random
+   * suffix, so that they differ from ids issued before the restore. Added in cluster version 7.
+   *
+   * The stream's current position would not do, because overdue delayed messages may be published before this
+   * command is applied.
    */
   readonly through?: number;
 }

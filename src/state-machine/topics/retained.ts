@@ -16,9 +16,10 @@ import { encodeRetained } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
 /**
- * Decides when a search for retained messages changes strategy. It first walks the topic tree once per
- * filter. After this many steps for each topic and each filter, it tests each topic against all remaining
- * filters instead. One such test is estimated to cost this many steps.
+ * The estimated cost of testing one topic against a set of filters, measured in steps through the topic tree.
+ *
+ * Retained messages are normally found by searching that tree once per filter, which can be slow with many
+ * filters. When the search has cost as much as testing every topic would, it switches to doing that.
  */
 const STEPS_PER_MATCH = 8;
 

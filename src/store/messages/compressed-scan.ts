@@ -170,9 +170,9 @@ export class CompressedScan {
     const bytes = pieces.reduce((sum, piece) => sum + contentBytesOf(from, piece.offset), 0);
     const parts = Math.ceil((bytes + messages * TABLE_ROW_BYTES) / this.#rangeQuotaBytes());
     const width = Math.ceil((head.lastPosition - head.firstPosition + 1) / Math.max(1, parts));
-    // These messages are decompressed and cached in fixed slices of `width` positions. Take the whole slice
-    // that contains the requested message, including the messages before it. A reader that moves backwards
-    // then finds those in the cache.
+    // Round the read position down to the start of its slice. The messages are decompressed and cached in
+    // fixed slices of `width` positions. Starting exactly at `wanted` would make a reader that moves
+    // backwards miss the cache on every read.
     const after = wanted - ((wanted + 1 - head.firstPosition) % width);
     const through = Math.min(after + width, head.lastPosition);
     const { rows, ...columns } = await this.#decompress({

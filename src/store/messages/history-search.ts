@@ -111,9 +111,9 @@ export class HistorySearch {
 class Window {
   width: number;
   /**
-   * Marks a dense stretch of messages that the backward search has run into. It is the position at which a
-   * read last stopped because its page was full, or Infinity if none has. Reads are not widened again until
-   * the search has moved back to this position, because they would overflow the page again.
+   * The stream position at which a read last had to stop because it found too many messages, or Infinity if
+   * none has. The search runs from new messages to old, and keeps its reads small until it reaches this
+   * position. Larger reads would only hit the same burst of messages again.
    */
   #overflowedThrough = Number.POSITIVE_INFINITY;
 
@@ -122,10 +122,9 @@ class Window {
   }
 
   /**
-   * Makes the next read of a "last N messages" search cover at least `width` stream positions.
-   *
-   * Does nothing once a read has found more messages than fit in a page. `width` is an estimate for evenly
-   * spread messages, and such a read shows that they come in bursts.
+   * Makes the next read of a "last N messages" search cover at least `width` stream positions. The call is
+   * ignored if an earlier read returned too many messages. The caller's estimate assumes evenly spread
+   * messages, and is then known to be unreliable.
    */
   widenTo(width: number): void {
     if (!Number.isFinite(this.#overflowedThrough)) this.width = Math.max(this.width, Math.ceil(width));

@@ -25,10 +25,9 @@ export function qos0Hole(topicId: number, through: number): Hole {
 }
 
 /**
- * Removes redundant entries from a list of ranges of missing messages.
- *
- * An entry for discarded QoS 0 messages covers its topic from position 0. An entry up to position 200 thus
- * makes one up to 100 redundant. Entries for messages lost to disk damage are all kept.
+ * Removes redundant entries from a list of missing messages (`holes`). For example, "this topic's QoS 0
+ * messages up to position 200 were dropped" makes the same entry for position 100 redundant. Entries for
+ * messages lost to disk damage are all kept.
  */
 export function withoutCovered(holes: readonly Hole[]): Hole[] {
   const ends = new Map<number, number>();
@@ -53,9 +52,9 @@ export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readon
 export class HoleList {
   readonly #holes: Hole[] = [];
   /**
-   * For each topic id, the index in `#holes` of the topic's latest range of lost messages. If the next part
-   * of the file is damaged too, that range is extended instead of adding another. The map is cleared after an
-   * intact part, so that later damage starts new ranges.
+   * Maps a topic id to the index of its latest entry in `#holes`, the list of lost message ranges. It lets
+   * consecutive damaged parts of a file extend one entry per topic. It is cleared when the damage is
+   * interrupted by an intact part.
    */
   readonly #places = new Map<number, number>();
   #through = 0;

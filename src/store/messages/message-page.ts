@@ -43,9 +43,10 @@ export type MessageField =
   | typeof QOS;
 
 /**
- * More columns in the row of numbers that describes each message in memory. They are filled only for small
- * messages, whose bytes are copied into a shared buffer. `OFFSET` is the message's offset in its topic.
- * `START` is where its payload begins in the buffer, followed by its properties.
+ * Each message in memory is stored as a row of numbers, and these constants are indexes into that row. They
+ * are used only for small messages, since a large one keeps its JavaScript object. `OFFSET` holds the
+ * message's sequence number within its topic, and `START` the location of its payload and properties in the
+ * shared buffer.
  */
 const OFFSET = 6;
 const EXPIRY = 7;
@@ -60,9 +61,8 @@ export class MessagePage {
   readonly #numbers = new Float64Array(PAGE_MESSAGES * NUMBERS);
   readonly #topics = new Array<TopicRef | undefined>(PAGE_MESSAGES).fill(undefined);
   /**
-   * What is kept of each message besides its topic, numeric fields and copied bytes. For a small message,
-   * that is only its content type. A large message is not copied into `#bytes`, so its whole object is kept
-   * here.
+   * One entry per message: the whole object of a large message, or just the content type of a small one. The
+   * rest of a small message is stored in this class's other arrays and buffers.
    */
   readonly #rests = new Array<string | StoredMessage | undefined>(PAGE_MESSAGES).fill(undefined);
   #bytes = EMPTY;

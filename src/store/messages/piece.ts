@@ -136,9 +136,9 @@ export interface OpenPiece {
   readonly timestampMs: number;
   readonly content: Buffer;
   /**
-   * Remembers where the last search for a topic stopped in this decompressed chunk of messages. The chunk is
-   * sorted by topic id, so a search for an id above `topicId` can resume there instead of starting over.
-   * `headsAt` and `end` are the byte offsets reached in the messages' metadata and in their data.
+   * Where the last lookup of a topic stopped in this decompressed chunk of messages. The chunk is sorted by
+   * topic id, so a lookup of a higher id can continue from there. The chunk stores message headers and bodies
+   * separately, hence the two byte offsets: `headsAt` for headers and `end` for bodies.
    */
   sought?: { readonly topicId: number; readonly headsAt: number; readonly end: number };
 }

@@ -93,12 +93,11 @@ export class RecentMessages {
   }
 
   /**
-   * Makes readers check the disk for each topic's older messages. Call it after a repair has restored
-   * messages there.
+   * Makes readers find the messages that a repair has just restored on disk.
    *
-   * Each message in memory records the position of its topic's previous message. Suppose that message 900
-   * points to 100, and the repair restored 500: readers would skip 500. So every pointer to a message that is
-   * not in memory is moved up to the newest position that is only on disk.
+   * Each message in memory points to its topic's previous message, and readers skip everything in between. If
+   * 900 points to 100, a restored message 500 would be missed. This method changes such pointers so that
+   * nothing on disk is skipped.
    */
   linkToDisk(): void {
     for (let at = this.#first; at <= this.#last; at += 1)

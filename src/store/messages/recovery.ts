@@ -270,11 +270,11 @@ export class SegmentRecovery {
   }
 
   /**
-   * Returns whether startup must verify every entry in a segment's index file.
+   * Returns whether startup must verify all entries in a segment's index file.
    *
-   * It must for an uncompressed segment. Verifying all compressed segments would make startup slow, so they
-   * are normally checked later in the background. The exceptions are a damaged segment, and one from which
-   * retention may have removed part of a topic. Startup reads their entries to count the remaining messages.
+   * Uncompressed segments are always verified. To keep startup fast, a compressed segment is verified only if
+   * startup needs its entries to count the remaining messages. That is the case if the segment is damaged, or
+   * if retention may have removed part of it. The others are verified later in the background.
    */
   #needsRows(index: SealedIndex): boolean {
     if (!index.isCompressed || index.summary(UNKNOWN_TOPIC) !== undefined) return true;
@@ -475,10 +475,10 @@ async function countSegment(
     if (!isPreloaded) await index.preload();
     isPreloaded = true;
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
-      // Choose the timestamp that tells retention when these messages may be old enough to remove. An
-      // uncompressed block is normally removed whole, so its newest message decides. A compressed block may
-      // span weeks and is removed message by message, so use the topic's oldest timestamp in this file. That
-      // may be too early, which is harmless: retention checks the exact times before removing anything.
+      // Choose the timestamp by which retention judges whether this block of messages is worth checking. An
+      // uncompressed block is normally removed whole, so use its newest message. A compressed block may span
+      // weeks and is removed gradually, so use the topic's oldest message in the file. Too early a timestamp
+      // only causes a needless check.
       const timestampMs = index.isCompressed ? summary.firstTimestampMs : block.newestTimestampMs;
       table.countBlock(state, await above(block, state.floor), timestampMs);
     }

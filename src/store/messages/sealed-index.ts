@@ -234,10 +234,10 @@ export class SealedIndex implements SegmentIndex {
 
   /**
    * Reads up to `wanted` rows of the index file, starting at row number `row`. Each row gives the location
-   * and size of one block of a topic's messages. Returns fewer rows if they do not fit in one read.
+   * and disk usage of one block of a topic's messages. Returns fewer rows if they do not fit in one read.
    *
-   * `topicRows` is the number of blocks that the topic has in this segment. The index's fixed overhead per
-   * topic is divided by it, so that each block's reported disk usage includes an equal share.
+   * `topicRows` is the topic's total number of rows. It serves only to spread the topic's index overhead
+   * evenly over the reported disk usages.
    */
   async #read(row: number, wanted: number, topicRows = 1): Promise<Rows> {
     if (row + wanted > this.header.blocks) throw this.#damaged();

@@ -13,11 +13,11 @@ export interface TopicSummary {
   readonly firstPosition: number;
   readonly lastPosition: number;
   /**
-   * Once this timestamp is past the topic's age limit, retention can start removing the topic's messages from
-   * this segment.
+   * The timestamp that retention compares with the topic's age limit, to see whether this segment has
+   * anything to remove.
    *
-   * In a compressed segment, it is the oldest message's timestamp. Uncompressed messages are normally removed
-   * a whole block at a time, so there it is the timestamp of the last message in the first block.
+   * In a compressed segment, it is that of the topic's oldest message. An uncompressed segment normally loses
+   * messages in whole blocks, so there it is the time at which the topic's first block ends.
    */
   readonly firstTimestampMs: number;
   readonly newestTimestampMs: number;

@@ -24,11 +24,9 @@ const GROUPS_BYTES = 512 * 1024;
  */
 const SLOTS_MAX = 8_192;
 /**
- * Thresholds for choosing how to read stored messages for a wildcard filter.
- *
- * A read starts by scanning at least `LEG_MIN` stream positions, which fills a page quickly if many messages
- * match. Otherwise it lists the matching topics. If there are fewer than `LISTED_MAX`, it uses that list to
- * skip the messages of other topics.
+ * A read with a wildcard filter first scans at least `LEG_MIN` stream positions, testing every message. If
+ * that finds too few matches, it lists the matching topics and reads only those. It keeps scanning instead if
+ * the list would have `LISTED_MAX` topics or more.
  */
 const LEG_MIN = 4_096;
 const LISTED_MAX = 4_096;
@@ -97,9 +95,9 @@ export class SegmentReader {
     let reading = this.#inMemory.begin(query);
     const { through, page } = reading;
     let next = reading.start;
-    // A wildcard read can either scan all messages, or list the matching topics and look those up in the
-    // index. Listing has to test every topic, so first spend a similar effort on scanning, which may already
-    // fill the page. If it does not, matches are rare, and listing is likely to pay off.
+    // For a wildcard filter (`accepts`), first scan the next `leg` stream positions, which may already find
+    // enough messages. Only if it does not, list the matching topics in order to read just those. Listing has
+    // to test every topic, so `leg` is sized to make the scan cost about as much.
     for (let leg = Math.max(LEG_MIN, this.#table.size); "accepts" in topics; leg *= 2) {
       next = await this.#take(reading, next, Math.min(through, next + leg));
       if (next >= through || page.full) break;
@@ -371,12 +369,11 @@ function savesBytes(
 }
 
 /**
- * Selects the stored blocks of messages to read for the next page of the topics `ids`. Returns them sorted by
- * file offset.
+ * Selects the stored blocks to read for one page of messages from the topics `ids`, sorted by file offset.
  *
- * The returned `horizon` says how far the selection is complete: it has every message of those topics above
- * the position `after` and up to `horizon`. That range has at least one message, if any exists up to
- * `through`.
+ * The caller asks for the positions above `after` and up to `through`, which may be more than a page holds.
+ * The blocks are complete only up to the returned position `horizon`. That always includes the first
+ * requested message, if there is one.
  */
 async function pick(
   reading: PageReadState,

@@ -199,9 +199,9 @@ export class SegmentWriter {
    * Finishes the segment file that is being written and starts an empty one. Must be called within
    * `exclusive`.
    *
-   * Use it before compacting or repairing the current file. A checkpoint records the length of the newest
-   * file, and a restart truncates the file to that length. A file can therefore be replaced only after a
-   * checkpoint has recorded a newer one.
+   * To compact or repair the current file, first call this and take a checkpoint. A restart truncates the
+   * file that was current at the last checkpoint to its length at that time, which would corrupt a rewritten
+   * file.
    */
   async roll(): Promise<void> {
     await this.seal();
@@ -439,8 +439,9 @@ class GroupEncoder {
   }
 
   /**
-   * Appends message number `index` to the linked list of its topic's messages. `place` is the number of that
-   * list, or -1 to start a new list. Returns the number of the list used.
+   * Groups the messages to be written by topic, by appending message number `index` to its topic's linked
+   * list. `place` says which list that is, or is -1 if the topic has none yet. Returns the `place` to pass
+   * for the topic's next message.
    */
   #link(index: number, topicId: number, place: number): number {
     if (index >= this.#next.length) {

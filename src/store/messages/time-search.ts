@@ -98,9 +98,9 @@ async function startOf(
 /**
  * Returns the position of a segment's first message at `timeMs` or later, or `null` if there is none.
  *
- * This is a binary search that verifies checksums only where it ends. That suffices to detect a corrupt
- * timestamp that has misled it: after a wrong turn, every later step moves back towards that timestamp, so
- * the search ends next to it.
+ * The binary search reads timestamps without verifying their checksums, and verifies only the data around its
+ * result. That is safe, because a binary search that one corrupt value has misled always ends next to that
+ * value.
  */
 async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
   const { index } = handle;

@@ -21,9 +21,9 @@ export interface StoredTopicState extends TopicQos {
   /** The position of the oldest untrimmed message, or 0 if there is none. */
   firstPosition: number;
   /**
-   * Once this timestamp is past the topic's age limit, retention looks for messages to remove from the topic.
-   * It may be later than the oldest message's timestamp. Messages are normally removed a whole block at a
-   * time, so the newest message of the oldest block decides.
+   * The approximate timestamp of the topic's oldest message. Retention compares it with the age limit to
+   * decide whether to examine the topic. It can be later than the true value, because messages that were
+   * written as one block are normally removed together, when the last of them is old enough.
    */
   firstTimestampMs: number;
   /** The position of the topic's newest message, even if it is trimmed, or 0 if it never had one. */
@@ -85,11 +85,10 @@ export class TopicTable {
 
   /**
    * Restores at startup how far retention has removed each topic's messages. `floors` has the form
-   * `[topic id, last removed position, ...]`. `position` is that of the newest message in the last
-   * checkpoint.
+   * `[topic id, last removed position, ...]`.
    *
-   * A topic that was created after that checkpoint does not exist yet at startup. Its value is set aside
-   * until replaying the Raft log creates the topic again.
+   * The state loaded at startup reaches only up to the stream position `position`, so it lacks topics that
+   * were created later. Their entries are kept until replaying the Raft log creates those topics again.
    */
   restoreFloors(floors: Float64Array, position: number): void {
     for (let i = 0; i < floors.length; i += 2) {
@@ -121,14 +120,12 @@ export class TopicTable {
   }
 
   /**
-   * Returns the data to save so that, after a restart, offline sessions are not wrongly told that they lost
-   * messages. Such sessions do not receive QoS 0 messages, so removing those is no loss to them.
+   * Lists the topics whose most recently removed messages all had QoS 0. `[7, 100]` means that topic 7 has
+   * lost only QoS 0 messages after position 100. Offline sessions would not have received those. The list is
+   * saved to disk, so that a restarted node does not report them to such sessions as lost.
    *
-   * For example, retention removed a topic's messages up to position 200, but those after 100 all had QoS 0.
-   * The result then has `[topic id, 100]`. Topics for which the two positions are equal are omitted.
-   *
-   * `moved` has the removals that are about to happen, by topic id. `onlyQos0` has the topics in which those
-   * removals cost sessions only QoS 0 messages.
+   * The result allows for the removals that retention is about to make (`moved`, by topic id). `onlyQos0` has
+   * the topics in which those cost sessions only QoS 0 messages.
    */
   backlogFloors(
     moved: ReadonlyMap<number, { readonly floor: number }>,
@@ -143,8 +140,9 @@ export class TopicTable {
   }
 
   /**
-   * Restores at startup, for each listed topic, the last position at which retention may have removed a
-   * message that an offline session needed. Call `restoreFloors` first, because it overwrites these values.
+   * Loads at startup the saved positions that tell whether a reconnecting session has lost messages to
+   * retention. `[7, 100]` means that a session has lost nothing from topic 7 if it had read up to position
+   * 100. Call this after `restoreFloors`, which resets these positions.
    */
   restoreBacklogFloors(floors: readonly BacklogFloor[] = []): void {
     for (const [topicId, position] of floors) {

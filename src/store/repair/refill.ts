@@ -160,9 +160,9 @@ export class Refill {
           await found.addBlocks(page.bytes, this.#scheduler);
           isDamaged ||= page.isDamaged;
           after = page.next;
-          // If it is unknown which topics lost messages, those of all topics must be fetched, possibly for a
-          // whole file. To bound the memory, shorten the range being recovered to what this one response
-          // covers. The rest is recovered afterwards.
+          // If the repair does not know which topics lost messages, it fetches all topics from the peer,
+          // which could amount to a whole file. To bound the memory, stop at `after`, the position where this
+          // response ended. A later step fetches the rest.
           if (found.topicIds === null) found.through = Math.min(found.through, after);
         }
       } catch {
@@ -251,9 +251,9 @@ class RecoveredMessages {
       const own = byTopic.get(hole.topicId) ?? [];
       const found = own.filter(({ position }) => position > hole.after && position <= hole.through);
       if (found.length >= hole.messages) return [];
-      // A peer may have supplied only the newest of the lost messages, because its retention has removed the
-      // older ones. For example, if 1 to 100 were lost and it supplied 61 to 100, report only 1 to 60 as
-      // still missing.
+      // Find where the last gapless sequence of recovered messages begins, to narrow down what is still
+      // missing. If messages 1 to 100 were lost and 61 to 100 were recovered, `tail` is 61. This happens when
+      // the peer that supplied them has already removed the older ones.
       const tail = found.findLast(({ offset }, i) => found[i - 1]?.offset !== offset - 1);
       const through = tail && found.at(-1)?.position === hole.through ? tail.position - 1 : hole.through;
       return [{ ...hole, through, messages: hole.messages - found.length }];

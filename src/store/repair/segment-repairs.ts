@@ -360,8 +360,9 @@ export class SegmentRepairs implements Repairs {
     }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isCompressed: boolean },
   ): Promise<void> {
     const { writer, catalog, compressionSizes } = this.#parts;
-    // Pass `() => 0` so that the repaired file keeps every message, even those that appear to be removed. The
-    // store's list of topics is built from the files, so damage can make an existing topic look deleted.
+    // The last argument tells the compressor up to which position it may discard each topic's messages.
+    // Always answer 0, so that it discards nothing. File damage can make an existing topic look deleted, and
+    // the repair must not drop that topic's messages.
     const compressor = isCompressed
       ? new SegmentCompressor(copy, compressionSizes, catalog.scheduler, () => 0)
       : null;

@@ -51,10 +51,11 @@ export interface CompressionSizes {
 
 export const COMPRESSION_SIZES: CompressionSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
 /**
- * These two constants decide when enough messages have been collected to sort them by topic and compress them
- * in chunks. Both conditions must hold, unless the maximum size `groupBytesMax` is reached first:
- * - The messages fill at least `GROUP_RATIO_MIN` of that maximum.
- * - There is so much data per topic that an average chunk mixes at most `TOPICS_PER_PIECE` topics.
+ * Messages are collected into a group, which is then sorted by topic and compressed in chunks. A group ends
+ * at its maximum size, or earlier once both of these hold:
+ * - It has reached `GROUP_RATIO_MIN` of the maximum size.
+ * - It has at most `TOPICS_PER_PIECE` topics per chunk on average, so a reader of one topic decompresses
+ *   little else.
  */
 const GROUP_RATIO_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;

@@ -215,9 +215,9 @@ async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: Fl
   await visitTopics(
     scheduler,
     index,
-    // In an uncompressed file, skip the topics whose messages are all removed, since only the data to keep
-    // has to be located. In a compressed file, locate removed messages too. They share compressed chunks with
-    // other topics, and such chunks must not be copied unchanged.
+    // Choose the topics to look up in the index. For an uncompressed file, those that still have messages are
+    // enough. For a compressed file, include fully removed topics too. Their messages are compressed together
+    // with those of other topics, so the copy must know where to filter them out.
     (id) => index.isCompressed || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
     (id, blocks) => {
       const floor = floorOf(id);

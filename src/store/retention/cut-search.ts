@@ -26,8 +26,9 @@ const WIDEN_FACTOR = 4;
 interface CutQuery {
   readonly segment: Segment;
   /**
-   * The topics from which messages may be evicted to free disk space. None of these topics has messages in a
-   * file older than `segment`. Eviction leaves a topic alone once it has shrunk to `threshold` bytes.
+   * The topics that are to lose their oldest messages to free disk space. Their remaining messages must all
+   * be in the file being searched (`segment`) or in newer files. The next field, `threshold`, is the size in
+   * bytes at which a topic stops losing messages.
    */
   readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
@@ -84,9 +85,9 @@ export class CutSearch {
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;
   /**
-   * The fraction of a segment file to read when looking for old messages to evict. For example, 0.25 reads
-   * the oldest quarter of its remaining positions. The fraction is raised if evicting all of those would free
-   * too little. `#through` is the last position to read.
+   * The fraction of a segment file's remaining messages to examine for eviction, such as 0.25 for the oldest
+   * quarter. It is raised if those would free too little space. The next field, `#through`, is the same limit
+   * as a stream position.
    */
   #searchRatio: number;
   #through = 0;
@@ -102,9 +103,9 @@ export class CutSearch {
   }
 
   /**
-   * Starts one attempt to find enough old messages to evict from a segment file. Chooses how far into the
-   * file to look, and calls `want` for each topic that has messages up to there. The caller must then pass
-   * each such topic's index entries to `add`.
+   * Selects the oldest part of a segment file as candidates for eviction, and calls `want` for each topic
+   * with messages in that part. The caller must pass those topics' index entries to `add`, which measures the
+   * messages. `finishOrWiden` then tells whether they free enough space.
    */
   async begin(want: (state: StoredTopicState) => void): Promise<void> {
     const { segment, topics } = this.query;
@@ -151,10 +152,11 @@ export class CutSearch {
   }
 
   /**
-   * Ends one attempt to find enough old messages to evict from a segment file.
+   * Decides how many of a segment file's oldest messages to evict, from the sizes measured so far. On
+   * success, stores the last position to evict in `cut` and returns true.
    *
-   * If the messages read so far would free too little and the file has more, returns false. The next attempt
-   * then reads further. Otherwise sets `cut` to the last position to evict, and returns true.
+   * Returns false if more of the file must be measured to free enough space. The caller must then start again
+   * with `begin`, which will select a larger part.
    */
   async finishOrWiden(): Promise<boolean> {
     const { excessBytes } = this.query;

@@ -62,8 +62,9 @@ export async function evict(
     const searches = [...steps.values()].flatMap(({ search }) => search ?? []);
     await findCuts(catalog, searches);
     await takeSteps(scheduler, plan, steps.values());
-    // Keep only the evictions that went right up to the end of a segment file, since they may have more to
-    // free. One that stopped in the middle of a file did so because it had freed enough.
+    // Each element of `evictions` frees space for one disk limit. Drop those that are finished. A step stops
+    // short of its planned `end` only if it has freed enough, so only those that reached `end` need another
+    // round.
     evictions = [...steps].filter(([, step]) => cutOf(step) === step.end).map(([eviction]) => eviction);
     if (evictions.length > 0) usages = await plan.usages();
   }
@@ -77,8 +78,9 @@ interface Step {
   readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
   /**
-   * The position up to which old messages are evicted in this step. It is always the last position of a
-   * segment file. If that would free too much, `search` is set and finds an earlier position to stop at.
+   * The stream position up to which old messages are to be evicted. It is always the end of a segment file.
+   * If only part of that file needs to go, the next field, `search`, supplies an earlier position that
+   * overrides this one.
    */
   readonly end: number;
   readonly search?: CutSearch;
@@ -117,9 +119,9 @@ class Eviction {
   readonly #blocked = new Set<StoredTopicState>();
   #threshold = 0;
   /**
-   * The topics from which old messages are currently being evicted: those larger than `#threshold` bytes.
-   * Eviction proceeds in steps, and `#trimmedThrough` is the position that the previous step was meant to
-   * reach.
+   * The topics that are currently losing old messages to free disk space: those larger than `#threshold`
+   * bytes. They should have no messages left up to the position `#trimmedThrough`. A topic that still has
+   * some is held up by a damaged file.
    */
   #largest: readonly StoredTopicState[] = [];
   #trimmedThrough = 0;
@@ -207,9 +209,9 @@ class Eviction {
   }
 
   /**
-   * Returns the fraction of these topics' bytes that is due for eviction, but cannot be removed until a
-   * damaged file is repaired. The caller deducts that fraction from the disk usage. Otherwise it would evict
-   * more from the undamaged topics to make up the difference.
+   * Returns the fraction of the topics' data that should be evicted, but has to stay until a damaged file is
+   * repaired. The caller treats that data as already gone, so that healthy topics do not lose extra messages
+   * in its place.
    */
   async #blockedRatio(): Promise<number> {
     if (this.#blocked.size === 0) return 0;

@@ -10,9 +10,9 @@ import type { Qos0Scans, ScanRange } from "./qos0-scan.js";
 import { visitTopics } from "./segment-usage.js";
 
 /**
- * Size limits for the table used to choose which unread messages to drop when backlogs take too much disk
- * space. The table has a row per topic and a column (span) per segment file. If that would make it too large,
- * several files share a column.
+ * When subscribers' backlogs take too much disk space, their sizes are tabulated to choose what to drop. The
+ * table has a row per topic and a column per range of segment files. The number of columns is capped to keep
+ * it within `CELLS_MAX` cells, but that cap is always between `SPANS_MIN` and `SPANS_MAX`.
  */
 const CELLS_MAX = 1_000_000;
 const SPANS_MIN = 8;
@@ -43,10 +43,7 @@ export interface HeldRange {
    * them.
    */
   readonly qos0Through: number;
-  /**
-   * Whether all of the topic's messages above the position `above` and up to `through` are known to have QoS
-   * 0.
-   */
+  /** Whether this range of a topic's unread messages is known to contain only QoS 0 messages. */
   readonly isQos0: boolean;
 }
 
@@ -63,9 +60,9 @@ export interface HeldExcess {
 interface Measured {
   readonly table: HeldTable;
   /**
-   * Factors that convert the message bytes in each column of `table` into the disk space freed by dropping
-   * them. A column stands for one or more segment files. For example, the factor is 10 if 1 MB of unread
-   * messages is all that keeps a 10 MB file from being deleted.
+   * How many bytes of disk space are freed per byte of unread messages dropped. For example, the value is 10
+   * if 1 MB of unread messages is all that keeps a 10 MB file from being deleted. There is one value for each
+   * range of files that `table` describes.
    */
   readonly worths: readonly number[];
   /**
@@ -116,9 +113,9 @@ async function cutsByRank(
         freed += (bytes[cell] ?? 0) * (worths[cell % spans] ?? 0);
     return Math.round(freed);
   };
-  // Unread messages are dropped in descending order of `orderOf` until `excessBytes` are freed. Find the
-  // value at which to stop by binary search. Sorting would also work, but could not pause to let the event
-  // loop run.
+  // `orderOf` scores each group of unread messages, and all groups at or above some score will be dropped.
+  // Use a binary search to find the highest such score that still frees `excessBytes`. Sorting the groups
+  // would also work, but could not pause to let the event loop run.
   let low = 0;
   let high = (RANK_MAX + 1) * spans;
   while (low < high) {

@@ -91,9 +91,9 @@ export class Qos0Scans {
     for (const range of ranges.values()) diskBytes += range.diskBytes;
     const known = this.#results.get(segment);
     if (known !== undefined && Math.abs(diskBytes - known.diskBytes) <= known.diskBytes * CHANGE_MAX) {
-      // Reuse the earlier scan of this file, although the sessions' backlogs in it may have grown a little
-      // since. Assume that the additional bytes have QoS 0, which sessions do not need. The opposite guess
-      // could make the backlogs seem to exceed their disk limit, so that needed messages would be evicted.
+      // `scanned` is the fraction of this file's unread messages that the cached scan covered. Instead of
+      // scanning again, assume that the small remainder has QoS 0 and can be discarded. That is the safe
+      // guess: overestimating the data that sessions need could get some of it evicted.
       const scanned = Math.min(1, known.diskBytes / diskBytes);
       return (topicId) => 1 - scanned * (1 - known.ratioOf(topicId));
     }

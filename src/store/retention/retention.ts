@@ -175,9 +175,9 @@ export class RetentionRound implements RetentionOutcome {
    */
   #endOfQos0(state: StoredTopicState, after: number): number {
     const { catalog, table } = this.#segments;
-    // Start looking just before the topic's oldest stored message. If a file is damaged and has lost its
-    // index, it may hold even older messages that the store does not know of. In that case, start at the last
-    // position that retention removed (`floor`).
+    // Find the position up to which the topic certainly has no stored messages. Normally that is just before
+    // its oldest known message. But a damaged file without an index (`unlisted`) may hide older ones. In that
+    // case, rely only on how far retention has removed messages (`floor`).
     const emptyThrough = catalog.suspects.unlisted.length > 0 ? state.floor : state.firstPosition - 1;
     return table.qos0.endOfRun(state, Math.max(after, emptyThrough));
   }
@@ -255,10 +255,9 @@ export class RetentionRound implements RetentionOutcome {
         state.messages - messages - portion.messages >= (limits.last ?? Number.POSITIVE_INFINITY)
       );
     };
-    // Handle the topics over their age limit (`old`) and those over their size limit (`large`) in two calls,
-    // for speed. `advance` starts at the oldest file that any of its topics uses, and looks for all of them
-    // in each file. Large topics usually have only recent messages, so one call would search the old files
-    // for them in vain.
+    // Plan the removals separately for topics over their age limit (`old`) and over their size limit
+    // (`large`), for speed. The `large` topics usually have only recent messages. In a combined pass, they
+    // would be looked up in vain in every file that the `old` topics need.
     for (const states of [old, large]) await this.plan.advance(states, shouldTrim);
     // Remember what the topics' own limits remove, to tell it apart later from what is evicted for lack of
     // disk space. A shallow copy suffices, because later planning replaces the map's values instead of

@@ -312,14 +312,13 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Replaces the adjacent segment files in `run` with their compacted copy, and returns whether it did.
+   * Replaces the adjacent segment files in `run` with their compacted copy, and returns whether it did. It
+   * saves the state machine first. Otherwise a restart could bring back a deleted topic whose messages the
+   * copy omits.
    *
-   * The copy omits the messages of deleted topics. So the state machine is saved first, or a restart could
-   * bring such a topic back without its messages.
-   *
-   * The copy may also omit some topics' QoS 0 messages. It is discarded if retention has removed messages
-   * from one of those topics meanwhile, because a message could then be subtracted twice from the topic's
-   * count. To detect that, `floors` has each such topic's last removed position from before the copying.
+   * `floors` says how far retention had got, before the copying, in each topic whose QoS 0 messages the copy
+   * drops. If retention has advanced since, the copy is discarded, because both could count the same message
+   * as removed.
    */
   #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;

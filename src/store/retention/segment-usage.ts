@@ -143,9 +143,9 @@ export class SegmentUsage {
   readonly #recent: RecentMessages;
   #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<SegmentDiskUsage> }>();
   /**
-   * Caches how many messages and bytes remain in a topic's oldest stored block after retention has removed
-   * part of that block. The index has only the totals of whole blocks, so these figures are costly to
-   * compute. They are needed only if the topic's retention rule has a disk limit, or if the block is damaged.
+   * Caches, per topic, the number and size of the messages left in a block that retention has partly removed.
+   * The index describes only whole blocks, so these figures are costly to compute. They are used to enforce a
+   * retention rule's disk limit, and to remove a block that has become unreadable.
    */
   #parts = new WeakMap<StoredTopicState, Part & { readonly floor: number; readonly lastPosition: number }>();
 
@@ -306,11 +306,11 @@ export class SegmentUsage {
   }
 
   /**
-   * Measures a segment file's disk usage. `floorOf` returns the position up to which a topic's messages count
-   * as removed.
+   * Measures how much of a segment file is still in use, and against which disk limits that counts. `floorOf`
+   * returns the position up to which a topic's messages count as removed.
    *
-   * Usually most topics in the file share one disk limit and have lost no message, so only their combined
-   * size is needed. To save index reads, only the other topics are measured, and subtracted from the total.
+   * To save index reads, it starts from the file's size and adjusts only for the exceptions: topics that have
+   * lost messages, or that fall under a different limit than the rest.
    */
   #measure(segment: Segment, floorOf: (state: StoredTopicState) => number): Promise<SegmentDiskUsage> {
     return this.#catalog.use(segment, async (handle) => {

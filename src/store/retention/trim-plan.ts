@@ -231,11 +231,11 @@ export class TrimPlan {
   }
 
   /**
-   * Works out how many messages and bytes remain in a damaged block that retention has already partly
-   * removed. Returns the block's index entry with those figures, or `null` if they cannot be determined.
+   * Returns the index entry of an unreadable block of messages, reduced to the part that retention has not
+   * removed yet. Returns `null` if the size of that part cannot be determined.
    *
-   * Retention needs them to update the topic's totals when it removes the rest of the block. Messages are
-   * removed oldest first, so this block would otherwise hold up the removal of all later ones.
+   * Retention cannot remove messages without knowing their number and size, which it subtracts from the
+   * topic's totals. It works oldest first, so it would otherwise be stuck at this block.
    */
   async #damagedPart(block: BlockEntry, { state, floor }: TopicTrim): Promise<BlockEntry | null> {
     let part = this.#usage.knownPart(state, block, floor) ?? null;

@@ -146,9 +146,9 @@ export class LineReader {
   }
 
   /**
-   * Extends the period covered by a time series of states, such as on/off, in which each value lasts until
-   * the next reading. A value from before the queried period can fill the time before the first reading.
-   * Likewise, the last value can continue up to `endMs`.
+   * Extends a chart of a state, such as on/off, to the times before its first reading and after its last. A
+   * state stays valid for a while after it is reported. For example, "on" at 08:50 can fill the start of a
+   * chart that begins at 09:00. The chart is never extended past `endMs`.
    */
   #widenForState(endMs: number): void {
     const { sinceMs, holdMs } = this.#plan;
@@ -170,9 +170,9 @@ export class LineReader {
       const runs = await this.#cover(after, through);
       const storedMs = runs[0]?.times[0]?.[1];
       if (storedMs === undefined) return;
-      // Check whether this topic's messages are timed simply by when they were stored, judging by the last
-      // one before the queried period. If so, no earlier message can fall within the period. With timestamps
-      // supplied by a device, one could.
+      // `isPlain` means that the message just read carries no timestamp of its own, and is charted at the
+      // time it was stored. The topic's older messages are then assumed to be alike, so none of them can fall
+      // within the queried period.
       const isPlain = !Array.isArray(selection.time) && runs[0]?.toMs === storedMs;
       const isPast = count === 1 ? isPlain : runs.every(({ toMs }) => toMs < sinceMs);
       const hasPrior =

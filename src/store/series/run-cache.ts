@@ -27,11 +27,9 @@ export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toM
   readonly first: number;
   readonly through: number;
   /**
-   * When the first and the last message of this cache entry were stored. Each pair has the time on the
-   * cluster's replicated clock, and the wall-clock time to which it was converted.
-   *
-   * That conversion can change later, which could move messages into other time buckets. So it is repeated
-   * before the entry is used, and the entry is discarded if the results differ.
+   * The Raft log timestamps of this cache entry's first and last message, each with the date that it stood
+   * for when the entry was made. They are used to detect a stale entry. A later clock correction can change
+   * the dates of messages, and so move them into other time buckets.
    */
   readonly times: readonly (readonly [logMs: number, dateMs: number])[];
   /**

@@ -54,8 +54,8 @@ const SUMS_MAX = 1_000;
  * Computes the count, sum and other aggregates per time bucket for one page of messages. Returns `null` if
  * the page is empty.
  *
- * `steps` is the time series being built, which defines the buckets. This function extends its period to
- * include the page, but leaves adding the aggregates to the caller.
+ * `steps` defines the time buckets. As a side effect, its time range is extended to cover these messages. The
+ * aggregates are only returned, not stored in `steps`.
  */
 export async function aggregatePage(
   { messages, next }: SeriesPage,

@@ -31,13 +31,13 @@ export interface Sums {
   first: SeriesReading;
   last: SeriesReading;
   /**
-   * The sum of the values in this time bucket. The next three fields cover the time from the bucket's first
-   * reading to its last:
+   * The totals of this time bucket, from its first reading to its last:
+   * - `sum`: the sum of the values.
    * - `increase`: how much the value rose, if it is a counter such as an energy meter.
-   * - `area`: the integral of the value over time.
-   * - `heldMs`: the length of time that this integral covers.
+   * - `area`: the sum of each value times how long it lasted.
+   * - `heldMs`: the sum of those durations.
    *
-   * `sum`, `increase` and `area` are scaled down by the factor `SCALE` to prevent overflow.
+   * The first three are scaled down by the factor `SCALE` to prevent overflow.
    */
   sum: number;
   increase: number;

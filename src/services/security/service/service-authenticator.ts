@@ -1,7 +1,7 @@
 /**
- * Authenticates clients through an external login service. The cluster accepts users from such a service only
- * after its replicated access rules say that one is in use. This module therefore commits that setting before
- * the first login.
+ * Authenticates clients by asking an external login service. Before the first login, this module commits a
+ * command that enables such logins for the whole cluster. Until then, the state machine would reject the
+ * service's users.
  */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import type { Identity } from "../../../base/access/model.js";

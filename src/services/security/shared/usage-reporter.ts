@@ -66,9 +66,9 @@ export class UsageReporter implements UsageSharing {
   readonly #awaited = new Map<UserAccount, number>();
   readonly #lastElsewhere = new WeakMap<UserAccount, Counts>();
   /**
-   * Whether a batch of usage reports is waiting for the response of the node's main process. Only one batch
-   * is sent at a time. The response may let clients connect or subscribe, so a batch sent before it would
-   * report counts that are too low.
+   * Whether this process has sent users' connection and subscription counts to the node's main process, and
+   * is waiting for the response. The next report must wait too. The response may admit new connections, and a
+   * report sent earlier would leave those out.
    */
   #isSending = false;
   #isUrgent = false;

@@ -278,9 +278,10 @@ export function applyReceive(
     consumer.note(describeRejectedMessage(command.topic, problem).toWellFormed(), state.timeMs);
     return DONE;
   };
-  // Reject a message from the remote broker if the MQTT bridge has lost its permissions. Do not reject it
-  // just because the bridge is paused. After a brief pause, the next message could be stored before the
-  // rejected one is sent again, which would reorder them.
+  // Reject the remote broker's message if this MQTT bridge has lost its permissions.
+  //
+  // There is deliberately no such check for a paused bridge. A brief pause could reject message 1 but accept
+  // message 2, and the resent message 1 would then be stored out of order.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
   let result = applyPublish(state, bridgePublishOf(command), effects);
@@ -338,9 +339,9 @@ export function applyReport(
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
-  // If pushes keep failing for too long after `failingSinceMs`, a message becomes a dead letter. Reset that
-  // time when the endpoint is unreachable, because no message is to blame. Do not reset it if an MQTT bridge
-  // was connected until now, because a message may have made the remote broker disconnect.
+  // An unreachable endpoint is no message's fault, so reset the timer after which a failing message becomes a
+  // dead letter. The exception is an MQTT bridge that was connected until now (`link` is set). There, a bad
+  // message may be what made the remote broker disconnect.
   if (endpoint === "down" && consumer.link === null) consumer.failingSinceMs = 0;
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;

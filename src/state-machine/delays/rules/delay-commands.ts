@@ -97,9 +97,9 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
     if (state.clusterVersion >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
   }
   const endsMs = state.timeMs + state.stretched(delayMs);
-  // With a relative delay (`delayMs`), the submitting node may also set `atMs` to make the publish slightly
-  // later, to allow for clock differences. Limit how much later. If the cluster's clock has since restarted
-  // from an earlier time, `atMs` could be far in the future.
+  // If a delay is given, the due time `atMs` is only a small correction to it, which the submitting node adds
+  // to allow for clock lag. The code below caps that correction. Otherwise the publish could be far too late
+  // if the cluster's clock has since restarted from an earlier time.
   const isCorrection = delayMs > 0 && state.clusterVersion >= DEADLINES_SINCE;
   // Return at least 1, because a due time of 0 means "never".
   return Math.max(

@@ -14,11 +14,10 @@ import { nextOnGrid, UNTIMED } from "../schedule-times.js";
  */
 const RETIMED_FROM_MS = 60_000;
 /**
- * The largest forward clock correction that also moves the next run of a schedule such as "every 10 s". It
- * applies from cluster version 9.
- *
- * Such schedules normally ignore corrections. But the cluster's clock loses a few milliseconds in each
- * election, and if the corrections for that were ignored, the runs would drift later and later.
+ * Keeps a schedule such as "every 10 s" from drifting later with each election, in which the cluster's clock
+ * loses a few milliseconds. When the clock is corrected forward by at most this much, the schedule's next run
+ * is brought forward by the same amount. Larger corrections do not affect such schedules. Applies from
+ * cluster version 9.
  */
 const CATCH_UP_MS_MAX = 1_000;
 
@@ -44,9 +43,9 @@ export function waitsForDate({ calendar }: State, waiting: PendingPublish, stepM
   if (!(waiting instanceof RepeatingPublish)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
-  // Tell "every hour from 09:00", which follows the wall clock, from "every hour, starting in 5 minutes",
-  // which does not. Both keep their start in `startMs`, and no flag says which is meant. Assume the first
-  // kind if the next run's wall-clock time is a whole number of intervals after `startMs`.
+  // Infer whether this schedule is tied to the wall clock, because no flag records that. For "every hour from
+  // 09:00", `startMs` is a date, and each run is a whole number of intervals after it. For "every hour,
+  // starting in 5 minutes", `startMs` is a duration, so this test passes only by chance.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 

@@ -73,9 +73,10 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
 function occur(state: State, waiting: RepeatingPublish, dueMs: number, effects: EffectList): void {
   const { clusterVersion, calendar, delays } = state;
   const { schedule } = waiting;
-  // After the wall clock is set back, a schedule such as "daily at 09:00" skips the runs that it has already
-  // made. A plain "every 10 s" must keep running. Exclude it explicitly, because `waitsForDate` guesses the
-  // kind of schedule from its due time and can be wrong.
+  // Detect a schedule such as "every 10 s", whose first run is simply one interval after its creation. It
+  // must keep running when the wall clock is set back, whereas "daily at 09:00" skips the runs that it has
+  // already made. The `waitsForDate` test below is not enough, because it occasionally confuses the two
+  // kinds.
   const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
   if (clusterVersion >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);
@@ -93,9 +94,9 @@ function pendingOccurrenceOf(
   const waiting = delays.schedules.get(number);
   if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) return null;
   const { schedule } = waiting;
-  // Run a cron schedule only if its following run (`nextMs`, computed by the leader) is still in the future.
-  // Otherwise it would be due again at once, although several missed runs should produce only one message. In
-  // that case do nothing, and the leader tries again with a later `nextMs`.
+  // `nextMs` is when the leader wants this cron schedule to run next. If that time has already passed too, do
+  // nothing and let the leader propose a later one. Otherwise the schedule would publish twice in a row,
+  // although missed runs should produce only one message.
   if ("cron" in schedule)
     return nextMs > timeMs ? { waiting, lastMs: Math.min(lastMs, timeMs), followingMs: nextMs } : null;
   const { everyMs } = schedule;

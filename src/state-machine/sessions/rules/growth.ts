@@ -46,9 +46,9 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
     { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
     { pool: "willBytes", more, used: sessions.willBytes, max: willBytesMax },
   );
-  // Let a client that resumes a persistent session exceed its user's normal quota (`isWork` selects a higher
-  // one). Otherwise, once the quota is full, a CONNECT with a will message would be rejected, and the client
-  // could not fetch its queued messages.
+  // Request the resources for this CONNECT. If it resumes a persistent session, set `isWork`, which checks
+  // the request against a more generous quota. A user whose normal quota is full must still be able to
+  // reconnect, even with a will message, and fetch queued messages.
   for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isPersistent === true });
 }
 
@@ -70,9 +70,10 @@ function memoryOfOpen(
   if (isNewlyPersistent) return { kind: "lasting", bytes };
   if (will === null || isHarmless(state, will))
     return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
-  // A node that is low on memory rejects permanent ("lasting") data, but keeps a reserve for connections.
-  // Count a will message for a new topic as permanent, because the topic outlives the connection. Otherwise a
-  // client could drain the reserve by reconnecting with a different will topic each time.
+  // Check whether the will message would create a topic, which stays in memory after the client has gone.
+  // Such a CONNECT may not use the memory that a nearly full node reserves for connections. Otherwise a
+  // client could drain that reserve by reconnecting with a new will topic each time. Existing persistent
+  // sessions are exempt.
   const leavesTopic = !known?.isPersistent && state.topics.byName(will.topic) === undefined;
   const more = bytes - freedBytes(state, known?.will ?? null);
   return more > 0 ? { kind: leavesTopic ? "lasting" : "session", bytes: more } : null;

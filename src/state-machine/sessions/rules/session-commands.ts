@@ -112,15 +112,13 @@ export function applyOpen(
 }
 
 /**
- * Returns a cutoff time for a CONNECT: it may take over the same client's connection on another node only if
- * that connection arrived by then. This keeps a delayed CONNECT from displacing a newer connection.
+ * Keeps a delayed CONNECT from displacing a newer connection of the same client on another node. Returns a
+ * cutoff time: only a connection made by then may be displaced. The cutoff is the later of:
  *
- * The cutoff is the CONNECT's arrival time plus a tolerance, minus how far its node's clock may be ahead.
- * After a leader change, that clock may be ahead by any amount.
- *
- * A connection that the node had already seen in the Raft log is older in any case. The cutoff is therefore
- * at least `seenMs` (or the arrival time, if earlier). From cluster version 8 this minimum gets no tolerance,
- * because a whole outage can lie between two log timestamps that are close together.
+ * - The CONNECT's arrival time, adjusted for clock differences between nodes. This is not used after a leader
+ *   change, when the difference is unknown.
+ * - The time of the last log entry that the CONNECT's node had seen, capped at the arrival time. From cluster
+ *   version 8, no tolerance is added to it, because even a small step in log time can span a whole outage.
  */
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
@@ -162,9 +160,10 @@ function mayTake(state: State, known: SessionState, identity: Identity, cleanSta
   // Anyone may take over an anonymous client's session. Otherwise an anonymous client could lock a real
   // device out by connecting first with the device's client id.
   if (known.identity.by !== "open" || known.subscriptions.length === 0) return true;
-  // The session dates from before access control was turned on, so it has no owner. A client without read
-  // permission must not resume it, because its queued messages would be lost. An anonymous client must be
-  // allowed to read everything that the session subscribes to. For a logged-in user, any part is enough.
+  // This session was created before access control was turned on, so it has no owner. Use the client's read
+  // permissions to decide whether it may resume the session, since queued messages that it may not read would
+  // be lost. An anonymous client needs permission for all of the subscriptions, and a logged-in user for any
+  // part of one.
   const permissions = state.access.permissionsOf(identity, known.clientId);
   if (identity.user === "") return known.subscriptions.every(({ filter }) => permissions.mayRead(filter));
   return cleanStart || known.subscriptions.some(({ filter }) => permissions.within(filter)?.length !== 0);

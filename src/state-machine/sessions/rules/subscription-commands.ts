@@ -115,9 +115,9 @@ class SubscriptionChange {
    */
   readonly #dropped = new Set<StoredSubscription>();
   /**
-   * The index in `#records` at which the last search for a subscription to evict stopped. A full session
-   * makes room by evicting QoS 0 subscriptions that the client has already ended. One SUBSCRIBE may evict
-   * many, so each search continues here instead of starting over.
+   * Where in the session's subscription list (`#records`) to continue looking for an entry to drop when the
+   * list is full. Only leftover entries of cancelled QoS 0 subscriptions can be dropped. One SUBSCRIBE may
+   * need to drop many, and this index avoids rescanning the list each time.
    */
   #droppableFrom = 0;
   readonly #standing = new Map<string, StoredSubscription>();
@@ -140,9 +140,9 @@ class SubscriptionChange {
    */
   readonly #asking = new Map<string, SubscriptionOptions>();
   /**
-   * How many of the session's subscriptions are still being sent their initial retained or replayed messages.
-   * Further subscriptions that need such messages are rejected when this reaches a limit. An unfinished
-   * SUBSCRIBE counts as at least 1 even after an UNSUBSCRIBE, because it still uses memory.
+   * The number of the session's subscriptions that are still receiving the retained messages or history that
+   * follow a SUBSCRIBE. This number is limited, because each such delivery uses memory. An unfinished
+   * delivery counts as 1 even if the client has unsubscribed from all of its filters.
    */
   readonly #waiting: number;
   /**
@@ -205,13 +205,12 @@ class SubscriptionChange {
   }
 
   /**
-   * Updates a subscription after a permission change, so that it matches only topics that the client may
-   * read.
+   * Updates the subscription `present` after a permission change, so that it matches only topics that the
+   * client may read.
    *
-   * Normally only future messages are affected, and a copy of the old subscription covers earlier ones.
-   * Packet identifiers can be derived from the sequence of matching messages, so changing that sequence could
-   * resend a message under another identifier. If the session has no room for the copy, the subscription is
-   * edited in place, and can then lose topics but not gain any.
+   * The old version is kept for messages that were already published. Packet identifiers may be assigned by
+   * counting those messages, so adding or removing one could change the identifiers of retransmissions. If
+   * the session has no room for both versions, the old one is edited, and only to remove topics.
    */
   narrow(present: StoredSubscription, permissions: Permissions): void {
     const options = permissions.narrow({ ...present.terms, filter: present.filter });
@@ -265,9 +264,9 @@ class SubscriptionChange {
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isPersistent) return "invalid_request";
-    // Reject the subscription if too many of the session's subscriptions are still waiting for their retained
-    // messages. Make an exception if the client only repeats one of those, because the retained messages that
-    // it asks for are already on their way.
+    // Tests whether the client is repeating a subscription whose retained messages are already on their way.
+    // Such a repeat starts no new delivery, so it is exempt from the limit on unfinished deliveries that is
+    // checked next.
     const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
     if (!this.#mayAsk && this.#asksForPass(options, present !== undefined) && !isServed())
       return "too_many_subscriptions";

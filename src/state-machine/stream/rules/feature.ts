@@ -49,8 +49,8 @@ export const STREAM = {
       apply: () => DONE,
     },
     "adopt-behaviour": {
-      // The command that raises the cluster version itself requires version 2. To get from version 1 to 2,
-      // the leader ignores this requirement once every member can decode the command.
+      // This command, which raises the cluster version, was added in version 2. A version 1 cluster could
+      // thus never upgrade, so the leader makes an exception and proposes it once every member can decode it.
       since: () => FIRST_CLUSTER_VERSION + 1,
       codec: ADOPT_CODEC,
       isAuthorized: isAdmin,

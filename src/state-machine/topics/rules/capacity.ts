@@ -89,9 +89,9 @@ function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: 
     const message = delay === undefined ? lastRetained(messages) : undefined;
     if (message === undefined || message.payload.byteLength === 0) continue;
     const id = topics.byName(topic)?.id;
-    // Outside a transaction, a command sets at most one retained message, so check it directly. It needs room
-    // only for its growth over the message that it replaces, even an expired one. For a transaction, the code
-    // below treats an expired message as absent.
+    // A command that is not a transaction (`hasParts` is false) sets at most one retained message, so there
+    // is nothing to add up. Unlike the code below, this check deducts the size of the message being replaced
+    // even if that message has expired.
     if (!hasParts) return retained.ensureCapacity(id, message, timeMs);
     const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
     if (presentBytes === 0) more.messages += 1;

@@ -39,9 +39,10 @@ interface TopicQueries {
   /** Returns whether a topic is removed automatically once retention has deleted all its messages. */
   mayEnd(topic: Topic): boolean;
   /**
-   * Returns the stream position of the newest message that any removed topic matching `filters` had, or 0 if
-   * none matches. It covers topics that were removed automatically for being empty. Older ones are remembered
-   * only by a hash of their name, so a wildcard filter finds only recent ones.
+   * Looks up the topics that match `filters` and were removed automatically for being empty. Returns the
+   * stream position of the last message ever published to any of them, or 0 if none is found.
+   *
+   * Wildcards find only recently removed topics, because the names of the others are kept only as hashes.
    */
   pastThrough(filters: readonly string[]): number;
 }

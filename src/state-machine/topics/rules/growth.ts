@@ -90,11 +90,10 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const retained = lastRetained(messages);
   if (retained === undefined) return;
   const bytes = state.retained.growthBy(topic?.id, name, retained);
-  // A device's status updates vary slightly in length. So a retained message that grows by at most
-  // `JITTER_BYTES` counts as "passing" growth, which even a full node accepts.
-  //
-  // `bytes` estimates the extra memory, and counts a large body twice because saving it to disk makes a copy.
-  // For a message within the allowance, `bytes` is therefore compared with twice `JITTER_BYTES`.
+  // Check whether the new retained message is more than `JITTER_BYTES` longer than the old one. Smaller
+  // growth is accepted even on a full node, because a device's status updates vary slightly in length. The
+  // next line allows twice that much memory for it, since a large message is copied while it is saved to
+  // disk.
   const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
   needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
   demandRetained(state, topic, retained, needs);

@@ -49,8 +49,9 @@ export function applyPublish(state: State, command: Publishing, effects: EffectL
 /**
  * Returns whether a publish comes from an MQTT session.
  *
- * A node that resumes after being frozen still accepts such publishes, although they may be old. Each names
- * the connection that it came from, so the state machine can keep a client's publishes in order.
+ * After a node's process has been suspended, it rejects the requests that waited in its sockets, because they
+ * may be stale. Publishes from a session are exempt: the state machine itself rejects those that would arrive
+ * out of order.
  */
 export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): boolean {
   return publisher !== 0;
@@ -215,11 +216,9 @@ function append(
 
 export interface Inheriting extends OutgoingMessage {
   /**
-   * Whether `expiresAtMs` was copied from a stored message, and so must be used unchanged.
-   *
-   * The cluster's clock sometimes runs fast to catch up with real time, which would make messages expire
-   * early. To compensate, the lifetime of each new message is lengthened. This flag prevents lengthening it
-   * twice.
+   * Whether `expiresAtMs` was copied from a stored message, as when a retained message is patched. A new
+   * expiry normally gets a safety margin, in case the cluster's clock is running fast. A copied expiry
+   * already includes that margin, so it is used unchanged.
    */
   readonly inheritsExpiry?: boolean;
 }
@@ -229,11 +228,11 @@ function expiryOf(state: State, { expiresAtMs, inheritsExpiry }: Inheriting): nu
 }
 
 /**
- * Returns the number that identifies the publisher in a stored message, given its MQTT session's number.
+ * Returns the publisher id to store with a message from the MQTT session numbered `session`, or 0 if there is
+ * no such session. The id is a hash of the client id, so that No Local still works in the client's later
+ * sessions.
  *
- * The result is a hash of the client id, so that No Local recognizes a client's own messages even in a later
- * session. It is 0 if the session does not exist. For a bridge to another broker, `session` is the number of
- * the bridge itself, and is returned unchanged.
+ * MQTT bridges have no session. They pass a publisher id from a reserved range, which is returned unchanged.
  */
 function clientOf(state: State, session: number): number {
   if (session > BRIDGE_PUBLISHERS) return session;

@@ -16,12 +16,11 @@ import { retainedOf } from "./conditions.js";
  */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
 /**
- * The byte budget that users share for the JSON merge patches in one Raft log entry. Each patch copies a
- * retained message, whose size is charged to the user's quota.
+ * How many bytes of retained messages the JSON merge patches in one Raft log entry may copy, as a budget that
+ * is divided among users. One user may take only 90% (`ofRest`) of a budget. Dividing by that lets a lone
+ * user still copy the full `PATCHED_BYTES_PER_ENVELOPE_MAX`.
  *
- * A lone user may take 90% of the budget. It is sized so that this equals `PATCHED_BYTES_PER_ENVELOPE_MAX`.
- * Every user also has a small minimum quota, so many users together can exceed the budget. They are stopped
- * at twice `PATCHED_BYTES_PER_ENVELOPE_MAX`.
+ * This is a soft limit, because every user is also granted a small minimum.
  */
 const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_QUOTA.ofRest;
 
