@@ -121,8 +121,8 @@ export interface WatchedState {
    */
   readonly owner: SessionOwner;
   /**
-   * The names of the topics to check for changes, such as a deletion, when a snapshot is installed. A topic
-   * is listed if it is the only topic to which some client subscribes.
+   * The topics of the clients that subscribe to exactly one topic. They are compared before and after a
+   * snapshot is installed, so that those clients can be told if their topic was deleted.
    */
   readonly topics: Iterable<string>;
 }

@@ -33,9 +33,9 @@ export interface DueMessageGateOptions {
 export class DueMessageGate {
   readonly #options: DueMessageGateOptions;
   /**
-   * How many of the leader's unapplied log entries may still trigger delayed and will messages. Applying any
-   * entry publishes those that are due, unless the leader has flagged the entry as "no disk space". The count
-   * is used to estimate how much disk space they could need.
+   * How many log entries the leader has appended without a "no disk space" flag, and has not applied yet.
+   * Applying such an entry also publishes any delayed and will messages that are due, so the leader must
+   * allow disk space for each.
    */
   #unmarked = 0;
   #appliedIndex = 0;
@@ -70,9 +70,9 @@ export class DueMessageGate {
     const isDue = (dueMs !== 0 && dueMs <= nowMs()) || machine().schedules.holdsDelays();
     const isHeld = isDue && isLeader() && !this.#hasFreeSpaceFor(1);
     const otherMs = isHeld ? machine().nextDueMs(false) : dueMs;
-    // Log when delayed or will messages start or stop waiting for disk space. Skip this if space is short but
-    // the earliest timer needs none, as with a session expiry. Only the earliest timer is known here, so
-    // there is no telling whether a message is waiting behind it.
+    // Log when timed messages, such as wills, start or stop waiting for disk space (`isHeld`). Log nothing if
+    // space is short but the next timer can fire anyway (`otherMs === dueMs`), as a session expiry can. It is
+    // then unknown whether any message is waiting.
     if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#logWaiting(isHeld);
     return otherMs;
   }
@@ -83,13 +83,10 @@ export class DueMessageGate {
     // Set aside disk space for all pending delayed and will messages. Unlike a client's publish, they cannot
     // be rejected when their time comes.
     const reservedBytes = delays.bytes + sessions.willBytes;
-    // Estimate how many bytes of delayed and will messages the next `entries` log entries could publish. That
-    // is the lower of:
-    //
-    // - Twice `DUE_BYTES_PER_ENVELOPE_MAX` per entry, since each of the two kinds has that limit.
-    // - The size of all such messages that are pending, `reservedBytes`.
-    //
-    // Pass on half of the estimate, because `diskAcceptsGrowth` requires room for at least two copies.
+    // Estimate the disk space for the delayed and will messages that the next `entries` log entries could
+    // publish. Each entry can publish `DUE_BYTES_PER_ENVELOPE_MAX` of delayed messages and as much again of
+    // wills, but only `reservedBytes` exist in total. Both bounds are halved here, because
+    // `diskAcceptsGrowth` at least doubles the amount that it is given.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, reservedBytes / 2);
     return clusterVersion < ADMISSION_SINCE || diskAcceptsGrowth(disk(), pendingBytes);
   }

@@ -40,9 +40,9 @@ export class PendingErasure {
   readonly #machine: Machine;
   #sinceMs: number;
   /**
-   * When the first topic was deleted after the latest erasure began, or `Infinity` if none was. An erasure
-   * wipes only the topics deleted before it began, so this records how long the others have been waiting for
-   * the next one. The time is on the cluster's replicated clock.
+   * The time of the oldest topic deletion that is left for the next erasure run, or `Infinity` if there is
+   * none. A run wipes deleted topics' data from disk, but does not cover topics that are deleted after it has
+   * started. The time is on the cluster's replicated clock.
    */
   #laterSinceMs = Number.POSITIVE_INFINITY;
   #hasLetters = false;

@@ -104,9 +104,10 @@ const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 const ENTRY_BYTES = 256;
 const SLICES_TO_DOUBLE = 32;
 /**
- * The replica yields to the event loop once the log entries that it applies have generated this much data, as
- * a fraction of a message segment file's size. Generated data is counted because a small entry, such as a
- * JSON patch, can produce a large message. A small disk has smaller segments, and so a lower limit.
+ * How much data the replica may generate by applying log entries before it yields to the event loop. The
+ * entries' own size would be a poor measure, because a small JSON patch can produce a large message. The
+ * value is a fraction of the size of one message file, so the limit is lower on small disks, which use
+ * smaller files.
  */
 const STEP_RATIO = 1 / 16;
 /**
@@ -132,9 +133,9 @@ const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
  */
 const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
 /**
- * The factor from a state record's size to the memory needed to save it, since a checkpoint holds this many
- * copies of the record at once. It is applied to delayed messages, which can grow a lot when saved: they
- * share their publisher's identity in memory, but each saved record has its own copy.
+ * How many copies of a record are in memory at once while a checkpoint writes it to disk. It is used to
+ * estimate the cost of saving delayed messages, which can be much larger when serialized, because each one
+ * then repeats its publisher's identity.
  */
 const CHECKPOINT_COPIES = 3;
 const ENCODER = new TextEncoder();
@@ -402,8 +403,9 @@ export class Replica implements StateMachine {
     // compaction replaces a file with a smaller one of the same name.
     const kept = files.filter(({ name, bytes }) => (sizes.get(name) ?? -1) >= bytes).map(({ name }) => name);
     const leftBytes = diskLeftBytes?.() ?? (this.#needsSnapshot ? Number.POSITIVE_INFINITY : null);
-    // On a nearly full disk, a new snapshot is possible only if its copy of the state fits. Estimate the size
-    // of that copy from the state now in memory, which may be much smaller than it was in the old snapshot.
+    // If the disk is nearly full (`leftBytes` is set), estimate how large the replicated state would be in a
+    // new snapshot, to see whether it fits. Base that on the state's current size in memory, since it may
+    // have shrunk a lot since the last snapshot.
     const stateBytesMax =
       leftBytes === null ? undefined : this.#filePerMemory * (unsharedBytesOf(this.#machine) + 1);
     return isOutgrown(files, new Set(kept), leftBytes, segmentBytes, stateBytesMax);
@@ -497,12 +499,11 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Returns a function that checks the free disk space while a snapshot is being written. A snapshot must
-   * leave room for checkpoints, because a failed checkpoint stops the node. The required margin is a few
-   * message segment files, or the size of the snapshot's state file if that is less.
+   * Returns a function to call while writing a snapshot. It throws `disk_full` as soon as it is clear that
+   * the finished snapshot would leave too little disk space.
    *
-   * The function throws `disk_full` as soon as it can tell that the finished snapshot would not leave that
-   * margin, so the disk does not fill up first.
+   * Some space must remain for the node's periodic saves of its state (checkpoints), because the node stops
+   * if one fails.
    */
   #freeSpaceCheck(view: StateView): (writtenBytes: number) => Promise<void> {
     const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
@@ -636,12 +637,11 @@ function unsharedBytesOf({ size, delays }: Machine): number {
 }
 
 /**
- * Yields the state records of a snapshot received from a peer, modified so that this node will afterwards
- * erase the data of deleted topics from its disk.
+ * Passes on the records of a peer's snapshot (`chunks`), adding a note that makes this node wipe deleted
+ * topics' data from its disk later. The node never sees the log entries that the snapshot replaces. So it
+ * must assume that topics were deleted after `timeMs`, the time of its last applied entry.
  *
- * The snapshot skips the log entries since `timeMs`, the time of this node's old state. They may have deleted
- * topics whose payloads are still in this node's files. Erasures that were already pending stay pending, both
- * this node's (`own`) and the peer's, whose message files come with the snapshot.
+ * The note also covers any wiping that this node (`own`) or the peer had yet to do.
  */
 async function* withPendingErasure(
   timeMs: number,
@@ -680,22 +680,21 @@ function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
  */
 const FREED_RATIO_MIN = 1 / 4;
 /**
- * A Raft snapshot keeps old message files on disk until it is replaced. If more than this fraction of its
- * bytes is in such obsolete files, the replacement is small and cheap to take. It then only has to free a
- * sixteenth of a message segment file to be worthwhile, instead of a whole one.
+ * If more than this fraction of a Raft snapshot's bytes is in message files that are no longer needed, the
+ * snapshot is replaced even for a small gain in disk space. The required gain drops to a sixteenth of the
+ * usual one, because the new snapshot will be small and cheap to take.
  */
 const FREED_RATIO_HIGH = 3 / 4;
 
 /**
- * Returns whether taking a new Raft snapshot would free enough disk space to be worthwhile. The current
- * snapshot hard-links its message `files`, so they stay on disk even after retention has removed them.
- * Replacing it frees those that are no longer in use, that is, not in `kept`.
+ * Returns whether replacing the current Raft snapshot would free enough disk space to be worthwhile. A
+ * snapshot holds hard links to message files, which keeps them on disk even after retention has removed them.
  *
- * Normally the gain must exceed both `segmentBytes` and the fraction `FREED_RATIO_MIN` of the snapshot.
- *
- * On a nearly full disk, `leftBytes` is the free space. The new snapshot's copy of the state must then fit,
- * and be smaller than the gain. That copy is assumed to be as large as the old one, but at most
- * `stateBytesMax`.
+ * - `files`: the files of the current snapshot.
+ * - `kept`: the names of those that are still in use, and so would not be freed.
+ * - `leftBytes`: the free space if the disk is nearly full, and otherwise `null`.
+ * - `segmentBytes`: the size of a full message file, which is normally the smallest worthwhile gain.
+ * - `stateBytesMax`: an upper bound on the space that the new snapshot needs for the replicated state.
  */
 export function isOutgrown(
   files: readonly Pick<SnapshotFile, "name" | "bytes">[],

@@ -27,9 +27,9 @@ const LOG_DIR = join(GROUP_DIR, NAMES.log);
 const STATE_DIR = join(GROUP_DIR, "state");
 const STATE_DATA = join(STATE_DIR, "data.mdb");
 /**
- * The files that the temporary copy of the data directory needs as real copies instead of symbolic links.
- * Through a link, startup could modify the original, since it opens some of these without the copy-on-write
- * `disk` wrapper. Or a running node could overwrite the original while the copy is in use.
+ * `serve --check` tries out startup on a temporary copy of the data directory, in which large files are only
+ * symbolic links. The files listed here must be real copies. Otherwise the check could write to the
+ * originals, or a running node could change them during the check.
  */
 const COPIED: readonly string[] = [
   NAMES.identity,
@@ -208,8 +208,9 @@ export class ShadowDirectory {
     if (stats.isDirectory()) inTemporary(() => fs.mkdirSync(to));
     else if (stats.isFile() && COPIED.includes(path)) this.#copy(from, to);
     else if (stats.isFile() && isLinked(path)) inTemporary(() => fs.symlinkSync(this.#pinned(from), to));
-    // Startup does not read this file, so an empty stand-in is enough. It cannot be left out: a stray file
-    // where a directory belongs makes a real startup fail, so `serve --check` must fail too.
+    // Represent any other file by an empty one in the temporary copy of the data directory. Startup does not
+    // read its contents, but its presence can matter. For example, a file where a directory belongs makes
+    // startup fail, and `serve --check` must detect that.
     else inTemporary(() => fs.writeFileSync(to, ""));
   }
 

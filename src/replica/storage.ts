@@ -146,9 +146,9 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
     bytesAbove: (floor) => disk.bytesAbove(floor) - store.unwrittenBytes,
     tightLogBytes() {
       if (disk.leftBytes === null) return null;
-      // The disk is nearly full, so return the size at which the Raft log is worth compacting. Compaction
-      // first needs a snapshot, which writes a copy of the state. The log must be at least as large as that
-      // copy, or no space is gained. If the copy would take over half of the free space, never compact.
+      // The disk is nearly full. Work out how large the Raft log must be before compacting it gains space.
+      // Compaction first writes a snapshot of about `bytes`, so the log must be at least that large. If the
+      // snapshot would take over half of the free space, return Infinity to prevent compaction.
       const bytes = stateBytes();
       return bytes > disk.leftBytes / 2
         ? Number.POSITIVE_INFINITY

@@ -90,9 +90,9 @@ interface Batch {
   readonly bytes: number;
   readonly begunMs: number;
   /**
-   * Whether this batch of commands must fail if the previous batch reaches the Raft log too late to be
-   * executed. It is set if the previous batch was still awaited when this one began. That prevents a client's
-   * second publish from taking effect after its first was dropped.
+   * Whether this batch of commands was started while callers were still waiting for the previous batch. If
+   * so, and the previous batch is dropped for missing its deadline, this one must fail too. Otherwise a
+   * client's second publish could take effect without its first.
    */
   readonly follows: boolean;
   /** When Raft first accepted the batch. */
@@ -186,12 +186,9 @@ export class Submitter {
   #probedMs = Number.NEGATIVE_INFINITY;
   #lastProbe = PROBE_SEQUENCE;
   /**
-   * Used to ignore outdated tests for lost commands. When its commands are slow to commit, a follower
-   * proposes numbered empty batches (probes). If a probe commits first, the commands were lost and are
-   * resent.
-   *
-   * Probes numbered below this value trigger no resend, because commands have been applied or resent since
-   * those probes were sent.
+   * The number of the oldest probe that still counts. A probe is an empty Raft proposal that a follower sends
+   * when its commands are slow to commit. If the probe commits before them, they were lost and must be
+   * resent. Older probes are ignored, because commands have been applied or resent since.
    */
   #firstProbe = 0;
   /**
@@ -311,11 +308,12 @@ export class Submitter {
   }
 
   /**
-   * Ends the wait for this node's pending commands that a newly installed snapshot already includes. A
-   * snapshot does not contain their results, so the callers get `outcome_unknown`.
+   * Called after a snapshot is installed that includes this node's batches of commands up to number
+   * `sequence`. Callers still waiting for those batches get `outcome_unknown`, because a snapshot holds no
+   * results.
    *
-   * The snapshot includes this node's batches of commands up to number `sequence`. `incarnation` says which
-   * run of the node sent them. If it was an earlier run, no pending command is affected.
+   * Does nothing if `incarnation`, a number that rises with each restart, shows that the batches date from
+   * before this node's last restart.
    */
   restored(incarnation: number, sequence: number): void {
     if (incarnation !== this.#incarnation) return;
@@ -554,9 +552,9 @@ export class Submitter {
   }
 
   #respondUnknown(batch: Batch): void {
-    // The callers are about to get `outcome_unknown` and stop waiting. Flag their batch of commands so that
-    // it is not executed if it is resent later. The deadline in the batch is not enough: it is checked
-    // against the cluster's replicated clock, which may run behind after downtime.
+    // Mark this batch of commands as expired, so that a resend does not execute it after its callers have
+    // given up. The batch's own deadline does not guarantee that. It is checked against the cluster's
+    // replicated clock, which may run late after downtime.
     if (batch.waiting.length > 0) batch.payload = markOverdue(batch.payload);
     this.#respond(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }

@@ -161,8 +161,9 @@ export class Timekeeper {
       this.#correcting = null;
       this.#askAtMs = Number.NEGATIVE_INFINITY;
       if (kind !== "done") return;
-      // Log entries carry an estimate of how far the cluster's clock is behind real time. The clock has just
-      // been corrected, so that estimate is outdated. Submit a `tick` command to get a new one into the log.
+      // Append a no-op log entry now that the cluster's clock is corrected. Entries record how far that clock
+      // is estimated to be behind real time. Without a new entry, the latest estimate would still be the one
+      // from before the correction.
       submit({ kind: "tick" }, () => undefined);
       if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
         logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);

@@ -74,15 +74,15 @@ export class PresenceService {
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
   /**
-   * The ids of the requests to show a client as present (online) that have never left this node, for example
-   * during an outage. If such a client disconnects, the cluster need not be told, since it never heard of the
-   * client. That keeps useless commands from piling up during the outage.
+   * The clients whose "online" status has not been proposed to Raft yet, for example because of an outage.
+   * Each is given by the id of its presence request. If one disconnects, no "offline" command is needed,
+   * which keeps useless commands from piling up during the outage.
    */
   readonly #unproposed = new Set<number>();
   /**
-   * The clients whose presence (online status) could not be sent to the cluster and must be retried. The key
-   * is the retry delay. The value has the ids of their presence requests (`holds`) and cancels their shared
-   * timer. A retry sends the client's status at that later moment.
+   * The pending retries for telling the cluster that a client is online or offline, keyed by retry delay in
+   * milliseconds. Retries with the same delay share one timer, which `cancel` stops. `holds` identifies the
+   * clients. Their status is not stored here, because a retry sends whatever is true by then.
    */
   readonly #retries = new Map<number, { readonly holds: Set<number>; readonly cancel: Cancel }>();
   #lastHold = 0;
@@ -149,10 +149,11 @@ export class PresenceService {
   }
 
   /**
-   * Sends one client's current status to the cluster: present (online) or gone. `hold` is the id of the
-   * client's request to be shown as present. `told` receives the error if the cluster refuses that request.
+   * Tells the cluster whether a client is now online or offline. `hold` is the id under which the client is
+   * registered with this service. `told` receives the error if the cluster refuses to show it as online.
    *
-   * Calls may overlap. A node's commands are applied in order, so the latest status wins.
+   * There is no need to wait for an earlier call. A node's commands are applied in order, so the latest
+   * status wins.
    */
   #submit(hold: number, told: (refusal: ErrorCode | null) => void = () => undefined): void {
     const { broker, autoCreate } = this.#options;

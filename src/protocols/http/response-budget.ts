@@ -13,13 +13,11 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
  */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
 /**
- * The timeout for two things that happen when the memory for HTTP responses is full:
+ * When the memory for HTTP responses is full, a new request waits this long for room, and then fails. To make
+ * room, responses that have gone unread for this long may be dropped.
  *
- * - A request that has waited this long for memory fails.
- * - A response that its client has left unread for longer may be dropped.
- *
- * Using one value protects against a client that sends many requests at once and reads nothing. By the time
- * its response is dropped, its other requests have failed, so they cannot refill the memory.
+ * The two times are equal on purpose. If a client sends many requests and reads nothing, its waiting requests
+ * fail before they can take the memory freed by dropping its responses.
  */
 const TIMEOUT_MS = 10_000;
 

@@ -149,14 +149,12 @@ export class Arrival implements HandshakeListener {
   }
 
   /**
-   * Returns whether to stop reading from a new connection that is queued to be served.
+   * Returns whether to stop reading from a new connection that is waiting for its turn to be served. Reading
+   * stops at a size limit, or once the client has sent a packet that must be processed even if it hangs up,
+   * such as PUBLISH.
    *
-   * A queued socket is read only to notice if its client gives up, so that it can be dropped. If the client
-   * has reconnected, processing its old CONNECT would displace the new connection and trigger the will
-   * message.
-   *
-   * Reading stops after too many bytes. It also stops if a packet such as PUBLISH follows the CONNECT,
-   * because the connection must then be served even if the client has left.
+   * The only purpose of reading so early is to notice a hang-up and drop the connection. Its stale CONNECT
+   * could otherwise take over the session from the client's next connection, and trigger the will message.
    */
   #hasReadEnough(): boolean {
     const bytes = this.#bytes;
@@ -251,9 +249,9 @@ export class Arrival implements HandshakeListener {
 }
 
 /**
- * The MQTT packet type number of PINGREQ (MQTT 5.0, 2.1.2). Packets of this type or a higher one (PINGRESP,
- * DISCONNECT, AUTH) can be dropped if their client has already disconnected. Packets of a lower type, such as
- * PUBLISH, must still be processed.
+ * The MQTT packet type number of PINGREQ (MQTT 5.0, 2.1.2). It is the cutoff for deciding whether to serve a
+ * client that hung up before its CONNECT was handled. A packet with a lower number, such as PUBLISH, still
+ * has work for the broker. The rest (PINGREQ, PINGRESP, DISCONNECT, AUTH) only concern the connection itself.
  */
 const PINGREQ = 12;
 const LENGTH_BYTES_MAX = 4;

@@ -217,11 +217,11 @@ class SilentConnections {
   }
 
   /**
-   * Returns whether too many connections have sent nothing since their TLS handshake. If so, the caller
-   * closes the silent connection that it is checking.
+   * Returns whether the node is being flooded with connections that complete the TLS handshake and then send
+   * nothing. Such connections are closed while this is true.
    *
-   * Once true, the result stays true for `limits.tlsHandshakeMs`. Otherwise, closing the first connections of
-   * a flood would bring the count back to the limit, and the rest would stay open.
+   * It stays true for `limits.tlsHandshakeMs` after their number was last over the limit. That way the whole
+   * flood is closed, and not just the part above the limit.
    */
   #areTooMany(): boolean {
     const nowMs = this.#clock.monotonicMs();

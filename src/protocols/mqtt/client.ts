@@ -152,9 +152,9 @@ export class Client
   }
 
   /**
-   * Sets up message delivery for a persistent session that had nothing to deliver at CONNECT. Call this
-   * before submitting a SUBSCRIBE to the cluster. If the setup ran after the commit, it would mistake the new
-   * subscriptions for those of an earlier connection.
+   * Sets up message delivery for a persistent session, if that was put off at CONNECT because the session was
+   * empty. Call this before submitting a SUBSCRIBE to the cluster. The setup treats everything in the session
+   * as left over from an earlier connection, so it must not see the new subscriptions.
    */
   beforeSubscribe(): void {
     const session = this.context.broker.state.sessions.byNumber(this.session.number);

@@ -405,11 +405,10 @@ export class MqttPublisher {
 
   /**
    * Returns whether to leave a failed publish unacknowledged, so that the client resends it after
-   * reconnecting. This is done for temporary errors, because even an acknowledgement with an error code stops
-   * the client from resending.
+   * reconnecting. This is done for temporary errors, since a client does not resend after an error code.
    *
-   * The exception is an MQTT 5 client that has reached the limit on QoS 2 messages for which it has not sent
-   * PUBREL. It gets an error code, because a resent message would hit the same limit.
+   * An MQTT 5 client with too many unfinished QoS 2 publishes gets the error code anyway. Resending would
+   * only hit that limit again.
    */
   #shouldResend(type: AckType, code: MqttRefusalCode): boolean {
     if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || isRecoverable(code);

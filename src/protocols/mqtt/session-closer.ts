@@ -125,11 +125,11 @@ export class TimedOutOpens {
   }
 
   /**
-   * Closes the sessions that the cluster opened after their CONNECT had already timed out.
+   * Closes the sessions that were left without a client because their CONNECT timed out but was still
+   * committed.
    *
-   * To be sure that no `open-session` command is still on its way, it first submits a `tick` command and
-   * waits for the result. A node's commands are applied in order, so any earlier one has by then been applied
-   * or lost.
+   * It first commits a no-op command (`tick`). A node's commands are applied in order, so none of those
+   * CONNECTs can take effect after that.
    */
   #ask(): void {
     this.#isAsking = true;

@@ -31,9 +31,10 @@ export function checkDiskQuota(candidate: Candidate, { diskQuotas, ledger }: Res
   if (bytes > freeBytes) return isShared && (diskQuotas.freeSpace?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
   const inFlightBytes = isShared ? (ledger.queueOf(user)?.bytes ?? 0) : ledger.causedBytes;
   if (inFlightBytes <= smallCommandBytes) return null;
-  // Estimate the disk space for this command plus those that await their commit. Each byte is stored several
-  // times, for example in the Raft log and the message store. How many times depends on the kind of message.
-  // For simplicity, assume that all the commands are of the same kind as this one.
+  // Estimate how many times each pending byte will be stored on disk. `COPIES` covers the usual places, such
+  // as the Raft log and the message store. If disk quotas apply (`isShared`), add the extra copies that
+  // retained, delayed and will messages need. For simplicity, this command's factor is used for all pending
+  // commands.
   const copies = COPIES + (isShared ? reservedCopiesOf(needs) : 0);
   return copies * (inFlightBytes + bytes) > COPIES * freeBytes ? BUSY : null;
 }

@@ -32,9 +32,9 @@ interface Refusal {
    */
   isQuota: boolean;
   /**
-   * The users for whose topics "no messages on this topic" alarms are suspended because of this `disk_full`
-   * error. Such alarms would be false, since messages are being sent but rejected. The set holds the user who
-   * got the error, and the creators of the topics that this user tried to write to.
+   * The user who got this `disk_full` error, plus the creators of the topics that it tried to write to.
+   * Alarms about silent topics are suspended for these users, because messages are in fact being sent, only
+   * to be rejected.
    */
   readonly owners: Set<string>;
 }

@@ -52,11 +52,11 @@ interface QueueUse {
 }
 
 /**
- * Adds up the resources reserved by this process's commands that await their Raft commit. Call `add` when a
- * command is submitted. Two later calls, in either order, undo that:
+ * Adds up the resources reserved by this process's uncommitted commands, so that limit checks can include
+ * them. `add` makes a command's reservation, which is released in two parts, in either order:
  *
- * - `releaseGrowth` frees the command's memory and quotas, once it succeeds, fails or times out.
- * - `dequeue` subtracts it from the number and size of pending commands, once its proposal is applied.
+ * - `releaseGrowth` frees its memory and quotas when its caller gets a result, even a timeout.
+ * - `dequeue` frees its place in the command queue when it is applied, which may be after that timeout.
  */
 export class Ledger {
   #commands = 0;

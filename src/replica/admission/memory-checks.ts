@@ -29,9 +29,9 @@ export function checkStateMemory(
   const { kind, bytes, leavesNothing } = needs.memory;
   if (leavesNothing === true && memory.hasFewClients) return null;
 
-  // A command is rejected if any member's memory is full, so one member with many clients could block it for
-  // the whole cluster. To avoid that for commands that add only short-lived state ("passing"), such as
-  // idempotency keys, ignore part of the memory that client connections use.
+  // Get each member's memory usage, since the command is rejected if any member is full. If the command adds
+  // only short-lived state ("passing"), such as an idempotency key, leave out part of the memory that
+  // connections use. Otherwise one member with many clients would block such commands for the whole cluster.
   const uses = memory.uses(kind === "passing" ? allowances.session - allowances.passing : 0);
   const fullest = uses.reduce((one, other) => (usedRatioOf(other) > usedRatioOf(one) ? other : one));
   const isFull = usedRatioOf(fullest) >= allowances[kind];

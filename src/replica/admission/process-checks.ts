@@ -53,9 +53,10 @@ export function checkQueue({ needs, reservation }: Candidate, resources: Resourc
   const { submitBytesMax, submitCommandsMax } = resources.queueLimits;
   const { user } = reservation;
   reservation.causedBytes = Math.min(needs.causedBytes, THRESHOLDS.queue.causedRatioMax * submitBytesMax);
-  // Compute how full the queue of uncommitted commands is. `causedBytes` is extra data that applying them
-  // will generate, such as the full document that results from a JSON patch. Leave it out if the new command
-  // generates none and has no user quota. Otherwise, queued patches could block ordinary publishes.
+  // Compute the size of the queue of uncommitted commands. It normally includes the data that they will
+  // generate (`causedBytes`), such as the documents that JSON patches produce. Per-user quotas keep that data
+  // from crowding out others. Without quotas (`user === null`), count it only against commands that also
+  // generate data, so that patches cannot block ordinary publishes.
   const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
   const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
   if (user === null) return fullness < 1 ? null : QUEUE_FULL;

@@ -29,9 +29,9 @@ export const THRESHOLDS = {
      */
     quotaInFlightRatio: 0.02,
     /**
-     * A user can exceed its memory quota by sending a large command to every member at once, since each
-     * checks separately. This bounds the excess, as a fraction of the memory limit. Quotas leave more than
-     * this fraction unused, so the excess cannot fill the memory.
+     * How far a user can overshoot its memory quota by sending a large command to every member at once, as a
+     * fraction of a node's memory limit. Overshoot is possible because no member knows what the others have
+     * just accepted. It is safe because quotas always leave more than this fraction of the memory free.
      */
     quotaBurstRatio: 0.08,
     /**
@@ -69,10 +69,10 @@ export const THRESHOLDS = {
      */
     smallCommandBytes: 4 * KIB,
     /**
-     * Lets a user that has reached its disk quota still connect, in order to read and delete messages. If the
-     * user's publishes are rejected below 100 MB of free space, a value of 0.5 rejects its CONNECTs only
-     * below 50 MB. The same goes for other commands that store nothing yet. CONNECTs need some limit, because
-     * their will messages could fill the disk.
+     * Relaxes a user's disk quota for commands that store nothing yet, such as CONNECT, so that the user can
+     * still get in to read and delete messages. A quota is an amount of disk space that the user must leave
+     * free. With 0.5, a user that needs 100 MB free to publish needs only 50 MB to connect. The value is not
+     * 0, because will messages could then fill the disk.
      */
     connectMarginRatio: 0.5,
     /**
@@ -123,9 +123,9 @@ export const THRESHOLDS = {
      */
     sharedFactor: 2,
     /**
-     * A small command can generate much data: a JSON patch stores the whole patched document. That data
-     * counts towards the byte limit of the queue of uncommitted commands. One command is charged at most this
-     * fraction of the limit for it, so that a single patch cannot fill the queue.
+     * Keeps a single JSON patch from filling the queue of uncommitted commands. The queue's byte limit also
+     * counts the data that a command will generate, such as the whole patched document. For any one command,
+     * that data counts as at most this fraction of the limit.
      */
     causedRatioMax: 0.5,
     /** The fraction of the queued work above which one user is considered to be flooding the queue. */

@@ -64,10 +64,9 @@ export class EdgeClusterVersions {
     // refuse to start unless they run the same release as their parent node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
     const lacking = edges.filter((name) => (known.get(name) ?? 0) < clusterVersion).sort();
-    // An edge server that is too old for the upgrade may be missing from `lacking`: while its Raft member
-    // restarts, the other members may declare it down. So trust an empty list only once every member has run
-    // long enough for edge servers to reconnect. A single-node cluster has no other members, and need not
-    // wait.
+    // Check that every Raft member has been running long enough for its edge servers to reconnect. While a
+    // member restarts, its peers may drop those servers from the list of live nodes. One that is too old for
+    // the upgrade could then be overlooked. That cannot happen in a cluster without peers.
     const isComplete = ofPeers.length === 0 || responses.every((response) => response.isComplete);
     return lacking.length > 0 || isComplete ? lacking : null;
   }

@@ -207,9 +207,9 @@ export class Feeds {
     let trimmed = 0;
     for (const { id } of replica.machine.topics.all()) {
       one.ids[0] = id;
-      // Get the stream position of the newest message that retention has deleted from this topic. Edge
-      // servers treat everything up to it as deleted. So messages lost to disk damage must not count (the
-      // last argument): losing message 50 would otherwise hide the intact messages 1 to 49.
+      // Get the sequence number up to which retention has deleted this topic's messages. Edge servers will
+      // hide every message up to that number. The last argument makes the store ignore messages lost to disk
+      // damage, or losing message 50 would also hide the intact messages 1 to 49.
       const floor = store.trimmedThrough(one, 0, 0);
       if (floor === 0) continue;
       trimmed += 1;

@@ -106,10 +106,9 @@ export class MirrorStore {
     if (after + 1 >= recent.firstPosition) {
       const page = reader.read(query);
       if (page?.messages.some(({ topic }) => !isCacheable(topic))) return null;
-      // The cache can wrongly show a topic as empty. Suppose that a topic keeps one message, and a new one
-      // replaces it. This edge server may hear that the old one was deleted before it receives the new one.
-      // Return `null` in that case, so that the caller asks the Raft member instead, and catches up with its
-      // log.
+      // Detect a read that found nothing because retention has deleted the messages. This edge server's cache
+      // may just be behind: it can learn that a message was deleted before it receives the newer one that
+      // replaced it. So report a cache miss (`null`), which makes the caller ask the Raft member.
       const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
       return isAllTrimmed && page.next === recent.lastPosition ? null : page;
     }

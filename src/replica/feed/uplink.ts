@@ -348,10 +348,9 @@ export class Uplink {
     const { isInDoubt = false, cluster } = status;
     this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;
     if (this.#troubledBeats === 0) this.#tries = 0;
-    // Decide how many heartbeats to wait before switching away from an unhealthy cluster member. If it
-    // reports lost contact with the leader (`isInDoubt`), switch at once: it has already waited before
-    // reporting that. But if the other members were no better, stay a while, since this one can still serve
-    // stored messages.
+    // Decide how many heartbeats this edge server waits before it leaves an unhealthy Raft member. Leave at
+    // once if the member has been out of touch with the leader for a while (`isInDoubt`) and there are other
+    // members left to try. Otherwise wait, since this member can at least serve stored messages.
     const beatsMax = isInDoubt && this.#tries < members.length - 1 ? 0 : LEADERLESS_BEATS;
     if (status.isPaused) link.close("its disk is full");
     else if (this.#troubledBeats > beatsMax) link.close(cluster.leaderId === "" ? LEADERLESS : BEHIND);

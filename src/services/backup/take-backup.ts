@@ -53,8 +53,8 @@ export async function takeBackup(
         write: (name, bytes) => writer.write(name, bytes),
         async link(name, path, bytes) {
           await copy(path, bytes, (chunk) => writer.write(name, chunk));
-          // Return how many bytes of this file are already verified. The caller checks the rest for
-          // corruption. Copying verifies nothing, so the whole file must be checked.
+          // Tell the caller that 0 bytes of the copied file are known to be intact, so that it checks the
+          // whole file for corruption.
           return 0;
         },
       })

@@ -28,13 +28,13 @@ export function letterOf(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );
   const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
-  // Choose the expiry time that the message gets back if its dead letter is retried. A request (a message
-  // with a Response Topic) keeps its expiry time, while other messages no longer expire. If this message is
-  // already such a retry (`isRedriven`), the choice was made the first time.
+  // Choose the expiry time that applies if an operator later retries this dead letter. An ordinary message
+  // gets 0, for no expiry. A request, which has a Response Topic, keeps its expiry time. So does a message
+  // that was a dead letter before (`isRedriven`), since this rule has already been applied to it.
   const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
-  // Decide whether to append the expiry time as a user property. A message that never expires normally needs
-  // none. But if the publisher's own last property happens to have the same name, it would later be misread
-  // as the expiry time, so append the real one after it.
+  // A dead letter stores the original message's expiry time in a user property named `EXPIRY`, after the
+  // publisher's own properties. It is omitted if there is no expiry, unless the publisher's last property
+  // happens to have that name. That property would otherwise be misread as the expiry time.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
   const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
   const userProperties = [...own.userProperties, ...expiry, ...origin];

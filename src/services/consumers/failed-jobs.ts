@@ -217,9 +217,9 @@ export async function findJob(search: FailedJobSearch, id: string): Promise<Fail
 /**
  * Returns the value that identifies a failed message in an operator's command to retry or discard it.
  *
- * For a dead letter, the value includes the position of the previous dead letter. If dead letters are at
- * positions 10 and 25, for example, this tells the state machine that there is none in between. Once both are
- * handled, it can remember them as a single range.
+ * For a dead letter, the value also says where the previous dead letter is stored. The state machine can then
+ * tell that the two are neighbours, and record a run of handled dead letters as one range instead of listing
+ * each.
  */
 export async function steerTargetOf(
   { broker }: FailedJobSearch,

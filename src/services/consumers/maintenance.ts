@@ -98,9 +98,9 @@ export class ConsumerMaintenance {
     for (const isRedrive of [true, false]) {
       if (consumer.wanted === 0) return;
       if (!this.#mayGrow(consumer)) {
-        // There is no memory to queue more messages for this consumer. Throw, so that the caller backs off
-        // before it tries again. But if the step above made progress (`lanes` is set), just return, since a
-        // backoff would delay that work too.
+        // There is no memory to queue more messages for this consumer. If this call has already made some
+        // progress (`lanes !== null`), return normally, so that the next call is not delayed. Otherwise
+        // throw, which makes the caller back off.
         if (lanes !== null) return;
         throw new JangadaError("memory_full", JOBS_MEMORY_FULL);
       }
@@ -110,9 +110,9 @@ export class ConsumerMaintenance {
   }
 
   /**
-   * Returns whether more messages may be added to this consumer's delivery queue. A queue within its normal
-   * size may always grow. A larger one (`isPastWindow`) may grow only while it uses less memory than the
-   * cluster has free. As free memory shrinks, the largest queue is thus the first to stop.
+   * Returns whether there is enough memory to add messages to this consumer's delivery queue. Only a queue
+   * that has outgrown its normal length (`isPastWindow`) is restricted: it must be smaller than the cluster's
+   * remaining free memory. So when memory runs low, the largest queue stops growing first.
    */
   #mayGrow({ isPastWindow, memoryBytes }: Consumer): boolean {
     return !isPastWindow || memoryBytes < this.#parts.spareBytes();

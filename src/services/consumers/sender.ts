@@ -34,15 +34,14 @@ export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
 export type PushOutcome =
   | { readonly kind: "done" }
   /**
-   * The webhook endpoint did not accept the message. "failed" means that the message itself may be the cause.
-   * "refused" means that it probably is not: the connection was dropped, or the HTTP status suggests a proxy
-   * error or wrong credentials.
+   * The webhook endpoint did not accept the message. A message has a limited number of delivery attempts, so
+   * it matters who is at fault:
    *
-   * The state machine normally decides whether this uses up one of the message's limited delivery attempts.
-   * There are two exceptions:
+   * - "failed": possibly the message. With custom retry settings, this always counts as an attempt.
+   * - "refused": probably the endpoint, as with a dropped connection, a proxy error or wrong credentials.
    *
-   * - With custom retry settings, "failed" always uses one up.
-   * - Before cluster version 7, "failed" always uses one up, and "refused" never does (it counts as "down").
+   * Otherwise the state machine decides whether the attempt counts. Before cluster version 7, "failed" always
+   * counts and "refused" never does.
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }

@@ -95,9 +95,9 @@ export function registerConsumerMetrics(
     async () => {
       const consumers = named();
       const table = await counted();
-      // Report each consumer's number of unfinished messages. If they are all in its delivery queue, the
-      // queue's `size` is exact. If more are waiting in the message store, use the total in `table`, which is
-      // cached and may be outdated.
+      // Report each consumer's number of unfinished messages. Use the length of its in-memory queue (`size`)
+      // if that holds them all, because it is always current. If more are waiting on disk, use the cached
+      // count in `table`.
       return consumers.map(({ name, size, backlog, redrive, bookmarks }) => {
         const isAllQueued = backlog === null && redrive === null && bookmarks.size === 0;
         const more = isAllQueued ? 0 : (table.get(name)?.lag ?? 0);

@@ -77,9 +77,9 @@ interface Reader {
 }
 
 /**
- * A count of stored messages that is added to or subtracted from (`sign`) the lag of the consumer `name`. It
- * counts the messages after the positions in `cursors`. For example, the messages between positions 10 and 20
- * are those after 10, minus those after 20.
+ * One term of the sum that gives the lag of the consumer `name`. Its value is `sign` times the number of
+ * stored messages after the read positions in `cursors`. Negative terms express ranges: the messages from 11
+ * to 20 are those after 10, minus those after 20.
  */
 interface Term {
   readonly name: string;
@@ -304,9 +304,9 @@ function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
 }
 
 /**
- * The maximum number of topics whose unread messages are counted one by one when a consumer's lag is
- * computed. This applies to topics on which the consumer has fallen behind, each of which has its own read
- * position (a bookmark).
+ * Limits the work of computing a consumer's lag. A consumer keeps a separate read position (a bookmark) for
+ * each topic on which it has fallen behind. Only this many bookmarks are examined. If there are more, the lag
+ * is reported as inexact.
  */
 const BOOKMARKS_MAX = 4_096;
 

@@ -60,9 +60,9 @@ interface Cohort {
 type Part = { readonly cohort: Cohort; readonly after: number };
 
 /**
- * The work budget for estimating the unread messages of subscribers that share a topic filter. The estimate
- * examines a sample of topics once per subscriber, so more subscribers get a smaller sample: 256 subscribers
- * get 65,536 / 256 topics. The sample size stays between `PICKS_MIN` and `PICKS_MAX`.
+ * Limits the work of estimating unread messages for a group of subscribers with the same topic filter. Each
+ * subscriber is checked against a sample of the matching topics. The sample size is this number divided by
+ * the number of subscribers, but stays between `PICKS_MIN` and `PICKS_MAX`.
  */
 const PICKS_PER_COHORT = 65_536;
 const PICKS_MIN = 16;

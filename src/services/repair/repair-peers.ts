@@ -100,9 +100,9 @@ export class RepairPeers {
     if (!this.#isAlive(voter) || (diskPressure.diskOf(voter)?.state ?? "ok") !== "ok") return false;
     return calls.call(voter, IS_DAMAGED, {}, { timeoutMs: IS_DAMAGED_TIMEOUT_MS }).then(
       ({ params }) => params["isDamaged"] === false,
-      // A voter on an older release cannot answer whether its files are corrupt. Accept it as the new leader
-      // anyway. The question only keeps two corrupt members from passing leadership back and forth, and an
-      // older release never passes it on because of corruption.
+      // Treat a voter that is too old to know this RPC (`call_failed`) as fit to take over as leader. The RPC
+      // asks whether its files are corrupt, so that two corrupt members do not keep handing leadership to
+      // each other. An older release never hands it back for that reason.
       (error: unknown) => systemCode(error) === "call_failed",
     );
   }

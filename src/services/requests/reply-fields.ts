@@ -29,8 +29,9 @@ interface FilterFields {
 }
 
 /**
- * The maximum number of cached parsers for the JSON payloads of replies. Few are cached because each can take
- * a lot of memory: it lists every field by which a pending request on that topic recognizes its reply.
+ * The maximum number of cached parsers for replies. A parser extracts the JSON fields, such as `id`, that
+ * show which request a reply answers. The limit is low because a parser can be large: it covers the fields of
+ * all requests that are waiting on a topic.
  */
 const READERS_MAX = 8;
 
@@ -74,9 +75,9 @@ export class ReplyFields {
   }
 
   /**
-   * Returns a number that tells callers when to parse replies again. Requests recognize their replies by
-   * payload fields, such as `id`. The number increases when a request waiting on the topic filter `filter`
-   * needs a new field. It is 0 if none of them needs any.
+   * Returns the version of the list of JSON fields, such as `id`, by which replies on the topic filter
+   * `filter` are matched to requests. It rises when a field is added, which tells the caller that replies
+   * parsed earlier lack that field. It is 0 if the list is empty.
    */
   versionOf(filter: string): number {
     return this.#byFilter.get(filter)?.version ?? 0;
@@ -109,9 +110,9 @@ export class ReplyFields {
 
   #readerOf(topic: string): Reader {
     const matching = [...this.#trie.match(topic)];
-    // A cached parser can be reused only for the same topic filters with the same payload fields. The
-    // filters' version numbers are enough as a key: no two filters have the same number, and a filter gets a
-    // new one when a field is added.
+    // Build the cache key for the parser of this topic's replies. Each matching topic filter has a list of
+    // JSON fields to extract. A list's `version` is unique across all filters, and changes when a field is
+    // added. So a parser cached under the same versions extracts every field needed.
     const key = matching.map(({ version }) => version).join();
     let reader = this.#readers.get(key);
     if (reader === undefined) {

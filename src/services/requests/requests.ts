@@ -47,9 +47,9 @@ interface Waiting {
    */
   expiresAtMs: number;
   /**
-   * Whether the request message may really expire later than `expiresAtMs`. For example, a retry with the
-   * same idempotency key keeps the expiry time of the first attempt. While this is set, a timeout cannot
-   * promise that the request will never be delivered. It is cleared once the stored message has been read.
+   * Whether `expiresAtMs` is only a guess that may be too early. For example, if this request is a retry, the
+   * cluster may already hold the first attempt's message, with a different expiry time. While this is set, a
+   * caller that times out must be told that its request may still be delivered.
    */
   mayBeOutlived: boolean;
   isCommitted: boolean;

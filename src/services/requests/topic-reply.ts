@@ -64,15 +64,15 @@ const NO_FIELD = "";
 
 interface IndexedBatch {
   /**
-   * Shows whether this index of possible replies is outdated. The index covers only the payload fields, such
-   * as `id`, that pending requests were using when it was built. When a request needs another field,
-   * `ReplyFields.versionOf` rises above this number, and the index is rebuilt.
+   * The value of `ReplyFields.versionOf` when this batch of replies was indexed. If that value has risen
+   * since, a new request wants to look up its reply by a JSON field that was not indexed. The batch must then
+   * be indexed again.
    */
   readonly version: number;
   /**
-   * The index in which each request looks up its reply. For example, a request that expects the payload field
-   * `id` to be 7 looks under that field's name, and then under the value 7 combined with its MQTT Correlation
-   * Data (`keyOf`). If several messages fit, the index has the earliest.
+   * The batch's messages, indexed so that each request can find its reply without a scan. The outer key names
+   * the JSON field by which a reply is recognized, such as `id`. The inner key combines that field's value
+   * with the MQTT Correlation Data. Only the earliest message is kept for each key.
    */
   readonly replies: ReadonlyMap<string, ReadonlyMap<string, StoredMessage>>;
 }
@@ -167,9 +167,10 @@ export class TopicReplies {
           if (reply !== undefined) found(reply);
           return batch.through;
         },
-        // `gap` is called when messages were deleted before they could be read, so the reply may be lost. A
-        // request that names no payload field to match must give up, or it could take the next unrelated
-        // message for its reply. A request that names one cannot make that mistake, and keeps waiting.
+        // `gap` is called if messages were deleted before they could be read, possibly including the reply. A
+        // request that simply takes the next message as its reply (`field === null`) must then give up, or it
+        // could get an unrelated one. A request that recognizes its reply by a payload field can safely keep
+        // waiting.
         gap: field === null ? lost : () => undefined,
         topicDeleted: lost,
         failed: lost,

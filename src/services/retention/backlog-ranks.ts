@@ -33,21 +33,21 @@ const UNNEEDED = Number.POSITIVE_INFINITY;
 const CLASSES_PER_DOUBLING = 64;
 
 /**
- * Computes the order in which subscribers' unread messages are dropped when they take too much disk space.
- * The highest rank is dropped first.
+ * Decides which unread messages to drop first when subscribers' backlogs take too much disk space. A
+ * message's rank is roughly how many bytes of unread data its user would have to keep in order to keep that
+ * message. The highest rank is dropped first: the oldest messages of the user with the most unread data.
  *
- * Messages share a rank if they match the same topic filter and lie in the same range of stream positions.
- * Sizes and ranks are therefore stored as tables, with a row per filter and a column per range.
+ * Messages are ranked in groups, in a table with a row per topic filter and a column per range of sequence
+ * numbers.
  */
 export class BacklogRanks {
   readonly #ends: readonly number[];
   readonly #bytes: Float64Array;
   readonly #ranks: Float64Array;
   /**
-   * Scratch space for deciding which of one user's unread messages to drop first. For each topic filter and
-   * range of positions, it says how deep those messages lie in a subscriber's backlog, in bytes from the
-   * newest end. The deepest are dropped first. With several subscribers, the smallest depth counts. `#needed`
-   * lists the entries that are set.
+   * Scratch space for deciding which of one user's unread messages to drop first. For each group of messages,
+   * it holds the size in bytes of a subscriber's backlog from that group to the newest message. Groups with
+   * larger values are dropped first. If several subscribers need a group, the smallest value is used.
    */
   readonly #depths: Float64Array;
   #needed: number[] = [];
@@ -113,11 +113,11 @@ export class BacklogRanks {
   }
 
   /**
-   * Applies one topic filter's eviction ranks to a topic that it matches. Unread messages with higher ranks
-   * are dropped first, and a topic that matches several filters gets the lowest of their ranks.
+   * Lowers a topic's ranks (`spans`) in place, so that none exceeds the corresponding rank of the topic
+   * filter numbered `row`. There is one rank per range of messages, and a lower rank means that they are kept
+   * longer when disk space is short.
    *
-   * `row` is the filter's number. `spans` holds the topic's rank for each range of the message stream, and is
-   * updated in place.
+   * Call this for every filter that matches the topic, so that the filter that keeps them longest wins.
    */
   lowerTo(row: number, spans: Float64Array): void {
     spans.forEach((rank, span) => {

@@ -180,9 +180,9 @@ export class Eraser {
       const isRenewed = newest !== null && newest !== stale && newest.meta.index <= replica.durableIndex;
       if ((await dropLog?.()) !== false && isRenewed)
         return (await storage.snapshots.hasOthers?.()) ? "busy" : null;
-      // Append a no-op entry, so that the old Raft log files can be deleted even in an idle cluster. A file
-      // is deleted only once the log has passed its highest index. For example, a file may hold discarded
-      // entries up to index 105 while the log ends at 100.
+      // Append a no-op entry, so that old Raft log files get deleted even in an idle cluster. A file can be
+      // deleted only once the log has grown past every index in it. That includes entries that Raft has
+      // truncated, whose indexes may lie beyond the current end of the log.
       tick();
       raft.cutLog();
       return "log";

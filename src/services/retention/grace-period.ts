@@ -59,15 +59,15 @@ const noteShape = z.object({
    */
   earlier: settings,
   /**
-   * Normally `null`. Data from a backup or an older release has no record of its previous retention settings,
-   * so the node has to guess them (`earlier`). This is then the time at which that data was last written,
-   * which is used to check the guess against the messages' ages.
+   * When the data was last written, if the retention settings of that time are unknown, as with a backup or
+   * data from an older release. Otherwise `null`. If many messages were already too old for today's settings
+   * at that time, the node concludes that the settings have been lowered.
    */
   guessedAtMs: z.number().nullable(),
   /**
-   * Whether the data was restored from a backup. Restored messages may already be too old for retention, but
-   * the operator wants them back. Their removal can therefore be postponed once the backup is an hour old.
-   * After an ordinary restart, that takes four days of downtime.
+   * Whether the data was restored from a backup. Retention postpones a large removal of messages that became
+   * too old during a long downtime. "Long" normally means four days. For a backup it means one hour, because
+   * the operator restored it to get those messages back.
    */
   isRestored: z.boolean(),
   /**
@@ -284,12 +284,12 @@ export class GracePeriod {
   }
 
   /**
-   * Works out whether the retention limits have been lowered, when the node has no record of its previous
-   * settings.
+   * Works out whether the retention limits have been lowered, when the node has no record of the previous
+   * ones.
    *
-   * It tests the current limits against the data as of its last write. If many messages were already over
-   * those limits then, the old limits must have been higher, and their removal stays postponed. Otherwise the
-   * current limits apply at once.
+   * It counts the messages that today's limits would already have removed when the data was last written. If
+   * there are many, the limits must have been higher then. Lowering them may be a mistake, so the removal
+   * stays postponed. Otherwise today's limits apply at once.
    */
   async #checkGuess(compare: Compare): Promise<void> {
     const note = this.#note;
@@ -326,11 +326,11 @@ export class GracePeriod {
   }
 
   /**
-   * Returns whether removing `messages` out of `ofMessages` stored messages is a large enough loss to
-   * postpone it by 24 hours.
+   * Returns whether removing `messages` out of `ofMessages` stored messages is such a large loss that
+   * retention should wait 24 hours, in case it is a mistake.
    *
-   * This is checked again during the wait, when new publishes raise `ofMessages` and would make the loss look
-   * small. So `ofMessages` is then capped at the number of messages that were first due for removal.
+   * Once the wait has begun, the loss is compared with its own initial size instead, if that is smaller.
+   * Otherwise, new publishes would raise the total, make the loss look small, and end the wait early.
    */
   #isSignificant({ messages, ofMessages }: Excess): boolean {
     const { earlier, guessedAtMs, messages: saved } = this.#note;

@@ -38,9 +38,9 @@ class SessionCursors {
   /** The read position of the session that is furthest behind. Messages after it must be kept. */
   above: number;
   /**
-   * The number that identifies this topic or filter in `BacklogRanks`, which decides which unread messages to
-   * drop first. It is -1 if there is nothing to drop, because none of its messages is being kept just for a
-   * slow subscriber.
+   * This topic or filter's row in the `BacklogRanks` table, which decides which unread messages to drop first
+   * when disk space is short. It is -1 if no row is needed, because no matching message is being kept beyond
+   * its retention limit.
    */
   row = -1;
   readonly #first: number;
@@ -122,9 +122,9 @@ export class NeededMessages {
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
   /**
-   * The ids of the topics for which MQTT sessions are ignored when choosing unread messages to drop. In these
-   * topics, all messages that are overdue for removal have QoS 0, and such messages are kept only for
-   * consumers.
+   * The ids of the topics in which all messages past their retention limit have QoS 0. Such messages are
+   * never kept for an MQTT session that has yet to read them. So sessions are ignored when deciding what to
+   * drop from these topics.
    */
   #qos0Topics: ReadonlySet<number> | undefined;
   /**

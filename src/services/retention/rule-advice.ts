@@ -14,9 +14,9 @@ import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js"
  */
 const FORECAST_FROM = 0.5;
 /**
- * A retention rule is reported as filling up once it uses this fraction of its size limit. This threshold is
- * for rules that have no age limit, or that keep a fixed number of messages per topic. Other rules are
- * reported sooner (`FORECAST_FROM`), because their final size can be predicted from their age limit.
+ * The fraction of its size limit at which a retention rule is reported as filling up, if its final size
+ * cannot be predicted. That is the case if the rule has no age limit, or keeps a fixed number of messages per
+ * topic. Other rules use `FORECAST_FROM`.
  */
 const NEARLY_FULL = 0.8;
 /**

@@ -106,9 +106,9 @@ export class RuleKeeper implements RetentionControl {
    */
   #applied: RuleSet | null = null;
   /**
-   * Used to avoid measuring a full retention rule's disk usage again when nothing new was published. Maps the
-   * rule's topic filter to its running total of published bytes at the last measurement. Only rules that
-   * reject publishes when full are included.
+   * For each retention rule that rejects publishes when full, how many bytes had ever been published under it
+   * when its disk usage was last measured. The key is the rule's topic filter. If that total has not changed,
+   * there is no need to measure again early.
    */
   #measuredAt: ReadonlyMap<string, number> = new Map();
   /**
@@ -418,11 +418,11 @@ export class RuleKeeper implements RetentionControl {
 
   /**
    * Computes a topic's effective retention limits from its own settings, its matching retention rule and the
-   * node's defaults.
+   * node's defaults, in that order of priority.
    *
-   * A topic with its own settings still counts against the rule's size limit instead of the node's. The
-   * node's limit may be smaller, so raising a topic's maximum age could otherwise make it lose messages
-   * sooner.
+   * The rule's limit on the total size of its topics applies even to a topic with its own settings.
+   * Otherwise, just raising a topic's maximum age would move it under the node's size limit, which may be
+   * smaller.
    */
   #limitsOf(
     own: Retention,

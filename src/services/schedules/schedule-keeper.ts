@@ -101,9 +101,8 @@ export class ScheduleKeeper {
   #retryMs = Number.POSITIVE_INFINITY;
   #batch = emptyBatch();
   /**
-   * When this node last checked for scheduled messages to publish. If that was long ago, as after an outage,
-   * there may be overdue messages to catch up on. `#resumedMs` is the time of the first check after the
-   * latest such gap.
+   * When this node last checked for scheduled messages to publish. A long gap since then reveals an
+   * interruption, such as an outage, after which overdue messages must be caught up on.
    */
   #workedMs = 0;
   #resumedMs = 0;
@@ -150,9 +149,9 @@ export class ScheduleKeeper {
       if (isLeader()) this.#step();
       this.wake();
     });
-    // Record when the timer fires, so that a later call restarts it only for earlier work. If it already has
-    // the shortest delay, record 0, so that nothing counts as earlier. Otherwise, with work overdue, every
-    // call would restart the timer, and it might never fire.
+    // Remember when the timer will fire. It is restarted only if work turns up that is due before `dueMs`. A
+    // timer that already has the minimum delay (`GAP_MS`) gets 0, so that it is never restarted. Overdue work
+    // could otherwise restart it again and again, and keep it from firing.
     this.#alarm = { dueMs: waitMs === GAP_MS ? 0 : nowMs + waitMs, cancel };
   }
 

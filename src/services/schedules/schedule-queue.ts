@@ -7,15 +7,16 @@ import { DueTimes } from "../../state-machine/due-times.js";
 export interface QueuedSchedule {
   readonly number: number;
   /**
-   * When the schedule was last due. The queue is sorted by this time, earliest first.
+   * When the recurring schedule was last due to publish. The queue is sorted by this time, earliest first.
    *
-   * If the schedule becomes due again while queued, the time is corrected only when the entry reaches the
-   * front. That is soon enough, because a correction can only move the entry further back.
+   * The value goes stale if the schedule's next occurrence passes while it waits. It is enough to update it
+   * when the schedule reaches the front, since a later time can only move it back.
    */
   readonly dueMs: number;
   /**
-   * A queued schedule that has become due again is moved back in the queue. This is when that happened, or 0
-   * if it has not. It keeps a schedule that fires very often from being moved back forever.
+   * When this recurring schedule was moved back in the queue, or 0 if it has not been. A schedule is moved
+   * back if its next occurrence passes while it waits. Recording that keeps a very frequent schedule from
+   * being moved back again and again, and never publishing.
    */
   readonly foundMs: number;
 }

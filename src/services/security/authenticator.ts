@@ -127,9 +127,10 @@ class NodeAuthenticator implements OwnAuthenticator {
       );
     const latestMs = this.#clock.nowMs() + authenticationLimits.cookieMs;
     const expiresAtMs = Math.min(identity.expiresAtMs || latestMs, latestMs);
-    // Stamp the cookie with the current revision of the access rules, provided that the identity is still
-    // valid. Logouts can invalidate cookies with older revisions. With the revision of the original login,
-    // the new cookie might therefore be invalid from the start.
+    // Choose the version of the access rules (`revision`) to record in the new cookie. A logout can
+    // invalidate cookies with older versions, so use the current one, or the cookie might be invalid from the
+    // start. An identity that is no longer valid keeps its old version, so that the cookie does not revive
+    // it.
     const revision = rules.admits(identity) ? rules.revision : identity.revision;
     const value = writeCookie({ ...identity, revision, expiresAtMs }, key);
     if (value.length <= authenticationLimits.cookieBytesMax) return { value, expiresAtMs };

@@ -255,9 +255,11 @@ export class AclTranslation {
     const ofUsers = users.flatMap((subject) => this.#limiting(rule, this.#deniesOf(subject)));
     if (!patternDenies.some(({ filter }) => covers(filter, rule.filter)))
       this.#leaveOut(USERS, rule, [...patternDenies, ...ofUsers]);
-    // Two kinds of client may escape the deny pattern, so translate the rule separately for them. A pattern
-    // with `%u` does not apply to anonymous clients. And a user name such as `a/b` adds a topic level, so the
-    // deny pattern may no longer overlap the rule.
+    // A deny line keeps this ACL rule from being imported for users in general. Try it separately for the
+    // clients that the deny line may not affect:
+    //
+    // - Anonymous clients, to which lines with the user name placeholder `%u` do not apply.
+    // - Users with a slash in their name, for whom `%u` expands to several topic levels.
     for (const subject of [ANONYMOUS, ...this.#withSlash])
       if (this.#subjects.has(subject)) this.#patternFor(subject, rule);
   }

@@ -62,9 +62,9 @@ export function conditionalWrite(
   patchedBytesMax = 0,
 ): TransactionCommand {
   const { topic, messages, idempotency } = publish;
-  // A conditional write with an expiry is how a client takes a lock: the lock is held while the retained
-  // message exists. An empty payload would delete the retained message and so hold no lock, so reject it. In
-  // a batch, check the last message, because that is the one that stays retained.
+  // Reject a conditional write that has an expiry but an empty payload. Clients use conditional writes with
+  // an expiry as locks: the lock is held while the retained message exists. An empty payload deletes that
+  // message, so the client would hold no lock. Only the last message matters, since it replaces the others.
   if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0) throw invalid(EMPTY_LOCK);
   return {
     kind: "transaction",
@@ -77,14 +77,12 @@ export function conditionalWrite(
 }
 
 /**
- * Catches a transaction that tries to take a lock with an empty payload. Clients take a lock by conditionally
- * writing a retained message that expires. An empty payload deletes the retained message instead, so no lock
- * would be held.
+ * Catches a transaction that would succeed without taking the lock that its client wants. A lock is a
+ * retained message that expires, so writing it with an empty payload only clears the topic.
  *
- * - If the condition is that the topic has no retained message, a lock was clearly meant. This throws
- *   `invalid_request`.
- * - With another condition, this only warns, because a deletion may be meant. Earlier versions of the
- *   JavaScript client's `update` sent an expiry even when deleting.
+ * Throws `invalid_request` if the write requires the topic to be clear already, since only a lock can then be
+ * meant. Other conditional writes get a warning, because older JavaScript clients send an expiry even when
+ * they mean to clear a topic.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {
@@ -121,11 +119,10 @@ export function warnOfLostExpiry(
 }
 
 /**
- * Builds the error to send to the client when a conditional write or a transaction fails.
+ * Builds the error response for a failed conditional write or transaction.
  *
- * `part` says where in the request body the failure is, such as `if[0]`. `topic` is the topic whose retained
- * message did not meet the condition. It is `undefined` if the failure concerns a message pulled from a
- * consumer instead.
+ * `part` names the item of the request body that failed, such as `if[0]`. If that item is a condition on a
+ * retained message, pass its `topic`. The error then tells the client the message's current version.
  */
 export function errorOf(
   broker: Pick<NodeBroker, "eventId">,

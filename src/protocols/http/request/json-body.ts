@@ -180,9 +180,9 @@ export function parseJsonBody<Shape>(
   const { json, size } = jsonOf(request, within);
   const cut = size.values > MANY_VALUES ? upToFirstFault(shape, json) : json;
   let parsed = shape.safeParse(cut);
-  // To save memory, only `cut` has been validated: a copy of the body in which each array stops at its first
-  // apparently invalid item. That item can turn out to be valid, if it fails one alternative of a union but
-  // fits another. The items after it are then still unchecked, so validate the whole body.
+  // If only a shortened copy of the body (`cut`) has passed validation, validate the whole body too. To save
+  // memory, the copy's arrays were cut off after the first item that looked invalid. That guess can be wrong
+  // when the schema allows several alternatives.
   if (parsed.success && cut !== json) parsed = shape.safeParse(json);
   if (parsed.success) return parsed.data;
   const { issues } = parsed.error;

@@ -47,9 +47,9 @@ export class Cors {
   readonly #origins: Patterns;
   readonly #any: boolean;
   /**
-   * The CORS response headers for a request whose origin is not explicitly on the allowlist. If other origins
-   * are listed, these headers include `Vary: Origin`. A cache could otherwise serve this response to a listed
-   * origin, which needs different headers.
+   * The CORS response headers for any origin that the allowlist does not name. They include `Vary: Origin`
+   * unless the allowlist is empty or just `*`. That keeps an HTTP cache from serving them to an origin that
+   * is on the list.
    */
   readonly #unnamed: CorsHeaders;
 

@@ -31,9 +31,12 @@ const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 export function isTicketAddress({ method, url = "" }: RequestHead): boolean {
   const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS";
   if (!isRead || !HAS_TICKET.test(url) || pathOf(url) !== PATH) return false;
-  // Other software also adds `ticket` parameters to URLs. Treat this one as unrelated if its value does not
-  // look like one of this broker's tokens, and the URL is a complete stream request without it, as in
-  // `/stream?topic=a&ticket=123`.
+  // Other software also adds `ticket` parameters to URLs, as in `/stream?topic=a&ticket=123`. So treat the
+  // parameter as this broker's credential only in these cases:
+  //
+  // - Its value looks like one of this broker's tokens.
+  // - This node has already verified it (`REDEEMED`).
+  // - The URL names no topic, so only the ticket can say what to stream.
   return HAS_OUR_TICKET.test(url) || url.startsWith(REDEEMED) || !HAS_SUBJECT.test(url);
 }
 

@@ -93,8 +93,9 @@ async function disconnectMqtt(
   request: IncomingMessage,
   clientId: string,
 ): Promise<boolean> {
-  // `kick` disconnects whichever client of this process has the id, whether it is an MQTT client or an HTTP
-  // event stream. Only an MQTT client is meant here, so skip `kick` if the id belongs only to a stream.
+  // Avoid closing an HTTP event stream that happens to have the MQTT client's id. The `kick` call below
+  // disconnects either kind of client. So allow it only if no stream has this id, or if the MQTT client
+  // really is connected to this process.
   const mayKick =
     !context.streams.has(clientId) ||
     context.monitoring.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
@@ -136,8 +137,9 @@ export const clientRoutes: readonly Route[] = [
       const permissions = await requestPermissionsOf(context, request);
       const processes = nodeClients.processes();
       const asked = processes.size;
-      // Without `?sort=`, list only the clients that an administrator can disconnect. With it, also list the
-      // clients that publish over HTTP, which cannot be disconnected.
+      // Fetch one page of clients, ordered by id or by the statistic named in `?sort=`. Clients that only
+      // publish over HTTP are included only if `?sort=` is given. The default list is limited to clients that
+      // an administrator can disconnect.
       const { rows, next } =
         sort === undefined || sort === "id"
           ? await pageByKey(nodeClients, query, sort === "id", processes)

@@ -66,9 +66,8 @@ export const deleteTopicsRoute: Route = route({
     const topics = await topicsWith(broker, prefix);
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
     audit.note(request, [`${preview ? "preview" : "delete"} ${all}`]);
-    // After the existing topics, also delete the name `prefix#`, which stands for all topics with this
-    // prefix. This removes the dead letters (consumers' copies of failed messages) that came from matching
-    // topics that no longer exist. Deleting only the existing topics would leave those behind.
+    // Delete each existing topic, and then the wildcard `prefix#`. The wildcard cleans up after matching
+    // topics that no longer exist: copies of their messages may still be stored as dead letters.
     const names = [...topics.map(({ name }) => name), prefix + ANY_SUFFIX];
     for (let done = 0; !preview && done < names.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);

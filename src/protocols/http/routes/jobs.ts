@@ -110,8 +110,9 @@ function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
         if (found.job === null || !(error instanceof JangadaError && error.code === "job_not_found"))
           throw error;
       }
-      // The failed message was not found among those being retried. It may have become a dead letter since it
-      // was looked up, so look it up again and make one more attempt to retry or discard it.
+      // The operator's command to retry or discard the message failed with `job_not_found`. The message may
+      // have just moved from the consumer's queue to its dead letters. Look it up again, and repeat the
+      // command once.
       return steer(await findJob(search, call.params.id));
     },
   });

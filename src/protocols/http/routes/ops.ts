@@ -101,9 +101,9 @@ export const operatorRoutes: readonly Route[] = [
     },
     errors: ["not_ready"],
     async handle(_call, context) {
-      // Fetch the disk status for the readiness response. A worker process reports that of the node that it
-      // belongs to. An edge node reports none, because it stores no data, and the only status that it knows
-      // is another node's.
+      // Fetch this node's disk status for the readiness response. Skip that on an edge node
+      // (`isWorker === false`), which serves clients but stores no data. It would get the disk status of the
+      // Raft member that it is connected to.
       const ofNode = context.member?.isWorker === false ? null : await context.monitoring.memberFacts();
       const readiness = context.broker.readiness();
       const disk = ofNode?.disk ?? null;

@@ -290,12 +290,11 @@ export function route<
       };
       const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
       if (turns.length === 0) return work();
-      // A linearizable read must wait for this node to catch up with the leader. Do that before taking one of
-      // the route's limited slots, or the wait would also block `?consistency=local` reads, which need no
-      // leader.
+      // For a linearizable read, catch up with the leader before joining the route's request queue. Waiting
+      // at the head of that queue would hold up `?consistency=local` reads, which need no leader.
       //
-      // If the request has a pagination cursor, the handler waits instead. That way it can reject an invalid
-      // cursor without waiting.
+      // A request with a pagination cursor catches up later, in its handler, so that an invalid cursor is
+      // rejected first.
       if (!("cursor" in call.query && call.query["cursor"])) await awaitConsistency(context, call.query);
       return inTurn(context, reply, turns, async () => {
         // Check the admin permission again, because it may have been revoked while the request was queued.

@@ -163,11 +163,11 @@ export const userRoutes: readonly Route[] = [
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
-      // Throw `user_not_found` for an unknown user, unless the request blocks that user. Someone who logs in
-      // with a token may have no user record, so blocking them has to create one.
+      // Require the user to exist: `userNamed` throws `user_not_found` otherwise.
       //
-      // Make no such exception while authentication is disabled. Creating the first user enables
-      // authentication, and a mistyped name must not cause that.
+      // Blocking an unknown user is allowed, and creates its record, because users who log in with a token
+      // may have none. But authentication must already be on (`isClosed`). Creating the first user turns it
+      // on, and a mistyped name must not do that.
       if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
       const fields = {
         ...(secret === undefined ? {} : { password: secret.hash }),

@@ -187,11 +187,11 @@ export class Shortcuts {
 }
 
 /**
- * Delays telling Node's HTTP server that a client has half-closed its connection, until the pending responses
- * are sent. On the socket's `end` event, that server would discard them. Pausing the socket is not enough,
- * because a paused socket still emits `end` once it has a `data` listener.
+ * Lets a client that half-closes its connection still receive its pending responses. Node's HTTP server would
+ * discard them on the socket's `end` event, which even a paused socket can emit. So this function holds that
+ * event back until they are sent.
  *
- * `isHttp` returns false after an upgrade, such as to a WebSocket. The HTTP server is then not told at all.
+ * The server never gets the event if `isHttp` returns false, as it does after a WebSocket upgrade.
  */
 function endAfterPause(socket: Socket, isHttp: () => boolean): void {
   const tellServer = socket.listeners("end").at(-1) as () => void;
@@ -199,9 +199,9 @@ function endAfterPause(socket: Socket, isHttp: () => boolean): void {
     if (socket.destroyed || !isHttp()) return;
     systemScheduler.charge(CLOSING_MS);
     if (socket.isPaused()) socket.once("resume", () => setImmediate(ended));
-    // Also wait for unsent output to be flushed before telling Node's HTTP server that the client has
-    // half-closed. The server would drop any pipelined request that still waits for its turn. The `isPaused`
-    // check above can miss this case, because Node pauses the socket only for large responses.
+    // The client has half-closed the connection, but a response is still being written. Wait for that write
+    // before telling Node's HTTP server, which would drop any pipelined requests that it has not answered
+    // yet. The empty write only serves to get a callback.
     else if (socket.writable && socket.writableLength > 0) socket.write("", () => setImmediate(ended));
     else tellServer();
   };

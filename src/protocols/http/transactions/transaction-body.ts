@@ -115,11 +115,9 @@ export interface Parts {
 type Idempotency = PublishCommand["idempotency"];
 
 /**
- * The text for a client that tries to set a message's expiry with `expiresAt` instead of `expires` in a
- * transaction.
- *
- * `expiresAt` is deliberately ignored when publishing. The messages that clients read contain that field, so
- * a client that republishes one would accidentally give the copy the original's expiry.
+ * The warning or error text for a message in a transaction that has `expiresAt` instead of `expires`.
+ * `expiresAt` is only an output field, on messages that clients read. If it worked as an input too, a client
+ * that republishes a message would copy the old expiry by accident.
  */
 const NO_EXPIRY = '"expiresAt" sets no expiry: give "expires" in seconds, or leave it out';
 
@@ -140,9 +138,9 @@ export async function partsOf(
   warn: Warn,
 ): Promise<Parts> {
   const conditions = await each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
-  // Give each message its own idempotency key, by appending its index to the request's. This matters for
-  // delayed messages, whose identifiers are derived from that key unless the client names them. Each thus
-  // gets a different identifier, which stays the same if the request is retried.
+  // Convert each message of the transaction into a write, with the message's index appended to the request's
+  // idempotency key. The default id of a delayed message is derived from that key. Without the index, two
+  // delayed messages in one transaction would get the same id.
   const writes = await each("publish", body.publish, (it, nth) =>
     writeOf(
       context,

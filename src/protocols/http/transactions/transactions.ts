@@ -73,10 +73,9 @@ function commandOf(
 ): TransactionCommand {
   const { gate } = context;
   const heldJob = ({ name, receipt: { tag, consumer, number, lease } }: NamedJob): HeldJob => {
-    // The request names a consumer, and the message's receipt contains a consumer number. Permission is
-    // checked only for the name, so both must mean the same consumer. Otherwise a client could acknowledge
-    // another consumer's message. On a mismatch, use the number 0, which no consumer has, so that the
-    // transaction fails.
+    // Check that the message came from the consumer that the request names. The client's permission is
+    // checked only for that name, so it could otherwise acknowledge another consumer's messages. On a
+    // mismatch, the next line uses the nonexistent consumer 0, which makes the transaction fail.
     const isOwn = pulledConsumer(context, identity, name).number === consumer;
     return { tag, consumer: isOwn ? consumer : 0, job: number, lease };
   };

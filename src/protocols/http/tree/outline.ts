@@ -143,9 +143,9 @@ function isDiscovery({ topics }: TreeSelection, entry: TopicTreeEntry): boolean 
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
-  // Devices describe themselves to home automation software in discovery topics. A branch normally counts as
-  // a discovery branch only if 90% of its topics are of that kind. Waive this for `homeassistant/`, the
-  // standard discovery prefix, because some devices also publish their state there.
+  // Branches of the topic tree that hold device configuration ("discovery" topics) are shown collapsed.
+  // Normally, 90% of a branch's topics must be configuration for that. Home Assistant's standard prefix needs
+  // no such majority, because some devices also publish their state there.
   const isUsualPrefix = `${entry.name}/`.startsWith("homeassistant/");
   return length >= DISCOVERY.topicsMin && (isUsualPrefix || length >= DISCOVERY.share * sizeOf(entry));
 }

@@ -85,9 +85,9 @@ export class TreeSelection {
         children.push(at);
         last = child;
       } else if (child !== last) {
-        // Sorted topic names do not always give sorted tree children: topic "a-b" sorts before "a/x", but
-        // child "a-b" sorts after "a". That has happened here, so insert the child at its correct place,
-        // unless it is already listed.
+        // This child belongs earlier in the sorted `children` list, so find its place instead of appending
+        // it. That can happen although the topics are sorted. The topic "a-b" comes before "a/x", yet their
+        // first levels sort the other way round: "a", then "a-b".
         const { place, isThere } = this.placeOf(children, prefix, child);
         if (!isThere) children.splice(place, 0, at);
       }
@@ -136,9 +136,9 @@ export class TreeSelection {
     let { name } = child;
     while (name !== first && last.startsWith(`${throughLevel(first, name.length + 1)}/`)) {
       const longer = throughLevel(first, name.length + 1);
-      // This loop merges a tree level with its only child, and judges by the level's first and last topic
-      // that there is only one. That can be wrong. In the sorted topics "p/a", "p/a-b", "p/a/x", the first
-      // and last both belong to the child "p/a", but "p/a-b" is a second child. Stop merging in that case.
+      // A chain of tree levels is shown as one row, such as "p/a", as long as each level has only one child.
+      // Stop if there is a second child that the loop condition missed, because it compares only the first
+      // and last topic. An example is "p/a-b" in the sorted topics "p/a", "p/a-b", "p/a/x".
       if (longer === first && this.entry(longer).beneath.start !== child.beneath.start + 1) break;
       name = longer;
     }

@@ -17,9 +17,9 @@ interface Probe {
   /** The total bytes that the client had yet to acknowledge when this timed message was sent. */
   readonly bytes: number;
   /**
-   * When the timing of this message began. At first, that is when it was sent. If another message is
-   * acknowledged before this one, the timing restarts, but only once. That leaves out the initial wait for
-   * any response, which reflects the network's latency rather than its bandwidth.
+   * The start time for measuring how long the client takes to acknowledge this message. It is the send time
+   * at first, and is reset once, when the next acknowledgement of another message arrives. The wait until
+   * then is network latency, which would distort this measurement of bandwidth.
    */
   sinceMs: number;
   hasMoved: boolean;

@@ -49,9 +49,9 @@ const BYTES = 3;
 const FIELDS = 4;
 
 /**
- * In-flight messages are stored in an array, and referred to by slot number. If a message's slot is taken, it
- * goes into a separate map instead. Its slot number is then `OVERFLOW` plus its packet identifier, which
- * cannot be mistaken for an array slot.
+ * Lets one number say where an in-flight message is stored. A number below `OVERFLOW` refers to the table's
+ * main array. `OVERFLOW + packetId` refers to the fallback map, which holds the messages whose place in the
+ * array was already taken.
  */
 const OVERFLOW = 0x1_0000;
 

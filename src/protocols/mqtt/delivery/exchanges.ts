@@ -28,9 +28,9 @@ export class Exchanges {
   readonly #outbox: Outbox;
   readonly #table: ExchangeTable;
   /**
-   * Where the last search for a free packet identifier stopped. A message's identifier is normally computed
-   * from its sequence number, and a search is needed only if that one is in use. Computed identifiers count
-   * upwards, so the search runs downwards to avoid repeatedly taking the one needed next.
+   * The last fallback packet identifier that was handed out. A message gets a fallback if its usual
+   * identifier, computed from its sequence number, is still in use. Fallbacks count downwards while the usual
+   * identifiers count upwards, so that the two rarely collide.
    */
   #spareId = 1;
 
@@ -62,9 +62,9 @@ export class Exchanges {
       this.#outbox.acknowledged(packetId);
     } else if (stage === Stage.AwaitsPubcomp) this.#outbox.release(packetId);
     else if (stage === Stage.AwaitsPuback) throw outOfTurn(packetId);
-    // Respond to a PUBREC for an unknown packet identifier with PUBREL, unless retransmissions are pending
-    // after a reconnect. The PUBREC may then belong to a message that is about to be resent. After a PUBREL,
-    // the client would take the resent copy for a new message.
+    // Answer a PUBREC for an unknown packet identifier with PUBREL. Do not answer while a resumed session
+    // still has messages to retransmit, since the PUBREC may be for one of them. PUBREL would make the client
+    // forget that message, and then accept the retransmission as a new one.
     else if (stage === Stage.Done && reason < FAILURE_MIN && !this.isResuming)
       this.#outbox.releaseUnknown(packetId);
   }
@@ -96,9 +96,9 @@ export class Exchanges {
   }
 
   /**
-   * Whether the replicated state can list this session's unacknowledged messages with their packet
-   * identifiers. Older releases lack that feature. It is therefore off until the whole cluster is upgraded,
-   * and until anything that an older release sent has been retransmitted.
+   * Whether this session can save the packet identifiers of its unacknowledged messages in the replicated
+   * state, for use after a reconnect. Older releases cannot do that. So this is false until every node is
+   * upgraded, and the client has been resent any messages that an older release left unacknowledged.
    */
   get hasInflightTable(): boolean {
     return this.reporter.hasInflightTable;
@@ -120,11 +120,11 @@ export class Exchanges {
   }
 
   /**
-   * Asks the cluster to save the packet identifiers of the client's unacknowledged messages, so that another
-   * node could retransmit them. `progress` selects which messages, for example those of one shared
-   * subscription. Further messages wait for that commit.
+   * Saves the packet identifiers of unacknowledged messages through Raft, so that any node can retransmit
+   * those messages after a reconnect. It covers the messages that `progress` tracks, such as those of one
+   * shared subscription. Sending to the client pauses until the commit.
    *
-   * Returns false if saving is not possible yet, for example because the cluster version is too old.
+   * Returns false if this session cannot save them yet, for example because some node runs an older release.
    */
   persist(progress: SourceProgress): boolean {
     if (this.reporter.hasInflightTable) {
@@ -135,12 +135,9 @@ export class Exchanges {
   }
 
   /**
-   * Returns whether there is room to track one more QoS 1 or 2 message for this client. There is none if
-   * either of these counts has reached `limits.unsettledMax`:
-   *
-   * - The packet identifiers in use.
-   * - The acknowledgements that `progress` must remember one by one, for example because they came out of
-   *   order. This count is ignored if the message is a retransmission (`again`).
+   * Returns whether this node can keep track of one more QoS 1 or 2 message to the client. It limits both the
+   * packet identifiers in use and the acknowledgements held in `progress` to `limits.unsettledMax`. A
+   * retransmission (`again`) is exempt from the second limit.
    */
   canTrack(progress: SourceProgress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
@@ -183,12 +180,11 @@ export class Exchanges {
   /**
    * Records that the QoS 1 or 2 message at `position` will not be sent, for example because it expired.
    *
-   * A persistent session sends no further message until the skip is committed. Otherwise, the client could
-   * reconnect to a node that does not know of the skip. That node could send the skipped message with a
-   * packet identifier that a later message is already using.
+   * Sending to a persistent session pauses until this is committed. Otherwise, another node could still send
+   * the message after a reconnect, when its packet identifier may already have been reused.
    *
-   * Set `mayBeHeld` if an earlier connection may have sent the message at QoS 2. PUBREL is then sent, so that
-   * the client frees the identifier.
+   * Set `mayBeHeld` if the client may have received the message at QoS 2 before it reconnected. It is then
+   * sent the PUBREL that it may be waiting for.
    */
   skip(progress: SourceProgress, position: number, mayBeHeld: boolean): void {
     if (mayBeHeld && !this.isTaken(position)) {
@@ -217,9 +213,9 @@ export class Exchanges {
   }
 
   /**
-   * Schedules a commit of the client's acknowledgements if there is no room for another in-flight message
-   * (`hasCapacity` is false). Acknowledged messages take up room until that commit. Returns `hasCapacity`
-   * unchanged.
+   * Returns `hasCapacity`, which says whether the client may be sent another QoS 1 or 2 message. If it is
+   * false, this also schedules a Raft commit of the client's acknowledgements. That makes room, because an
+   * acknowledged message keeps its packet identifier until the commit.
    */
   #orReport(hasCapacity: boolean): boolean {
     if (!hasCapacity) this.reporter.later();

@@ -66,11 +66,9 @@ export class LiveSource implements SubscriberSink {
    */
   #isEnded = false;
   /**
-   * Records where sending to the client got stuck, so that it can be retried:
-   *
-   * - 0: sending is not stuck.
-   * - 1: the output buffer was full before the next message was read.
-   * - Otherwise: the stream position of the message that has to wait.
+   * The sequence number of the message that could not be sent to the client yet, or 0 if sending is not
+   * blocked. If the output buffer filled up before the next message was even read, its number is unknown, and
+   * 1 is used as a placeholder.
    */
   #blockedAt = 0;
   #awaitsWindow = false;
@@ -80,10 +78,9 @@ export class LiveSource implements SubscriberSink {
    */
   #isResumed = false;
   /**
-   * The stream position at the end of the latest stretch of messages that this node skipped for the client,
-   * such as a backlog dropped by UNSUBSCRIBE. It is compared with the session's committed position, to tell
-   * whether other nodes know of the skip yet. A node that does not know could send those messages after a
-   * reconnect.
+   * The sequence number up to which this node has decided to skip messages for the client, for example
+   * because UNSUBSCRIBE dropped its backlog. Other nodes learn of that only when the session's progress is
+   * committed up to here. Until then, they could still send those messages if the client reconnects.
    */
   #skippedThrough = 0;
   /**
@@ -92,8 +89,9 @@ export class LiveSource implements SubscriberSink {
    */
   #addedAt = NONE_ADDED;
   /**
-   * The stream position of the newest message at the time of the last SUBSCRIBE or UNSUBSCRIBE that was
-   * processed here. It is used to find later subscription changes in a persistent session.
+   * When the client's current topic filters took effect, given as the sequence number of the broker's newest
+   * message at that moment. If the persistent session records a SUBSCRIBE or UNSUBSCRIBE with a higher
+   * number, the filters are out of date.
    */
   #changedAt = 0;
 
@@ -140,9 +138,9 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Returns whether the client's non-shared subscriptions have nothing left to send up to the stream position
-   * `asOf`. If this node skipped messages, the cluster must also have committed the skip. Until then, another
-   * node could still send them after a reconnect.
+   * Returns whether the client's non-shared subscriptions are finished with all messages up to the sequence
+   * number `asOf`. A message is finished once it is sent, or once the decision to skip it is committed.
+   * Before that commit, another node could still send it after a reconnect.
    */
   hasPassed(asOf: number): boolean {
     return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#skippedThrough);
@@ -253,8 +251,8 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
     this.#noteChanges(subscriptions);
     const way = this.#filterSequenceFrom(state.through);
-    // `way.filters` are the topic filters at the start of the client's backlog, and `#filters` are its
-    // current ones. If it has not subscribed or unsubscribed in between, they are equal, so share one object.
+    // If the client's subscriptions have not changed since its backlog began, the topic filters for reading
+    // that backlog (`way.filters`) equal its current ones. Keep one object instead of two copies.
     if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
@@ -322,10 +320,10 @@ export class LiveSource implements SubscriberSink {
     const committed = this.#progress?.committed ?? 0;
     if (committed >= this.#skippedThrough) return "canonical";
     if (this.#sender.exchanges.hasInflightTable) return "noncanonical";
-    // This node skipped some messages, and the skip is not committed yet. Waiting for that commit
-    // ("noncanonical") would never end here: this session can commit only the position that sending has
-    // reached. So send at once ("canonical") up to the end of the skipped range, but stop before packet
-    // identifiers wrap around and could be reused.
+    // After messages were skipped, the next ones normally wait until the skip is committed ("noncanonical").
+    // But this session can only commit how far it has sent, so waiting before the end of the skipped range
+    // would deadlock. Send at once ("canonical") up to there, as long as the packet identifiers do not wrap
+    // around.
     return position <= Math.min(this.#skippedThrough, committed + this.#options.context.packetIds)
       ? "canonical"
       : "noncanonical";
@@ -382,9 +380,10 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Reloads the client's topic filters from the `subscriptions` of its persistent session. Returns the stream
-   * position at which the earliest new SUBSCRIBE or UNSUBSCRIBE took effect, or `undefined` if nothing
-   * changed. Only publishes advance the position, so successive changes can have the same one.
+   * Updates the client's topic filters to match the `subscriptions` of its persistent session. Returns the
+   * message sequence number after which the old filters stopped being valid, or `undefined` if they still
+   * are. The filters themselves are compared too, since two SUBSCRIBEs with no publish in between have the
+   * same number.
    */
   #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
     const above = (position: number): FilterSet =>

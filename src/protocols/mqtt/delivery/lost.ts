@@ -44,8 +44,9 @@ function* startedReplays({ passes }: Session): Iterable<[above: number, subscrip
 }
 
 /**
- * Groups the session's non-shared QoS 1 and 2 subscriptions by the stream position at which their backlog
- * starts. That is where the client's acknowledgements end, or where it subscribed if that is later.
+ * Groups the session's non-shared QoS 1 and 2 subscriptions by the sequence number after which they are still
+ * owed messages. For example, if the client has acknowledged everything up to message 80, that number is 80.
+ * For a subscription that was only made after message 90, it is 90.
  */
 function byStart({ subscriptions, live }: Session): ReadonlyMap<number, readonly Filter[]> {
   const groups = new Map<number, Filter[]>();

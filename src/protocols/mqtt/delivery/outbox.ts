@@ -275,13 +275,11 @@ export class Outbox {
   }
 
   /**
-   * Reserves the packet identifiers for a batch of PUBLISH packets that is about to be written to this
-   * client. It goes through `ids` from the index `first`, and returns the index at which it stopped. It stops
-   * early when:
+   * Registers the QoS 1 and 2 packets of an encoded batch as in flight, before they are written to this
+   * client. It stops early if flow control allows no more, or if a packet identifier is in use.
    *
-   * - It reaches the batch's message at index `end`, which is not part of this write.
-   * - Flow control allows no more unacknowledged messages.
-   * - A packet identifier is already in use.
+   * It starts at `ids[first]`, and returns the index in `ids` at which to continue. Only the batch's first
+   * `end` messages, counting those at QoS 0, are considered.
    */
   #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {
     if (first === indexes.length) return first;

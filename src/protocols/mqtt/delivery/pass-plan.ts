@@ -11,15 +11,16 @@ import type { FilterSet } from "../../../topics/filter-set.js";
 export class PassPlan {
   readonly #filters: FilterSet;
   /**
-   * The topic of each retained message to send. `null` stands for a QoS 2 message that has been deleted, but
-   * that the client may have received before it reconnected. The entry ensures that the client still gets the
-   * PUBREL.
+   * The topic of each retained message to send for this SUBSCRIBE. It is `null` for a QoS 2 message that has
+   * since been deleted. Such a message stays listed because the client may have received it before
+   * reconnecting, and may still be waiting for its PUBREL.
    */
   readonly #topics: (string | null)[] = [];
   readonly #positions: Float64Array;
   /**
-   * One flag for each retained message to send: 1 if it was published at QoS 2. The exception is the client's
-   * own message, which gets 0 if the No Local option prevents its delivery at QoS 2.
+   * For each retained message in this list, 1 if it may be delivered at QoS 2, and 0 otherwise. This is noted
+   * in advance because the message may be deleted before its turn. A client that received it at QoS 2 before
+   * reconnecting would then still need a PUBREL.
    */
   readonly #mayBeQos2: Uint8Array;
 
@@ -56,9 +57,9 @@ export class PassPlan {
   }
 
   /**
-   * Returns whether the retained message at `index` would have been sent at QoS 2, had it not been deleted.
-   * That depends on the QoS of the matching subscriptions. They are looked up only now, because doing so in
-   * advance for every retained message would be slow.
+   * Returns whether the retained message at `index`, which has since been deleted, was to be delivered at QoS
+   * 2. If so, a reconnected client may still be waiting for its PUBREL. The subscriptions' QoS is looked up
+   * only now, because doing that for every retained message would be slow.
    */
   wasQos2(index: number): boolean {
     if (this.#mayBeQos2[index] !== 1) return false;

@@ -41,9 +41,11 @@ export interface OrderedSource {
    */
   readonly resendsThrough: number;
   /**
-   * QoS 0 messages up to this stream position are not sent, because they were published before the client
-   * connected. Those after the position `offlineAbove` cannot have reached an earlier connection either, so
-   * the metrics count them as dropped.
+   * The sequence number of the broker's newest message when the client connected. QoS 0 messages up to here
+   * are not sent to it.
+   *
+   * The next field, `offlineAbove`, marks where the client went offline. The metrics count the QoS 0 messages
+   * between the two as dropped.
    */
   readonly quietThrough: number;
   readonly offlineAbove: number;
@@ -151,9 +153,9 @@ export class Reporter implements ProgressReporter {
   }
 
   /**
-   * Returns the acknowledgement tracker with the id `source`. The trackers for ordinary and retained messages
-   * are registered in advance. So an unknown id must belong to a shared subscription, and a tracker is
-   * created for it.
+   * Returns the object that tracks the client's acknowledgements for one source of messages, such as a shared
+   * subscription. For a shared subscription, the object is created on first use. Those for all other sources
+   * must have been registered with `track`.
    */
   progressOf(source: number): SourceProgress {
     return this.#progress?.get(source) ?? this.track(new SourceProgress(source, null, this.sharedWindows));
@@ -282,9 +284,9 @@ export class SourceProgress {
   #hasPersisted = false;
   #doneInState: readonly number[];
   /**
-   * The batch of the client's acknowledgements that is awaiting its Raft commit (`entry`), or `null`. The
-   * numbers say how many PUBRECs, final acknowledgements and `persist` calls it covers. After the commit,
-   * only that many are cleared, so any that arrived meanwhile go into the next batch.
+   * The update of the client's acknowledgements that is awaiting its Raft commit (`entry`), or `null` if
+   * there is none. The three counts say how much of this object's pending work went into that update. The
+   * commit clears only that much, so acknowledgements that arrive in the meantime are not lost.
    */
   #reported: { entry: SessionProgress; received: number; done: number; persists: number } | null = null;
 
@@ -310,9 +312,11 @@ export class SourceProgress {
   }
 
   /**
-   * The stream position up to which messages count as retransmissions, because the client's previous
-   * connection may have sent them. It becomes 0 after `limits.unsettledMax` retransmissions, since no
-   * connection has more messages than that in flight.
+   * The sequence number of the last message that the client may have received before it reconnected. Messages
+   * up to here are sent as retransmissions.
+   *
+   * The old connection had at most `limits.unsettledMax` messages in flight. Once that many have been resent,
+   * the rest must be new to the client, so this returns 0.
    */
   get resendsThrough(): number {
     return this.#resendsLeft > 0 ? (this.#ordered?.resendsThrough ?? 0) : 0;
@@ -438,9 +442,10 @@ export class SourceProgress {
     const done = this.#done.filter(isAbove);
     let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
     if (this.#persistsAsked > 0 || (this.#hasPersisted && this.#touchesInflight(inflightThrough))) {
-      // Select the unacknowledged messages whose packet identifiers the cluster must save for a reconnect.
-      // For a shared subscription (`#ordered` is `null`), only QoS 2 messages need that. QoS 1 messages go
-      // back to the subscription for reassignment when the client disconnects.
+      // Select the unacknowledged messages to save in the replicated session, so that they can be
+      // retransmitted after a reconnect. A shared subscription (`#ordered === null`) saves only those at QoS
+      // 2, because its QoS 1 messages are reassigned when the client disconnects. Otherwise, save all up to
+      // `inflightThrough`.
       const exchanges = open.filter(({ position, qos }) =>
         this.#ordered === null ? qos === 2 : position <= inflightThrough,
       );
@@ -479,9 +484,9 @@ export class SourceProgress {
   }
 
   /**
-   * Whether this acknowledgement tracker has nothing left to commit, and expects no more messages. For
-   * example, all retained messages for a SUBSCRIBE were acknowledged, and the cluster knows it. The caller
-   * may then discard the tracker, unless one of its messages is still in flight.
+   * Whether this object has finished tracking acknowledgements: it expects no more messages, and every
+   * acknowledgement so far is committed. Before discarding the object, the caller must also check that none
+   * of its messages is still in flight.
    */
   get isOver(): boolean {
     return !this.#hasUnreported && this.#through >= (this.#ordered?.end ?? 0);

@@ -37,13 +37,13 @@ export interface DeliveryOffer {
   /** Whether an earlier connection may already have sent the message. */
   readonly again: boolean;
   /**
-   * Whether the message may be sent now. Nodes normally send a session's messages in the same fixed order, so
-   * that after a reconnect any node can work out what to retransmit.
+   * When the message may be sent:
    *
-   * - "canonical": the message follows that order, and can be sent at once.
-   * - "noncanonical": it may be out of order, so a persistent session must first record the delivery in the
-   *   cluster.
-   * - "later": it must wait for other messages.
+   * - "canonical": now. It is sent in the order in which the session got its messages, so any node could
+   *   repeat the delivery after a reconnect.
+   * - "noncanonical": for a persistent session, only after the delivery has been recorded through Raft. It
+   *   may be out of that order, so another node could not work it out.
+   * - "later": not yet, because other messages must go first.
    */
   readonly order: "canonical" | "noncanonical" | "later";
 }
@@ -99,8 +99,8 @@ export class Sender {
    * Sends a batch of messages using PUBLISH packets that were encoded once for all subscribers. Returns how
    * many were sent. The caller must pass the rest to `offer` one by one.
    *
-   * Do not use this for messages that are sent out of their normal order. Those must first be recorded in the
-   * cluster, so that another node can retransmit them, and only `offer` does that.
+   * Unlike `offer`, this never records a delivery through Raft before sending it. So do not use it for
+   * messages that need such a record to be retransmitted, such as those that overtake older ones.
    */
   sendBatch(batch: DeliveryBatch, progress: SourceProgress | null): number {
     const { outbox } = this;
@@ -121,10 +121,10 @@ export class Sender {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    // A message that matches several subscriptions can be sent once for each. But retransmit only one copy if
-    // they all have the same Subscription Identifier. The original may have come from an older release, which
-    // sent just one in that case. A second copy would need another packet identifier, which the client may
-    // still be using for a different message.
+    // Detect a retransmission that must go out as one PUBLISH, instead of one per matching subscription.
+    // Older releases sent just one if the subscriptions had the same Subscription Identifier, and such a
+    // release may have sent the original. An extra PUBLISH could take a packet identifier that the client
+    // still holds for another message.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
     const copies =
       mayBeSingle || (session.isPersistent && !exchanges.hasInflightTable) ? undefined : match.copies;

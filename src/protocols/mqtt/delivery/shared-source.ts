@@ -25,9 +25,9 @@ interface SharedSubscriptionState {
   terms: Terms;
   waiting: SharedItem[];
   /**
-   * How many times the client's non-shared subscriptions had sent messages when this shared subscription
-   * joined the queue to send. The two kinds alternate for fairness. If this is 7, the shared subscription
-   * gets priority once their count reaches 8.
+   * Lets this shared subscription take turns with the client's non-shared subscriptions, so that neither
+   * starves. It is the number of batches that the non-shared ones had sent when this one began to wait. Once
+   * they have sent another batch, this one goes next.
    */
   ownTurns: number;
   /** The next message to send, if it had to be read from disk. */
@@ -64,8 +64,9 @@ export class SharedSource {
   }
 
   /**
-   * When the client's oldest unsent shared-subscription message was assigned to it, given as the stream
-   * position of the newest message at that time. It is `undefined` if none is waiting.
+   * Says when the client's oldest unsent shared-subscription message was assigned to it, or `undefined` if
+   * there is none. Time is measured in publishes: 100 means after the broker's message 100 was published, and
+   * before message 101.
    */
   get nextAsOf(): number | undefined {
     return this.#oldest?.waiting[0]?.asOf;
@@ -133,9 +134,9 @@ export class SharedSource {
   }
 
   /**
-   * Sends messages for the shared subscriptions whose turn has come. For fairness, a client's shared and
-   * non-shared subscriptions alternate. `ownTurns` counts how often the non-shared ones have sent. It is a
-   * shared subscription's turn if that count has risen while it waited.
+   * Sends the messages of those shared subscriptions that have already waited while the client's non-shared
+   * subscriptions sent a batch. The two kinds thus take turns, and neither starves. `ownTurns` is the number
+   * of batches that the non-shared subscriptions have sent so far.
    */
   pumpBefore(ownTurns: number): void {
     this.#takeTurns(ownTurns - 1, ownTurns, ANY);
@@ -154,11 +155,12 @@ export class SharedSource {
   }
 
   /**
-   * Sends the client's shared-subscription messages strictly in the order in which they were assigned. It
-   * stops at the first one assigned after the message stream had passed the position `asOfMax`.
+   * Sends the client's shared-subscription messages strictly in the order in which they were assigned to it.
+   * This is for sessions that keep no replicated list of their in-flight messages. After a reconnect, another
+   * node can retransmit correctly only by repeating the same order.
    *
-   * This is for sessions whose in-flight messages the cluster does not save. After a reconnect, another node
-   * can retransmit correctly only by repeating the same order.
+   * `asOfMax` is a cutoff: with 100, only messages assigned before the broker's message 101 was published are
+   * sent.
    */
   pumpAsGiven(asOfMax: number): void {
     for (let share = this.#oldest; share !== undefined; share = this.#oldest) {
@@ -203,12 +205,11 @@ export class SharedSource {
   }
 
   /**
-   * Tries to send the next message that the shared subscription `share` has assigned to this client. Returns
-   * true if it was sent or skipped, and false if it has to wait or there is none.
+   * Tries to send the client its next message from the shared subscription `share`. Returns true if the
+   * message was sent or skipped, and false if it has to wait or there is none.
    *
-   * `asOfMax` is a stream position that keeps it from overtaking older messages. If it is 100, anything
-   * assigned after message 101 was published has to wait. Messages that the cluster has saved as
-   * unacknowledged are retransmitted regardless.
+   * `asOfMax` lets the caller send older messages first. With 100, a new delivery starts only if it was
+   * assigned to the client before the broker's message 101 was published.
    */
   #offerNext(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;
@@ -263,9 +264,9 @@ export class SharedSource {
   }
 
   /**
-   * Called when the client has left the shared subscription `share`, and the cluster has taken back its
-   * unsent messages. Removes those messages from the local queue. If the client has resubscribed and was
-   * assigned one of them again, only the newer queue entry is kept.
+   * Removes from the send queue the messages that are no longer assigned to this client. Called once the
+   * cluster has taken them back, after the client unsubscribed from the shared subscription `share`. A client
+   * that resubscribed meanwhile may have the same message queued twice, so duplicates are removed too.
    */
   #returned(share: SharedSubscriptionState): void {
     const { source, waiting } = share;

@@ -201,11 +201,12 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Called when the cluster has committed this client's updates about its shared subscriptions. Returns true
-   * if one of them handed back unsent messages after an UNSUBSCRIBE.
+   * Called when this client's latest update to the cluster has been committed. Returns true if the caller
+   * must submit another update.
    *
-   * Handing back also sets the client's limit on assigned messages to 0. The caller must then submit another
-   * update, which restores the limit if the client has resubscribed.
+   * That is the case after an UNSUBSCRIBE from a shared subscription, when the update told the cluster to
+   * stop assigning messages to the client. The client may have resubscribed since, and would otherwise
+   * receive nothing.
    */
   commit(): boolean {
     const reported = this.#reported;

@@ -43,9 +43,9 @@ export function pendingRanges(
 }
 
 /**
- * Returns the stream position up to which UNSUBSCRIBE has dropped part of a session's backlog, or 0 if it
- * dropped nothing. For example, if messages were sent up to 80 (`sentThrough`), and the client unsubscribed
- * when message 100 was the newest, the result is 100.
+ * Returns where the range of messages that a session skips because of UNSUBSCRIBE ends, or 0 if it skips
+ * none. For example, a client has been sent messages up to 80 (`sentThrough`), and unsubscribes when the
+ * newest message is 100. That subscription's messages from 81 to 100 are never sent, and the result is 100.
  */
 export function removedThrough(subscriptions: readonly SubscriptionRange[], sentThrough: number): number {
   const pending = new Set(pendingRanges(subscriptions, 0));
@@ -87,11 +87,11 @@ function isInForce({ share, since, until }: SubscriptionRange, position: number)
 }
 
 /**
- * Returns which topic filters apply to each part of a session's backlog, from the stream position `after` on.
- * The result holds the initial filters, and a change for each later SUBSCRIBE or UNSUBSCRIBE. An initial
- * stretch without any subscription is skipped.
+ * Returns how a session's topic filters changed over time, so that each message in its backlog is matched
+ * against the filters in effect when it was published. The timeline starts after message number `after`, or
+ * at the next SUBSCRIBE if the session had no subscription then.
  *
- * Each change builds its list of filters on demand, because all lists together could hold millions.
+ * The later sets of filters are built on demand, because together they could hold millions of entries.
  */
 export function filterSequenceOf(
   subscriptions: () => readonly SubscriptionRange[],

@@ -9,11 +9,11 @@ import type { FeedSocket } from "../link.js";
 const LINGER_MS = 1_000;
 
 /**
- * Wraps the socket between a Raft member and an edge server as a `FeedSocket`.
+ * Wraps the socket over which a Raft member sends log entries to an edge server.
  *
- * `isHeldBack` delays each write until the next tick. A member forwards log entries just before applying
- * them, and an entry may revoke the edge server's access. The delay lets the member apply that entry and
- * close the socket before the entry is sent.
+ * `isHeldBack` delays each write until `process.nextTick`. That gives the member time to apply an entry
+ * before it goes out. If the entry revokes the edge server's access, the socket is closed and the entry is
+ * never sent.
  */
 export function feedSocketOf(socket: Duplex, isHeldBack = false): FeedSocket {
   let reason = "the connection was closed";

@@ -167,13 +167,13 @@ class Bridge implements Running {
 
   #use(connection: Connection, consumer: Consumer): void {
     const { outbound, isAnnounced } = connection;
-    // Before sending on a new connection, wait until the outcomes of earlier messages are committed. For
-    // example, pausing the bridge returns its unsent messages to the delivery queue. Until that is committed,
-    // newer messages could overtake them.
+    // Send nothing until the bridge is connected. On a new connection (`!isAnnounced`), also wait until the
+    // results of earlier deliveries (`#acks`) are committed. Some of those may put a message back in the
+    // queue, and newer messages must not overtake it.
     if (outbound === undefined || (!isAnnounced && !this.#acks.isEmpty)) return;
-    // Make sure that a new connection sends messages in order. The bridge may have been assigned message 2
-    // just as it was returning message 1 to the delivery queue. If so, return all assigned messages, so that
-    // they are assigned again in order.
+    // Before a new connection starts sending, check whether the bridge holds a message that would overtake an
+    // older one. For example, it may have taken message 2 from its delivery queue just as it was putting
+    // message 1 back. If so, put all its messages back, to get them again in order.
     if (!isAnnounced && consumer.hasJobOutOfTurn()) this.#giveBack(consumer);
     else if (!isAnnounced || consumer.link === null) void this.#announce(connection);
     if (isAnnounced) outbound.look();
@@ -316,8 +316,8 @@ class Bridge implements Running {
     const { delivered = 0, peak = 0 } = outbound?.inFlight ?? {};
     const { mayBeRefusal, wasTooFast = false } = end;
     const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(peak) : "");
-    // The connection failed on its very first message, which cannot be due to sending too fast. If the bridge
-    // has lowered its send rate because it suspected a rate limit, undo that.
+    // Stop throttling the bridge if the remote broker disconnected on the very first message. The throttle
+    // rests on a guess that this broker enforces a rate limit, but a single message cannot have exceeded one.
     if (mayBeRefusal && alone !== undefined && delivered === 0) this.#rateEstimate = { rate: 0, untilMs: 0 };
     const hasHope =
       mayBeRefusal &&
@@ -341,8 +341,8 @@ class Bridge implements Running {
 
   /**
    * Records that the remote broker disconnected while only one message was in flight, so that message may be
-   * the cause. Returns true if the bridge should reconnect soon. That is so if the message has now been
-   * postponed or made a dead letter, or if it still has delivery attempts left.
+   * the cause. Returns whether reconnecting without a longer backoff is worthwhile. It is if the message has
+   * delivery attempts left, or if it is now out of the way, postponed or made a dead letter.
    */
   #blame(consumer: Consumer, hangUp: HangUp): boolean {
     const ack = this.#suspects.endedOn(consumer, hangUp);

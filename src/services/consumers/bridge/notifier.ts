@@ -32,9 +32,9 @@ export class Notifier {
   tell(settings: BridgeSettings, isUp: boolean): void {
     const topic = notificationTopicOf(settings);
     if (settings.notifications === "off" || (this.#last?.topic === topic && this.#last.isUp === isUp)) return;
-    // Publish no "disconnected" status for a paused bridge that has never run. Status messages are added to
-    // the bridge's count of received messages. The mosquitto import takes a count above 0 to mean that the
-    // bridge has already been started.
+    // Look up the bridge, to avoid publishing "disconnected" for one that is paused and has never run. That
+    // status message would raise the bridge's `received` count. The tool that imports mosquitto
+    // configurations would then wrongly conclude that the bridge has already been started.
     const consumer = this.#parts.machine().consumers.byNumber(this.#consumer);
     if (!isUp && this.#last === null && consumer?.isPaused && consumer.counts.received === 0) return;
     const isCommitting = this.#pending.size > 0;
@@ -61,11 +61,12 @@ export class Notifier {
   }
 
   /**
-   * Publishes the bridge's pending "connected" or "disconnected" status messages, retrying on failure.
+   * Publishes the bridge's pending "connected" or "disconnected" status messages in this cluster, retrying on
+   * failure.
    *
-   * They are submitted as if they came from the remote broker, which has two benefits. A process that no
-   * longer runs the bridge cannot overwrite the status, and the bridge does not forward the status to that
-   * broker.
+   * It uses the command for messages received over the bridge, instead of an ordinary publish. The cluster
+   * accepts that command only from the process that currently runs the bridge, so a former one cannot
+   * overwrite the status. Such messages are also never forwarded to the remote broker.
    */
   async #commit(): Promise<void> {
     const parts = this.#parts;

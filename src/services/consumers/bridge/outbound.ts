@@ -198,19 +198,17 @@ export class Outbound {
   }
 
   /**
-   * Returns the messages that the bridge may start to forward now, oldest first.
-   *
-   * The remote broker may already have a message, because it accepted that one while rejecting an earlier
-   * one. Such a message is marked as delivered instead of being returned.
+   * Returns the messages that the bridge may start to forward now, oldest first. As a side effect, any
+   * waiting message that the remote broker has already accepted is marked as delivered.
    */
   #idle({ open }: Consumer): readonly ConsumerJob[] {
     const { acks } = this.#parts;
     const stopped = new Set(this.#refused.keys());
     const idle: ConsumerJob[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
-    // Leave out the messages that are already being sent, since sorting thousands of them on every call would
-    // be slow. Keep them if the remote broker has rejected a message, because later messages may then have to
-    // wait for them.
+    // Collect the messages to consider for sending. Normally, leave out those already being sent (`#taken`),
+    // since sorting thousands of them on every call would be slow. After a rejection by the remote broker
+    // (`hasRefusals`), include them: one may be a retry for which the rest of its topic has to wait.
     const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
     // Go through the messages oldest first, so that a message being retried can hold back newer ones on its
     // topic. Sorting is needed because `open` lists a retried message after the newer ones.
@@ -372,10 +370,10 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    // Hold back the topic's later messages, so that they do not overtake the rejected one.
-    //
-    // The exception is a message that is rejected again while the remote broker has accepted nothing else. It
-    // is then unclear whether the message or the broker is at fault, so send the later messages to find out.
+    // Find out whether the rejected message has failed before. After a first failure, the topic's later
+    // messages are held back, so that they do not overtake it. After a repeated failure, they are held back
+    // only if the remote broker is known to accept other messages. Otherwise they are sent, to test whether
+    // it accepts any.
     const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
     const others = [...this.inFlight.sent.map((it) => it.item), ...this.#unsent()];

@@ -99,10 +99,12 @@ export class Refusals {
   }
 
   /**
-   * Returns whether the remote broker already has this message, so that it need not be sent again. For
-   * example, the broker rejected message 1 but accepted 2, and the bridge has since given up on 1.
+   * Returns whether the remote broker has already accepted this message, so that it need not be sent again.
+   * An accepted message stays in the bridge's queue while an earlier, rejected message on its topic is being
+   * retried.
    *
-   * Call this only for the oldest unfinished message of a topic. It returns true at most once per message.
+   * Call this only when the message has become the oldest in its topic's queue, because the call also forgets
+   * the acceptance.
    */
   hasArrived({ number, lane }: JobRef): boolean {
     const arrived = this.#topics.get(lane)?.arrived;

@@ -14,9 +14,9 @@ import type { LinkMessage, LinkTerms } from "./link.js";
 const GAP_MS = 2_000;
 const REPLAY_MS_MAX = 60_000;
 /**
- * When a bridge reconnects, the remote broker starts sending the messages that it queued in the meantime. If
- * fewer than this many arrive before the SUBACK, the bridge assumes that it has them all. Otherwise more may
- * follow, mixed with the retained messages that the broker sends in response to the SUBSCRIBE.
+ * How many queued messages a remote broker is assumed to send in one burst when a bridge resumes its session.
+ * If fewer arrive before the SUBACK, the bridge concludes that the session's queue is empty. Otherwise, later
+ * messages may still come from that queue.
  */
 export const QUEUED_AT_ONCE = 10;
 const QUEUED_CACHED_MAX = 1_024;
@@ -39,9 +39,9 @@ export class Replay {
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
   /**
-   * The position of the oldest local message that the bridge had not yet forwarded when it connected. The
-   * remote broker has not seen the updates from here on, so its retained messages may be outdated. `#head` is
-   * the position of the newest local message at that time.
+   * The sequence number of the oldest local message that the bridge had not yet forwarded when it connected.
+   * If a topic was updated here at or after this number, the remote broker's retained message for that topic
+   * may be outdated.
    */
   readonly #unsentFrom: number;
   readonly #head: number;
@@ -101,9 +101,10 @@ export class Replay {
     const local = machine().topics.byName(topic);
     const position = ours?.position ?? local?.newestPosition ?? 0;
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
-    // A local client has published on this topic since the bridge connected. The incoming message may be a
-    // remote client's response to that, and not an old value sent because the bridge subscribed. So store it
-    // as the topic's new retained message.
+    // Store the incoming message as retained if a local client has published on this topic since the bridge
+    // connected (`position > #head`). It may well be a fresh response to that publish. This applies only if
+    // the bridge forwards the topic (`goesOut`), and nothing suggests that the remote broker is just
+    // repeating an old retained message.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
     // Decide whether this may be an old retained message that the remote broker sent because the bridge
     // subscribed. An empty message cannot be one, because brokers do not retain those (MQTT-3.3.1-7).

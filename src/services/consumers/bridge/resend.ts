@@ -23,11 +23,12 @@ export class Resend {
   #places: RetainedRef[];
 
   /**
-   * Collects the retained messages to send again to a remote broker that may have lost them. It skips those
-   * that the bridge has not forwarded yet, since they will be sent anyway.
+   * Collects the retained messages to send again to a remote broker that may have lost them. There are two
+   * kinds:
    *
-   * A message that came from that broker is sent back only if it would land on its original topic. It must
-   * also have been received before this connection, that is, at or before the position `head`.
+   * - Local messages that the bridge has already forwarded. The others will be sent anyway.
+   * - Messages received from that broker on earlier connections, if `topics` maps them back to their original
+   *   topic. `head` is the sequence number of the last message stored before this connection.
    */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);
@@ -48,9 +49,9 @@ export class Resend {
   }
 
   /**
-   * Limits the resend of retained messages to those that did not come from the remote broker. Call this if
-   * that broker turns out to still have its data. If one of its own messages is missing there, it was then
-   * deleted on purpose and must not be restored.
+   * Removes the messages that originally came from the remote broker from the list of retained messages to
+   * resend. Call this when that broker turns out not to have lost its data. Sending them back could then
+   * restore messages that were deleted there on purpose.
    */
   leaveOutIncoming(): void {
     this.#places = this.#places.filter(({ isIncoming }) => !isIncoming);

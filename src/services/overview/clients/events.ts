@@ -48,9 +48,9 @@ const EVENT_BYTES = 200;
  */
 const EVICTION_RATIO = 1 / 32;
 /**
- * When the cache of client events is full, it evicts from the group of clients that uses the most memory,
- * such as those of one host and user. Each group's usage is first rounded down to a multiple of this fraction
- * of the cache. Groups of similar size therefore tie, and lose their oldest entries first.
+ * The precision with which memory usage is compared when the cache of client events is full, as a fraction of
+ * the cache's size. Clients are grouped, for example by host and user, and the largest group loses entries
+ * first. The comparison is coarse so that similar groups tie, in which case the oldest entries go first.
  */
 const SOURCE_STEP_RATIO = 1 / 64;
 const UNAUTHENTICATED_RATIO = 1 / 4;
@@ -181,11 +181,11 @@ export class ClientEvents {
     const history = admitted ??
       this.#unauthenticated.take(key) ?? { id, edge, named, events: [], source: "", bytes: 0 };
     const isAdmitted = named && happening.kind !== "connect_refused";
-    // Put the client in a group (`source`) for cache eviction, which takes from the largest groups first.
+    // Label the client's event history with where the client connected from (`source`). When the cache is
+    // full, the source that uses the most memory loses histories first.
     //
-    // If the client has connected successfully before, a rejected connection leaves its group unchanged.
-    // Anyone can send a CONNECT with its id, and could otherwise move its history into a large group to get
-    // it evicted.
+    // A rejected CONNECT never changes the label of a client that has connected successfully. Anyone could
+    // otherwise use that client's id to get its history evicted.
     if (isAdmitted) history.source = `${edge} ${host} ${user}`;
     else if (admitted === undefined) history.source = `${host} ${happening.cause ?? happening.code}`;
     history.events = withEvent(history.events, this.#eventOf(client, happening), host);

@@ -75,9 +75,9 @@ export class ClientFinder {
     const found = new Map<string, NodeRow>();
     for (const row of [...sessions, ...rowsByNode(first.responses)]) keepLatest(found, row);
     const candidates = [...found.values()].sort(orderOf(search));
-    // Double-check the MQTT clients that appear to be disconnected, by asking every node for them by id. For
-    // example, a client may have reconnected to another node, which left it out of a search for disconnected
-    // clients.
+    // Collect the MQTT clients that seem to be disconnected, in order to ask every node about them by id. One
+    // may have reconnected to another node. If the search was for disconnected clients only, that node will
+    // not have mentioned it.
     const unsure = candidates.filter(({ edge, state }) => edge === "mqtt" && state !== "connected");
     const ids = unsure.slice(0, search.limit).map(({ id }) => id);
     const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.responses.keys()]);

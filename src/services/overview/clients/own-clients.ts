@@ -192,10 +192,9 @@ export class OwnClients {
   }
 
   /**
-   * Builds the search result for a client that this process has seen but that is not connected to it now.
-   *
-   * Returns `null` if the client has since connected to another process, which makes the events recorded here
-   * outdated. A rejection that is newer than that connection is still reported.
+   * Builds the search result for a client that is not connected to this process, from the events recorded
+   * here, such as its last disconnect or rejected CONNECT. Returns `null` if those events are outdated,
+   * because the client has since connected to another process.
    */
   #absentRow({ id, edge, named, events }: ClientHistory): NodeRow | null {
     const { meters, nodeId, sessionOf, dateOf } = this.#sources;
