@@ -126,7 +126,10 @@ export interface HeldTable {
    * of positions.
    */
   readonly ends: readonly number[];
-  /** The byte counts in row-major order, with one row per topic and one column per span of positions. */
+  /**
+   * The bytes of messages that are past their retention but that subscribers still need. This is a table in
+   * row-major order, with one row per topic and one column per range of stream positions.
+   */
   readonly bytes: Float64Array;
   /** The ids of the topics whose messages counted in this table are all known to have QoS 0. */
   readonly qos0Topics?: ReadonlySet<number>;
@@ -185,8 +188,9 @@ export interface RetentionLimits {
   /** Returns the timestamp before which messages are older than `ageMs`. The age may be Infinity. */
   readonly cutoffOf: (ageMs: number) => number;
   /**
-   * The node's limit on the disk bytes of live messages, excluding topics whose retention rule has its own
-   * budget. See retention/eviction.ts.
+   * The disk space that the node's messages may use before old ones are evicted (see retention/eviction.ts).
+   * Messages that are already removed do not count, nor do topics whose retention rule has its own disk
+   * limit.
    */
   readonly bytesMax: number;
   /** Returns the retention limits of a topic, or `null` if the topic no longer exists. */
@@ -328,7 +332,10 @@ export interface Erasure {
 }
 
 export interface ErasureStep {
-  /** The position up to which the erasure is complete. Pass it as `after` in the next step. */
+  /**
+   * The stream position up to which deleted topics' messages have been erased from disk. To continue, pass it
+   * as `after` in the next call of `erase`.
+   */
   readonly erasedThrough: number;
   /**
    * Why erasing deleted topics' messages cannot continue with the next file yet:
@@ -358,7 +365,10 @@ export interface HeldBytes {
   readonly rule: number;
   /** The bytes that are beyond retention, but still needed by persistent sessions or shared subscriptions. */
   readonly sessions: number;
-  /** The bytes of trimmed or deleted messages in files that have not been rewritten yet. */
+  /**
+   * The disk space still taken by messages that retention or a topic deletion has removed. It is freed when
+   * their files are compacted.
+   */
   readonly dead: number;
 }
 
@@ -487,8 +497,8 @@ export interface MessageStore {
   rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;
 
   /**
-   * Rewrites the next file that contains data to erase. Must not overlap with `rewrite`. A store without
-   * files lacks this method.
+   * Erases deleted topics' messages from disk, by rewriting the next file that contains any. Each call
+   * handles one file. It must not run at the same time as `rewrite`. A store without files lacks this method.
    */
   erase?(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep>;
 

@@ -357,8 +357,9 @@ export class SegmentStore implements MessageStore {
     if (state === undefined) return 0;
     const above = Math.max(after, state.firstPosition - 1);
     if (state.qos0Above <= above) return Number.POSITIVE_INFINITY;
-    // Start counting after the topic's last removed message. `table.qos0` is not updated when compaction
-    // drops QoS 0 messages, so starting earlier could count messages that are gone.
+    // Count only the QoS 0 messages after the topic's last removed message (`trimmedThrough`). The counts in
+    // `table.qos0` still include messages that compaction has dropped, so starting earlier could give too
+    // high a result.
     return table.qos0.countAbove(state, Math.max(above, this.trimmedThrough({ ids: [topicId] }, above)));
   }
 

@@ -62,7 +62,7 @@ export class SubscriberCatchUp implements PageSource {
   readonly #runnable = new Set<LaggingSubscriber>();
   /** The subscribers that are waiting because too many reads are in flight. */
   readonly #blocked = new Set<LaggingSubscriber>();
-  /** Whether a catch-up turn is already queued in the scheduler. */
+  /** Whether the next round of deliveries to lagging subscribers is already queued in the scheduler. */
   #isQueued = false;
   #readsInFlight = 0;
   #bytesInFlight = 0;

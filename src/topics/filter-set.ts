@@ -224,9 +224,9 @@ function combined(filters: readonly Filter[]): Match | null {
   const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
   const copies = [...ids].flatMap((id) => {
     const alike = filters.filter(({ subscriptionId = 0 }) => subscriptionId === id);
-    // Merge the options of the subscriptions that have this Subscription Identifier: Retain As Published
-    // applies to all of them if any has it. A session remembers the identifier of a sent PUBLISH, but not its
-    // subscription. With differing options, it could not tell which to use for a retransmission.
+    // `alike` are the subscriptions with the same Subscription Identifier. If any of them has Retain As
+    // Published, apply it to all. A session remembers only the identifier of a sent PUBLISH, so the
+    // identifier alone must determine the RETAIN flag of a retransmission.
     const copy = joined(alike);
     return id === 0 || identified > limits.copiesMax ? [copy] : alike.map(({ qos }) => ({ ...copy, qos }));
   });

@@ -107,9 +107,9 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
    * Returns false if nothing had to be recorded.
    */
   lose(position: number): boolean {
-    // If this SUBSCRIBE also asked for message history (`historyAfter`), do not record the deleted retained
-    // message. The record would only serve to finish the message's QoS 2 handshake. For such a SUBSCRIBE, the
-    // session's list of in-flight messages already has what is needed.
+    // A deleted retained message is remembered only so that its QoS 2 handshake can be finished. That is
+    // unnecessary if the SUBSCRIBE also asked for message history (`historyAfter`), because the session's
+    // list of in-flight messages then tracks the handshake.
     if (this.historyAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;

@@ -30,8 +30,9 @@ const REMEMBERED_MS = 20_000;
 const CONNECTIONS_PER_CLIENT_MAX = 16;
 
 /**
- * Identifies one connection of a client. Connections are ordered in time by session number, and then by
- * epoch.
+ * Identifies one connection of an MQTT client. `number` is the id of its session, and `epoch` counts that
+ * session's connections. Both increase over time, so comparing `number` and then `epoch` tells which of two
+ * connections is newer.
  */
 interface Connection {
   readonly number: number;

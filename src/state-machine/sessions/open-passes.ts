@@ -126,12 +126,11 @@ export class OpenPasses {
 }
 
 /**
- * Enforces the limit on how many deleted retained messages a session tracks for unfinished QoS 2 handshakes.
- * If there are more than `limits.unsettledMax`, the last is dropped. That is safe: no more than that may be
- * in flight, so it cannot have been sent.
+ * Limits how many deleted retained messages a session remembers in case their QoS 2 handshakes have begun. At
+ * most `limits.unsettledMax` messages can be in flight. If the session remembers more, the last cannot have
+ * been sent, and is forgotten.
  *
- * `passes` has the delivery state of each unfinished SUBSCRIBE. Returns the one from which a message was
- * dropped, or `null`.
+ * `passes` has a list of such messages for each SUBSCRIBE. Returns the element that changed, or `null`.
  */
 function forgetBeyond({ passes }: SessionState): PassProgress | null {
   let count = 0;

@@ -100,7 +100,8 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
 /** Decodes a session record. The result keeps no reference to the bytes of `value`. */
 export function decodeSession(number: number, value: Uint8Array): LoadedSession {
   const version = value[0] ?? 0;
-  // Session records never used format versions 3 and 4, so reject those.
+  // Accept format version 5 (`RECORD_VERSION_ACCESS`) and versions up to 2 (`RECORD_VERSION`). Session
+  // records never used 3 or 4. `openRecord` rejects any version above its second argument.
   const reader = openRecord(value, version === RECORD_VERSION_ACCESS ? version : RECORD_VERSION);
   const flags = flagsOf(reader, SESSION_BITS);
   const clientId = reader.text();

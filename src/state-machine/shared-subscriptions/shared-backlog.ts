@@ -64,7 +64,10 @@ export class SharedBacklog {
     return chunk?.items[chunk.start];
   }
 
-  /** Inserts a message in position order. Its position must not be in the backlog already. */
+  /**
+   * Queues a message until a subscriber of the shared subscription can take it. The queue is kept sorted by
+   * stream position. The message must not be in the queue already.
+   */
   add(item: UnassignedMessage): void {
     this.#size += 1;
     const last = this.#chunks.at(-1);
@@ -98,7 +101,9 @@ export class SharedBacklog {
   }
 
   /**
-   * Writes or deletes the records of the changed chunks. `keyOf` returns the record key for a chunk number.
+   * Saves the changes to a shared subscription's message queue, by adding them to `out`. The queue is stored
+   * in numbered chunks, so that only the changed chunks have to be written or deleted. `keyOf` returns a
+   * chunk's storage key.
    */
   writeChanges(out: RecordBatch, keyOf: (chunk: number) => string): void {
     if (this.#changed.size === 0) return;
@@ -138,8 +143,8 @@ export class SharedBacklog {
   }
 
   /**
-   * Inserts a message into the shared subscription's queue in order of stream position. Such a message was
-   * taken back from a subscriber and is usually among the oldest, so the search starts at the front.
+   * Puts a message that a subscriber did not acknowledge back into the shared subscription's queue, in order
+   * of stream position. It is usually among the oldest, so the search starts at the front.
    */
   #insert(item: UnassignedMessage): void {
     const at = this.#chunks.findIndex((chunk) => lastPosition(chunk) > item.position);

@@ -132,7 +132,10 @@ export class SharedGroup {
     return this.#members.get(session.number);
   }
 
-  /** Finds or creates the session's membership. A new member is not subscribed yet. */
+  /**
+   * Returns the object that tracks an MQTT session's deliveries from this shared subscription, creating it if
+   * necessary. Creating it does not subscribe the session; `subscribe` does that.
+   */
   ensureMember(session: SessionState): SharedMember {
     const present = this.#members.get(session.number);
     if (present !== undefined) return present;

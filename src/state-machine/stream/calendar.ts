@@ -258,18 +258,18 @@ function place(eras: readonly Era[]): Placed[] {
   const newestFirst = placed.toReversed();
   newestFirst.reduce((next, era, at) => {
     let overlapMs = endOf(era) - startOf(next);
-    // `overlapMs` is how far the wall clock was set back at the end of this period, say 3 hours. If the clock
-    // was soon set forward again, that was a mistake, so add the 3 hours to the dates recorded in between.
-    // Loop, because the clock may have been put right in several steps.
+    // Correct the dates of messages that were stored while the wall clock was mistakenly behind. For example,
+    // if it was set back by 3 hours (`overlapMs`) and soon set forward again, add 3 hours to the dates in
+    // between. Loop, because the clock may have been put right in several steps.
     while (overlapMs > 0) {
       const behind = erasBehind(newestFirst, at, overlapMs);
       if (behind === null) break;
       for (const later of behind.eras) later.offsetMs += behind.byMs;
       overlapMs -= behind.byMs;
     }
-    // The wall clock was set back by `overlapMs` after running for `era.runMs`. A clock cannot drift by, say,
-    // an hour in ten minutes. In such a case it was wrong from the start, so move all dates of this period
-    // back. A smaller error is taken as drift, and the period is not moved.
+    // The wall clock was found to be `overlapMs` ahead after `era`, a period of uptime that lasted
+    // `era.runMs`. A clock cannot gain an hour in ten minutes, for example. So if the error exceeds the
+    // period's length, the clock was ahead from the start, and all dates in the period are moved back.
     if (overlapMs > era.runMs) era.offsetMs -= overlapMs;
     return era;
   });
@@ -281,13 +281,13 @@ function place(eras: readonly Era[]): Placed[] {
 }
 
 /**
- * Finds the periods during which the wall clock was mistakenly behind. Returns them with the amount to add to
- * their dates, or `null` if there are none.
+ * Checks whether it was a mistake that the wall clock was set back by `overlapMs`. `newestFirst` lists the
+ * cluster's periods of uptime, and the change came after the period at index `at`.
  *
- * The clock was set back by `overlapMs` after the period `newestFirst[at]`, say from 12:00 to 09:00. That
- * counts as a mistake if it soon jumped forward again by about 3 hours or more. "Soon" means in less running
- * time than the cluster had spent past 09:00 before the change: the clock setting that was in use longer is
- * trusted.
+ * The clock setting that was in use longer is trusted. For example, the cluster runs from 09:00 to 12:00, and
+ * the clock is then set back to 09:00. That was a mistake if it is undone within 3 hours of uptime.
+ *
+ * Returns the periods with wrong dates and the amount to add to those dates, or `null` if there are none.
  */
 function erasBehind(
   newestFirst: readonly Placed[],
@@ -297,9 +297,9 @@ function erasBehind(
   const eras = [] as Placed[];
   const [first] = newestFirst.slice(at - 1, at);
   let leftMs = 0;
-  // The wall clock was set back, say from 12:00 to 09:00, and the setting that was in use longer will be
-  // trusted. For the old setting, add up how long the cluster ran with its clock past 09:00. Any earlier
-  // period may contribute, because the clock may have been changed before.
+  // The wall clock was set back, say to 09:00. Add up in `leftMs` how long the cluster had already run with
+  // the clock showing a time after 09:00, over all earlier periods of uptime. The change counts as a mistake
+  // only if it was undone in less time than that.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {
@@ -323,8 +323,9 @@ function endOf(era: Placed): number {
 }
 
 /**
- * Chooses the entry to drop when the history of outages and wall-clock corrections is full. Returns the index
- * of the period whose dates would change least if it were merged into the period before it.
+ * Chooses which period to drop when `eras` is full, and returns its index. `eras` lists the cluster's periods
+ * of uptime, each with the clock offset that gives the dates of its messages. A dropped period takes the
+ * offset of the period before it, so the choice is the period whose dates would change least.
  */
 function leastMissed(eras: readonly Era[]): number {
   const harms = eras.slice(1, -ERAS_KEPT).map(({ fromMs, offsetMs }, before) => {

@@ -156,8 +156,10 @@ export function hasBlock(found: BlockEntry, row: BlockEntry): boolean {
 }
 
 /**
- * Verifies the group of blocks at index `at` of the buffer `from`, and returns its header and the start of
- * each block. `offset` is the buffer's offset in the segment file.
+ * Verifies the checksums of a group, a batch of consecutive messages that is stored as a header followed by
+ * blocks. Returns the header and the start of each block.
+ *
+ * The group starts at index `at` of the buffer `from`, which was read from `offset` in the segment file.
  */
 export function openGroup(
   handle: SegmentHandle,

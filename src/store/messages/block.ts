@@ -33,7 +33,7 @@ const RECORD_EXTRA_BYTES_MAX = 16;
 export const VARINT_BYTES_MAX = 8;
 /** UTF-8 needs at most three bytes for each UTF-16 code unit of a JavaScript string. */
 const UTF8_BYTES_PER_UNIT = 3;
-const GROUP_MAGIC = 0x5052_474a; // "JGRP"
+const GROUP_MAGIC = 0x5052_474a; // ASCII "JGRP", which marks the start of a group of messages on disk.
 
 const FLAG_QOS = 0b11;
 export const FLAG_RETAIN = 0b100;
@@ -77,8 +77,9 @@ export interface BlockEntry {
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
   /**
-   * The block's sizes, set only in a compressed segment. `offset` and `length` then refer to the compressed
-   * piece that contains the block.
+   * The size of this block of messages before and after compression, if its segment file is compressed.
+   * Several blocks may then be compressed together, and `offset` and `length` refer to that whole chunk of
+   * the file.
    */
   readonly compressed?: CompressedBlockSizes | undefined;
 }
@@ -91,11 +92,12 @@ export interface CompressedBlockSizes {
 }
 
 /**
- * Returns the disk usage of a block of messages, given that retention has removed the messages up to the
- * position `floor`. Returns 0 if none remain.
+ * Estimates the disk usage of the messages that remain in a block, after retention has removed those up to
+ * the position `floor`. Returns 0 if none remain.
  *
- * A partly removed block counts in full, unless it is compressed. A compressed block may hold weeks of
- * messages, so its size is scaled by the fraction of its positions that remain.
+ * An uncompressed block counts in full as long as any message remains. That would be too coarse for a
+ * compressed block, which may hold weeks of messages. Its size is scaled by the fraction of its positions
+ * that remain.
  */
 export function diskBytesOf(
   { length, compressed, firstPosition, lastPosition }: BlockEntry,
@@ -198,8 +200,10 @@ export function decodeGroupHeader(from: Scratch, at: number): GroupHead | null {
 }
 
 /**
- * Encodes one topic's messages as a block, and returns the end offset. `next` maps each message's index to
- * that of the topic's next message, or to -1 for the last. The caller must ensure that `to` is large enough.
+ * Encodes one topic's messages for storage, into `to` at offset `start`, and returns the end offset. The
+ * caller must ensure that `to` is large enough.
+ *
+ * The messages form a linked list of indexes for `messageAt`: `first`, `next[first]` and so on, until -1.
  */
 export function encodeBlock(
   to: Scratch,
@@ -340,7 +344,11 @@ export function isIntactBlock(from: Scratch, at: number, end: number): boolean {
   );
 }
 
-/** Returns whether all positions of the block at `at` lie within the position range of its group. */
+/**
+ * Checks a stored block of messages, at offset `at` of the buffer, against `head`, the header of the
+ * enclosing group of blocks. Returns whether the messages' stream positions all lie in the range that the
+ * header states.
+ */
 export function isWithinGroup(from: Scratch, at: number, head: GroupHead): boolean {
   const { firstPosition, lastPosition } = decodeBlockEntry(from, at, at);
   return firstPosition >= head.firstPosition && lastPosition <= head.lastPosition;

@@ -76,8 +76,9 @@ export class RowPage {
   }
 
   /**
-   * Returns the index entry in a row. `diskBytesOf` converts the block's compressed size into its disk usage
-   * across the segment and index files.
+   * Returns entry number `row` of this page of a segment's index. An entry locates one block of a topic's
+   * messages in the segment file. `diskBytesOf` converts the block's compressed size into its disk usage,
+   * including its share of the index file.
    */
   entry(row: number, diskBytesOf: (compressedBytes: number) => number): BlockEntry {
     const bytes = this.#at(4, row);

@@ -50,7 +50,10 @@ export interface DecompressJob {
   readonly bytes: number;
 }
 
-/** A table of decompressed messages. `rows` lists its row numbers in position order. */
+/**
+ * Messages that were decompressed from a segment file, where they are stored sorted by topic. `rows` lists
+ * their indexes in the order in which they were published.
+ */
 export type DecompressedRange = RecordColumns & { readonly rows: Uint32Array };
 
 export async function decompressRange(

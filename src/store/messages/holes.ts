@@ -8,8 +8,8 @@ import { type Hole, UNKNOWN_TOPIC } from "../repairs.js";
 import type { TopicTable } from "./topic-table.js";
 
 /**
- * Returns whether a range of missing messages still matters. It does not once retention has trimmed the whole
- * range or the topic is deleted.
+ * Returns whether a range of lost messages still matters. It does not if the messages would be gone anyway,
+ * because retention has removed the whole range or their topic was deleted.
  */
 export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
   return topicId === UNKNOWN_TOPIC || through > (table.found(topicId)?.floor ?? through);

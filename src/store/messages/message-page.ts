@@ -18,8 +18,8 @@ export const PAGE_MESSAGES = 256;
 const COPIED_BYTES_MAX = 2_048;
 
 /**
- * The indexes of the numeric fields stored for every message, which can be read without creating a message
- * object.
+ * Each message in memory has a row of numbers, such as its timestamp and payload size. These constants are
+ * indexes into that row. They let a caller read one number without creating a message object.
  */
 export const TIMESTAMP = 0;
 export const PAYLOAD_BYTES = 1;
@@ -70,7 +70,10 @@ export class MessagePage {
   #memory = EMPTY.buffer;
   #used = 0;
 
-  /** Stores a message in a slot. Slots must be set in ascending order, and setting slot 0 resets the page. */
+  /**
+   * Stores a message at index `slot` of this reusable buffer of recent messages. Indexes must be filled in
+   * ascending order. Storing at index 0 starts over, and invalidates the previous messages.
+   */
   set(slot: number, message: StoredMessage): void {
     if (slot === 0) {
       if (2 * this.#used < this.#bytes.length) this.#bytes = EMPTY;
@@ -102,8 +105,9 @@ export class MessagePage {
   }
 
   /**
-   * Returns the message in a slot. Unless `isCopy` is set, its payload and properties are views that are
-   * overwritten when the page is reused.
+   * Returns the message at index `slot` of this buffer of recent messages. The caller supplies its stream
+   * `position`. Unless `isCopy` is set, the payload and properties may be overwritten when the buffer is
+   * reused.
    */
   get(slot: number, position: number, isCopy: boolean): StoredMessage {
     const rest = this.#rests[slot];

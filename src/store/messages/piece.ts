@@ -118,8 +118,9 @@ export function encodePiece(
 }
 
 /**
- * Returns the lowest and highest topic id of the messages in `block`. They are equal for an uncompressed
- * block, which holds one topic. Both are 0 for a compressed chunk that holds only timestamps.
+ * Returns the lowest and highest topic id in a stored block of messages. The two can differ only if the block
+ * is compressed, because an uncompressed block holds one topic. Both are 0 if the block holds a lookup table
+ * of timestamps instead of messages.
  */
 export function topicRangeOf(block: Buffer): readonly [number, number] {
   const topicId = block.readUInt32LE(8);
@@ -143,7 +144,10 @@ export interface OpenPiece {
   sought?: { readonly topicId: number; readonly headsAt: number; readonly end: number };
 }
 
-/** Decompresses a piece whose checksum has been verified. Throws `FatalError` `store_corrupt`. */
+/**
+ * Decompresses the chunk of a segment file that starts at offset `at` of the buffer `from`. The caller must
+ * have verified its checksum. Throws `FatalError` `store_corrupt` if it cannot be decompressed.
+ */
 export function openPiece(from: Scratch, at: number): OpenPiece {
   const { position, timestampMs } = decodeBlockStart(from, at);
   const stored = from.bytes.subarray(at + CONTENT_AT, at + from.view.getUint32(at, true));
@@ -165,7 +169,10 @@ export interface EncodedRecord {
   readonly end: number;
 }
 
-/** Iterates over the messages of a decompressed piece without allocating an object for each. */
+/**
+ * Iterates over the messages in one decompressed chunk of a segment file. The cursor's own fields describe
+ * the current message, so that no object is allocated per message.
+ */
 export class PieceCursor implements EncodedRecord {
   topicId = 0;
   position = 0;

@@ -91,7 +91,9 @@ export class Qos0Runs {
   }
 
   /**
-   * Stops tracking a topic's long sequences of QoS 0 messages that end at or below the position `through`.
+   * Notes that a topic's messages up to the position `through` were removed. This class remembers long
+   * sequences of QoS 0 messages so that reconnecting sessions can skip them, and now drops the sequences that
+   * are entirely gone.
    */
   forget(topicId: number, through: number): void {
     const runs = this.#long.get(topicId);

@@ -33,8 +33,8 @@ export class ReadCache<Key, Value> {
   }
 
   /**
-   * Adds an entry. If the cache is full, the keys in `spare` are evicted before the least recently used
-   * entries.
+   * Caches `value`, whose size is `bytes`. `spare` lists the keys that the caller can best do without. If the
+   * cache is full, those are evicted first, and then the least recently used.
    */
   set(key: Key, value: Value, bytes: number, spare: readonly Key[] = []): void {
     this.#delete(key);

@@ -7,7 +7,9 @@ import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machin
 import { BODY_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
 
 /**
- * The maximum memory that a message uses in addition to its body: its object, its buffer view and its slot.
+ * The maximum memory that a buffered message uses in addition to its payload and properties. It covers the
+ * message's JavaScript object, the typed array for its payload, and its entry in the buffer of recent
+ * messages.
  */
 export const MESSAGE_OVERHEAD_BYTES = 200;
 /**
@@ -22,8 +24,8 @@ export class RecentMessages {
   readonly #pages: MessagePage[] = [];
   readonly #spare: MessagePage[] = [];
   /**
-   * The stream position that maps to slot 0 of `#pages[0]`. A message's page and slot are computed from its
-   * distance to this position.
+   * The stream position at which the first page in `#pages` begins. Each page holds the same number of
+   * consecutive messages, so `position - #base` tells where a message is stored.
    */
   #base: number;
   #first: number;

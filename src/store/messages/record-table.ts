@@ -14,7 +14,10 @@ import { type EncodedRecord, encodePieceRecord } from "./piece.js";
 export const TABLE_ROW_BYTES = 32;
 const DIGIT_BITS = 11;
 
-/** The contents of a read-only `RecordTable`, as plain values that can be transferred between threads. */
+/**
+ * A batch of messages packed into typed arrays, so that it can be transferred between threads. The class
+ * `RecordTable` produces this form and reads messages from it.
+ */
 export interface RecordColumns {
   readonly basePosition: number;
   readonly bytes: Uint8Array;
@@ -139,7 +142,10 @@ export class RecordTable {
     return rows.subarray(0, count);
   }
 
-  /** Sorts row numbers by topic id, keeping the order within each topic. `rows` is overwritten. */
+  /**
+   * Sorts messages by topic id, keeping their order within each topic. Both `rows` and the result list the
+   * messages by their indexes in this table. `rows` is overwritten.
+   */
   byTopic(rows: Uint32Array, scheduler: Scheduler): Promise<Uint32Array> {
     return this.#sorted(rows, 0, this.#highestTopicId, scheduler);
   }

@@ -81,8 +81,9 @@ export class SegmentRecovery {
   }
 
   /**
-   * Loads the segments on disk into the catalog, and returns the current trims file. Throws `FatalError`
-   * `store_corrupt` or `store_version`.
+   * Finds the message store's segment files at startup, and adds them to its in-memory list. Returns the
+   * current `.trims` file, which records what retention has removed. Throws `FatalError` `store_corrupt` or
+   * `store_version`.
    */
   async segments(): Promise<TrimsFile> {
     for (const name of await this.#disk.list(this.#catalog.directory)) {
@@ -435,7 +436,10 @@ export class SegmentRecovery {
   }
 }
 
-/** Counts each topic's untrimmed messages on disk into `table`, whose counts must be zero. */
+/**
+ * Counts each topic's messages on disk, except those that retention has removed. The counts are added to
+ * `table`, in which they must start at zero.
+ */
 export async function countMessages(catalog: SegmentCatalog, table: TopicTable): Promise<void> {
   const { active, sealed, suspects } = catalog;
   for (const segment of active === null ? sealed : [...sealed, active]) {

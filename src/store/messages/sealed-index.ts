@@ -1,6 +1,7 @@
 /**
- * The index of a sealed segment, read from its index file (sidecar.ts). The topics and groups are held in
- * memory, and the rows that describe blocks are read on demand.
+ * Reads the index file of a finished segment, which tells where each topic's messages are in that segment.
+ * Summaries, such as each topic's totals, are held in memory. The entries for individual blocks of messages
+ * are read on demand. See sidecar.ts for the format.
  */
 
 import { crc32 } from "node:zlib";

@@ -52,8 +52,8 @@ export interface SealedSegment {
 }
 
 /**
- * The segment that is being written. `bytes` and `lastPosition` cover the groups that are written and
- * indexed.
+ * The segment file to which new messages are appended. `bytes` and `lastPosition` advance only after messages
+ * have been written to the file and added to its index.
  */
 export interface ActiveSegment {
   readonly kind: "active";
@@ -364,7 +364,9 @@ export class SegmentCatalog implements StorePorts {
     if (opened !== undefined) this.#retire(number, opened);
   }
 
-  /** The memory used by open indexes and cached decompressed pieces, in bytes. */
+  /**
+   * The bytes of memory used by the indexes of open segment files and by the cache of decompressed messages.
+   */
   get cacheBytes(): number {
     return this.#openIndexBytes + this.#pieces.bytes;
   }
@@ -379,7 +381,10 @@ export class SegmentCatalog implements StorePorts {
     this.#pieces.sweep();
   }
 
-  /** Empties the catalog. Each file is closed after its last reader has finished. */
+  /**
+   * Closes all segment files and empties the list of segments. A file that is being read stays open until its
+   * last reader has finished.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     const handles = [...this.#open.values()];

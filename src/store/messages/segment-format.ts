@@ -13,7 +13,7 @@ import { asError, DAMAGE_REMEDY, isDiskFull } from "../../../common/errors.js";
 import { FatalError } from "../../base/errors.js";
 
 export const SEGMENT_HEADER_BYTES = 40;
-const MAGIC = 0x4753_474a; // "JGSG"
+const MAGIC = 0x4753_474a; // ASCII "JGSG", which identifies a segment file.
 const PLAIN_VERSION = 1;
 const COMPRESSED_VERSION = 2;
 /** The id of the Raft group that a segment belongs to. There is currently only one group. */
@@ -23,7 +23,7 @@ const GROUP = 0;
 export interface MessageSegmentHeader {
   readonly number: number;
   readonly basePosition: number;
-  /** Whether the segment is compressed. Its groups then contain pieces (piece.ts) instead of blocks. */
+  /** Whether the messages in this segment file are compressed. See piece.ts for the compressed format. */
   readonly isCompressed?: boolean;
 }
 

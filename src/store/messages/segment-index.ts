@@ -43,8 +43,9 @@ export interface SegmentIndex {
   blocks(topicId: number, after: number, messagesMax: number): Promise<readonly BlockEntry[]>;
   readonly groupCount: number;
   /**
-   * Returns the number of the group that contains `position`, or of the first group above it. Returns
-   * `groupCount` if all groups are below it.
+   * Finds where in the segment to start reading for the stream position `position`. A segment is stored as
+   * numbered groups of consecutive messages. Returns the first group that ends at or after `position`, or
+   * `groupCount` if there is none.
    */
   groupAt(position: number): number;
   groupFirst(group: number): number;
@@ -58,8 +59,9 @@ export interface SegmentIndex {
 }
 
 /**
- * The number of 32-bit words stored per block: offset, length, messages, bytes, last position minus first
- * position, and 1 + the number of the topic's previous block.
+ * The number of 32-bit words that a segment's in-memory index stores for each block of messages. They are the
+ * block's file offset, length, message count and payload bytes, its last position minus its first, and a link
+ * to the same topic's previous block (that block's number plus 1).
  */
 const WORDS = 6;
 /**

@@ -15,7 +15,10 @@ import { diskError } from "./segment-format.js";
 import type { SegmentIndex } from "./segment-index.js";
 import type { TopicTable } from "./topic-table.js";
 
-/** The maximum number of bytes fetched in one read when whole groups are scanned. */
+/**
+ * The limit on the bytes fetched per disk read when a segment file is scanned sequentially. Messages that
+ * were stored as one group are always read together, even if they exceed it.
+ */
 const GROUPS_BYTES = 512 * 1024;
 /**
  * Messages read from disk are normally put in order by placing each in an array indexed by its stream
@@ -95,9 +98,9 @@ export class SegmentReader {
     let reading = this.#inMemory.begin(query);
     const { through, page } = reading;
     let next = reading.start;
-    // For a wildcard filter (`accepts`), first scan the next `leg` stream positions, which may already find
-    // enough messages. Only if it does not, list the matching topics in order to read just those. Listing has
-    // to test every topic, so `leg` is sized to make the scan cost about as much.
+    // A read with a wildcard filter (`accepts`) can either test every message, or first list the matching
+    // topics and read only those. Listing has to test every topic, which is wasteful if a short scan would
+    // fill the page. So first scan `leg` messages, which costs about as much as listing would.
     for (let leg = Math.max(LEG_MIN, this.#table.size); "accepts" in topics; leg *= 2) {
       next = await this.#take(reading, next, Math.min(through, next + leg));
       if (next >= through || page.full) break;

@@ -46,8 +46,9 @@ export async function readMessageSegmentHeader(
 }
 
 /**
- * Adds a verified group and its blocks to the index. The group starts at `at` in the buffer, and at `offset`
- * in the segment file.
+ * Adds a stored group of consecutive messages to its segment's index, so that readers can find them. The
+ * group starts at `at` in the buffer `from`, and at `offset` in the segment file. The caller must ensure that
+ * it is intact.
  */
 export function indexGroup(
   from: Scratch,
@@ -62,8 +63,9 @@ export function indexGroup(
 }
 
 /**
- * Adds a verified block, or all blocks of a verified compressed piece, to the index. Returns its length in
- * bytes.
+ * Adds an intact block of messages to its segment's index, and returns the block's length in bytes. It starts
+ * at `at` in the buffer `from`, and at `offset` in the file. A compressed block is decompressed to find its
+ * topics, unless `opened` already has its content.
  */
 export function indexBlock(
   from: Scratch,
@@ -82,7 +84,11 @@ export function indexBlock(
   return entry.length;
 }
 
-/** Returns whether the group's blocks fill it exactly and have valid checksums. */
+/**
+ * Returns whether the stored group of messages at offset `at` of the buffer is undamaged. A group consists of
+ * a header (`head`) and blocks of messages. Each block must have a valid checksum, and together they must
+ * fill exactly the size that the header states.
+ */
 function isIntactGroup(from: Scratch, at: number, head: GroupHead): boolean {
   const end = at + head.bytes;
   let block = at + GROUP_HEADER_BYTES;
@@ -122,8 +128,9 @@ export async function scanSegment(
 }
 
 /**
- * Reads and verifies the groups in a byte range, and calls `onGroup` for each. Returns the last position, or
- * `after` if the range is empty. Throws `FatalError` `store_corrupt`.
+ * Reads the bytes `from` to `to` of a segment file, and calls `onGroup` for each stored group of consecutive
+ * messages. Returns the stream position at which the last group ends, or `after` if there is none. Throws
+ * `FatalError` `store_corrupt` if the data is damaged.
  */
 export async function walkGroups(
   file: DiskFile,

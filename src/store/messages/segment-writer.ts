@@ -317,8 +317,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Returns the active segment if a group of `bytes` still fits into it, and otherwise starts a new segment.
-   * An empty segment accepts a group of any size.
+   * Returns the segment file to which the next `bytes` of messages should be written. That is the current
+   * file if they fit, and otherwise a new one. An empty file accepts a write of any size.
    */
   async #segmentWithCapacity(bytes: number): Promise<ActiveSegment> {
     const active = this.#catalog.active;

@@ -30,7 +30,7 @@ export const SIDECAR_HEADER_BYTES = 56;
 export const TOPIC_BYTES = 48;
 export const GROUP_BYTES = 8;
 export const PAGE_BYTES = 8;
-const MAGIC = 0x5849_474a; // "JGIX"
+const MAGIC = 0x5849_474a; // ASCII "JGIX", which identifies a segment's index file.
 const PLAIN_VERSION = 1;
 const COMPRESSED_VERSION = 2;
 

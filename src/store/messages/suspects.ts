@@ -67,7 +67,10 @@ export class SuspectSegments {
     return true;
   }
 
-  /** Returns whether this error or its cause was recorded by `note` as damage that a repair will handle. */
+  /**
+   * Returns whether a read error is due to file damage that has already been reported for repair. The error's
+   * chain of causes is checked too.
+   */
   explains(error: unknown): boolean {
     return error instanceof Error && (this.#noted.has(error) || this.explains(error.cause));
   }
@@ -92,8 +95,8 @@ export class SuspectSegments {
   }
 
   /**
-   * Throws `FatalError` `store_corrupt` if segment `number` is damaged and has no index that tells which
-   * topics lost messages.
+   * Keeps a damaged segment out of snapshots. Throws `FatalError` `store_corrupt` if segment `number` has
+   * lost both messages and its index, so that it is unknown which topics are affected.
    */
   assertWhole(number: number): void {
     const ranges = this.unlisted.filter((range) => range.number === number);

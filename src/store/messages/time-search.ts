@@ -104,7 +104,8 @@ async function startOf(
  */
 async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
   const { index } = handle;
-  // Capture the group count and the size together, because the active segment grows during the search.
+  // Note how many groups of messages the segment has, and its size in bytes, before the first `await`. The
+  // two must agree, and more messages may be appended during the search.
   const count = index.groupCount;
   const end = segment.bytes;
   let low = 0;

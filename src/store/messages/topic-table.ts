@@ -15,10 +15,14 @@ import type { BacklogFloor } from "./trims.js";
 
 export interface StoredTopicState extends TopicQos {
   ref: TopicRef;
-  /** The number of the topic's untrimmed messages. `bytes` is the size of their payloads. */
+  /**
+   * The number of the topic's messages that retention has not removed. `bytes` is the size of their payloads.
+   */
   messages: number;
   bytes: number;
-  /** The position of the oldest untrimmed message, or 0 if there is none. */
+  /**
+   * The stream position of the topic's oldest message that retention has not removed, or 0 if there is none.
+   */
   firstPosition: number;
   /**
    * The approximate timestamp of the topic's oldest message. Retention compares it with the age limit to
@@ -26,7 +30,10 @@ export interface StoredTopicState extends TopicQos {
    * written as one block are normally removed together, when the last of them is old enough.
    */
   firstTimestampMs: number;
-  /** The position of the topic's newest message, even if it is trimmed, or 0 if it never had one. */
+  /**
+   * The stream position of the topic's newest message, even if retention has removed it, or 0 if the topic
+   * never had one.
+   */
   lastPosition: number;
   floor: number;
   /**
@@ -74,8 +81,8 @@ export class TopicTable {
   /**
    * Creates an empty table of per-topic message counts. `resolve` looks up a topic by id.
    *
-   * `countedThrough` is the position of the last message on disk. The caller must add the messages on disk
-   * with `countBlock`. Messages appended later are added by `countThrough`.
+   * `countedThrough` is the position of the last message that is already on disk. The caller must add the
+   * messages up to there with `countBlock`.
    */
   constructor(resolve: (topicId: number) => TopicRef | undefined, countedThrough: number) {
     this.#resolve = resolve;
@@ -120,12 +127,12 @@ export class TopicTable {
   }
 
   /**
-   * Lists the topics whose most recently removed messages all had QoS 0. `[7, 100]` means that topic 7 has
-   * lost only QoS 0 messages after position 100. Offline sessions would not have received those. The list is
-   * saved to disk, so that a restarted node does not report them to such sessions as lost.
+   * Lists the topics whose most recently removed messages all had QoS 0, which offline sessions do not
+   * receive anyway. The list is saved to disk, so that a restarted node does not report those messages to
+   * such sessions as lost. `[7, 100]` means that this applies to topic 7 after position 100.
    *
-   * The result allows for the removals that retention is about to make (`moved`, by topic id). `onlyQos0` has
-   * the topics in which those cost sessions only QoS 0 messages.
+   * Removals that retention is about to make are included. `moved` has the last position to remove from each
+   * topic, and `onlyQos0` the topics in which sessions will miss only QoS 0 messages.
    */
   backlogFloors(
     moved: ReadonlyMap<number, { readonly floor: number }>,
@@ -165,7 +172,10 @@ export class TopicTable {
     return floors;
   }
 
-  /** A counter that increases whenever a topic is trimmed, deleted or recounted. */
+  /**
+   * A counter that increases whenever retention removes messages, a topic is deleted, or the messages are
+   * recounted after a repair. Readers use it to detect such a change during a read.
+   */
   get version(): number {
     return this.#version;
   }

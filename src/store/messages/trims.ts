@@ -24,7 +24,7 @@ import { storeCorrupt } from "./segment-format.js";
 const HEADER_BYTES = 32;
 const HOLE_BYTES = 32;
 const BACKLOG_FLOOR_BYTES = 16;
-const MAGIC = 0x5254_474a; // "JGTR"
+const MAGIC = 0x5254_474a; // ASCII "JGTR", which identifies a `.trims` file.
 /**
  * The maximum number of deleted segments that the `.trims` file lists one by one. Beyond it, they are stored
  * as ranges (format version 2). Every deletion after the oldest remaining segment must be listed, so one
@@ -63,7 +63,11 @@ export interface Trims extends Drops {
    * that have lost nothing are omitted. A flat array avoids an object for each of possibly very many topics.
    */
   readonly floors: Float64Array;
-  /** Only format version 4 stores this list. */
+  /**
+   * The topics whose most recently removed messages all had QoS 0, each with the position after which that
+   * holds. Offline sessions do not receive such messages, so they are not told of a loss. The list needs
+   * format version 4.
+   */
   readonly backlogFloors?: readonly BacklogFloor[];
 }
 
@@ -95,7 +99,10 @@ export function withDropped(drops: Drops, segments: Iterable<number>): Drops {
   return { dropped, droppedThrough: start[1] };
 }
 
-/** Returns `drops` without the segment numbers above `segment`, or `null` if it contains no such number. */
+/**
+ * Takes a set of deleted segment numbers, and returns a copy without the numbers above `segment`. Returns
+ * `null` if the set has no such number.
+ */
 export function withoutAbove({ droppedThrough, dropped }: Drops, segment: number): Drops | null {
   if ((dropped.at(-1)?.[1] ?? droppedThrough) <= segment) return null;
   return {
@@ -139,7 +146,10 @@ export function encodeTrims(trims: Trims): Buffer {
   return bytes;
 }
 
-/** Decodes a trims file. Throws `FatalError` `store_corrupt` if it is invalid. */
+/**
+ * Decodes a `.trims` file, which records the messages and segments that retention has removed. Throws
+ * `FatalError` `store_corrupt` if it is invalid.
+ */
 export function decodeTrims(bytes: Buffer, path: string): Trims {
   const version = bytes.length >= HEADER_BYTES && bytes.readUInt32LE(0) === MAGIC ? bytes.readUInt32LE(4) : 0;
   if (

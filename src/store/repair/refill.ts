@@ -45,7 +45,10 @@ export interface Refilled {
   readonly through: number;
   readonly blocks: readonly Buffer[];
   readonly holes: readonly Hole[];
-  /** The reason why the messages in `holes` could not be recovered. Meaningless if `holes` is empty. */
+  /**
+   * Why the repair could not recover some messages, for example because a peer did not respond. Meaningless
+   * if all were recovered, that is, if `holes` is empty.
+   */
   readonly shortfall: Shortfall;
 }
 
@@ -198,8 +201,8 @@ class RecoveredMessages {
   }
 
   /**
-   * Decodes a sequence of blocks, and adds their messages that lie in the range. Throws if a block is
-   * corrupt.
+   * Decodes stored blocks of messages for a repair, and keeps the messages whose stream positions lie in the
+   * range being repaired. Throws if a block is corrupt.
    */
   async addBlocks({ buffer, byteOffset, length }: Uint8Array, scheduler: Scheduler): Promise<void> {
     const from = scratch(Buffer.from(buffer, byteOffset, length));

@@ -84,7 +84,10 @@ class Incomplete extends Error {
 
 export class SegmentRepairs implements Repairs {
   readonly #parts: RepairParts;
-  /** The confirmed damage by segment number. The key `TRIMS` stands for the trims file. */
+  /**
+   * The damage found in each segment file, by segment number. The special key `TRIMS` stands for the `.trims`
+   * file, which records what retention has removed.
+   */
   readonly #damage = new Map<number, Damage>();
 
   constructor(parts: RepairParts) {
@@ -157,9 +160,9 @@ export class SegmentRepairs implements Repairs {
     return alone(async () => {
       if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
       const lost = new HoleList();
-      // If a segment's index was lost too, it is unknown whether the segment was compressed. Assume that it
-      // was. An uncompressed copy could be much larger than the original, and force retention to evict other
-      // messages.
+      // Lost messages with `UNKNOWN_TOPIC` mean that the segment's index was lost too, so it is unknown
+      // whether the segment was compressed. The next line then assumes that it was. An uncompressed copy
+      // could be much larger than the original, and force retention to evict other messages.
       const isUnknown = damage.holes.some(({ topicId }) => topicId === UNKNOWN_TOPIC);
       const isCompressed = segment.isCompressed || (isUnknown && policy.mayCompress === true);
       try {

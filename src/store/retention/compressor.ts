@@ -77,16 +77,16 @@ const HEAD_BYTES_MIN = 3;
 const SAMPLES = 8;
 
 /**
- * A group of messages to copy. `blocks` has the offsets in `from` of its verified blocks or compressed
- * pieces.
+ * Consecutive messages to copy to a new segment file, still in their stored form. They are in the buffer
+ * `from`, as blocks whose checksums have been verified. `blocks` has the offset of each block.
  */
 export interface SourceGroup {
   readonly firstPosition: number;
   readonly from: Scratch;
   readonly blocks: readonly number[];
   /**
-   * Whether these stored messages can be copied byte for byte. That requires that a repair has not
-   * reconstructed them, and that none was removed by retention or a topic deletion.
+   * Whether these messages can be copied to the new segment file byte for byte, without being decoded. It is
+   * false if a repair has reconstructed them, or if retention or a topic deletion has removed any of them.
    */
   readonly isWhole: boolean;
 }

@@ -54,7 +54,10 @@ export async function removeCopy(catalog: SegmentCatalog, number: number): Promi
 export class Copy {
   readonly index = new GrowingIndex();
   readonly basePosition: number;
-  /** The size of the segment so far, excluding the group that is still being built. */
+  /**
+   * The size of the new segment file so far, including buffered writes. Messages are added in groups, and a
+   * group is counted only once it is complete.
+   */
   bytes = SEGMENT_HEADER_BYTES;
   readonly #file: DiskFile;
   readonly #unwritten: Buffer[];
@@ -105,7 +108,10 @@ export class Copy {
     this.#groupBytes = GROUP_HEADER_BYTES;
   }
 
-  /** Writes the completed groups to the file if more than `bytesMin` are buffered. */
+  /**
+   * Writes the buffered messages to the new segment file, if they amount to more than `bytesMin` bytes. A
+   * group of messages that is still being built is left for a later call.
+   */
   async flush(bytesMin = WRITE_BYTES): Promise<void> {
     if (this.bytes - this.#writtenBytes <= bytesMin) return;
     await writeFully(this.#file, [Buffer.concat(this.#unwritten.splice(0))], this.#writtenBytes);

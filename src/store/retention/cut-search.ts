@@ -38,8 +38,9 @@ interface CutQuery {
 }
 
 /**
- * Runs each of `searches` until it has found the position up to which messages must be evicted. Searches in
- * the same segment share the reads of its index.
+ * Determines how many old messages must be evicted to meet disk limits. Each of `searches` examines one
+ * segment file for one limit, and stores the last position to evict in its `cut` field. Searches in the same
+ * file share the reads of its index.
  */
 export async function findCuts(catalog: SegmentCatalog, searches: readonly CutSearch[]): Promise<void> {
   for (const segment of new Set(searches.map(({ query }) => query.segment))) {

@@ -25,8 +25,8 @@ const EXEMPT_RATIO = 1 / 8;
 export interface EvictionPool {
   readonly capacity: number;
   /**
-   * Given the disk usage of one segment, returns the bytes that count against this set of topics' disk limit,
-   * `capacity`.
+   * Returns how many of a segment file's bytes count against this disk limit. A file mixes the messages of
+   * many topics, and the limit may cover only some of them.
    */
   readonly bytesIn: (usage: SegmentDiskUsage) => number;
   /**
@@ -62,9 +62,8 @@ export async function evict(
     const searches = [...steps.values()].flatMap(({ search }) => search ?? []);
     await findCuts(catalog, searches);
     await takeSteps(scheduler, plan, steps.values());
-    // Each element of `evictions` frees space for one disk limit. Drop those that are finished. A step stops
-    // short of its planned `end` only if it has freed enough, so only those that reached `end` need another
-    // round.
+    // Keep only the evictions that may have to free more disk space. Each was allowed to remove messages up
+    // to the position `step.end` in this round. If it stopped earlier, at `cutOf(step)`, it has freed enough.
     evictions = [...steps].filter(([, step]) => cutOf(step) === step.end).map(([eviction]) => eviction);
     if (evictions.length > 0) usages = await plan.usages();
   }
@@ -115,7 +114,7 @@ class Eviction {
   readonly #pool: EvictionPool;
   readonly #topics: readonly StoredTopicState[];
   readonly #exemptAbove: number;
-  /** The topics that cannot be trimmed further until a file is repaired. */
+  /** The topics from which no more messages can be evicted until a damaged file is repaired. */
   readonly #blocked = new Set<StoredTopicState>();
   #threshold = 0;
   /**

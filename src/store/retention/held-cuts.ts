@@ -61,13 +61,14 @@ interface Measured {
   readonly table: HeldTable;
   /**
    * How many bytes of disk space are freed per byte of unread messages dropped. For example, the value is 10
-   * if 1 MB of unread messages is all that keeps a 10 MB file from being deleted. There is one value for each
-   * range of files that `table` describes.
+   * if 1 MB of unread messages is all that keeps a 10 MB file from being deleted. Adjacent files are measured
+   * together, and the array has one value for each such range of files.
    */
   readonly worths: readonly number[];
   /**
    * The bytes of QoS 0 messages that are past retention and that no session or consumer needs, by segment
-   * number. They are not included in `table`.
+   * number. They are counted separately from the messages that are still needed, because they are dropped
+   * first.
    */
   readonly qos0Bytes: ReadonlyMap<number, number>;
   /**
@@ -113,9 +114,9 @@ async function cutsByRank(
         freed += (bytes[cell] ?? 0) * (worths[cell % spans] ?? 0);
     return Math.round(freed);
   };
-  // `orderOf` scores each group of unread messages, and all groups at or above some score will be dropped.
-  // Use a binary search to find the highest such score that still frees `excessBytes`. Sorting the groups
-  // would also work, but could not pause to let the event loop run.
+  // Decide how many unread messages must be dropped to free `excessBytes`. Messages with a higher score
+  // (`orderOf`) are dropped first, so binary search for the highest cutoff score that frees enough. Unlike a
+  // sort, this search can pause to let the event loop run.
   let low = 0;
   let high = (RANK_MAX + 1) * spans;
   while (low < high) {

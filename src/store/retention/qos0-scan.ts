@@ -91,9 +91,9 @@ export class Qos0Scans {
     for (const range of ranges.values()) diskBytes += range.diskBytes;
     const known = this.#results.get(segment);
     if (known !== undefined && Math.abs(diskBytes - known.diskBytes) <= known.diskBytes * CHANGE_MAX) {
-      // `scanned` is the fraction of this file's unread messages that the cached scan covered. Instead of
-      // scanning again, assume that the small remainder has QoS 0 and can be discarded. That is the safe
-      // guess: overestimating the data that sessions need could get some of it evicted.
+      // Reuse the earlier measurement of how much of this file's unread data has QoS 0 and can be discarded.
+      // The data may have grown a little, and `scanned` is the fraction that was measured. Count the rest as
+      // QoS 0, because overestimating what sessions need could get some of their messages evicted.
       const scanned = Math.min(1, known.diskBytes / diskBytes);
       return (topicId) => 1 - scanned * (1 - known.ratioOf(topicId));
     }

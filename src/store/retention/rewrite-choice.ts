@@ -87,8 +87,9 @@ export function runOf(
 }
 
 /**
- * Returns the runs of adjacent segments to rewrite, starting with those that free the most space per byte
- * written. `usages` must contain all sealed segments, oldest first.
+ * Chooses the segment files to compact or compress. Each element of the result lists adjacent files that are
+ * to become one new file. Those that free the most space per byte written come first. `usages` must contain
+ * all finished segments, oldest first.
  */
 export function chooseRuns(
   usages: ReadonlyMap<SealedSegment, SegmentDiskUsage>,

@@ -253,9 +253,9 @@ export class RewriteRound implements RewriteOutcome {
     const { basePosition, lastPosition, isCompressed } = run;
     const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
     const floors = table.allFloors();
-    // Cancel the copy if too many bytes are published while it runs. Retention waits for the copy, so the
-    // disk could fill up meanwhile. Do not cancel a copy whose purpose is to free the space of removed
-    // messages.
+    // Copying these segments is cancelled once the count of published bytes passes `outrunAt`. Retention
+    // waits for the copy, so heavy publishing could otherwise fill the disk. There is no such limit if the
+    // copy itself frees the space of removed messages (`isWasteful`).
     const outrunAt = run.isWasteful
       ? Number.POSITIVE_INFINITY
       : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
@@ -316,9 +316,9 @@ export class RewriteRound implements RewriteOutcome {
    * saves the state machine first. Otherwise a restart could bring back a deleted topic whose messages the
    * copy omits.
    *
-   * `floors` says how far retention had got, before the copying, in each topic whose QoS 0 messages the copy
-   * drops. If retention has advanced since, the copy is discarded, because both could count the same message
-   * as removed.
+   * The copy is discarded if it drops QoS 0 messages from a topic that has meanwhile lost messages to
+   * retention. The same message could otherwise be counted as removed twice. To detect this, `floors` has
+   * each such topic's last removed position from before the copying.
    */
   #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;

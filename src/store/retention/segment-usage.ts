@@ -1,6 +1,6 @@
 /**
- * Measures how many of a segment's bytes are live and how many are dead (trimmed or deleted). A result is
- * cached until a topic in the segment changes.
+ * Measures how much of a segment file is still in use, and how much belongs to messages that retention or a
+ * topic deletion has removed. A result is cached until a topic in the segment changes.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -326,8 +326,9 @@ export class SegmentUsage {
       const { groupCount, blockCount, topicCount } = index;
       const ofBlocks = total - headerBytes(groupCount);
       let liveBlocks = blockCount;
-      // `remainder` will be the disk usage of the topics that the loop below skips. It starts as the usage of
-      // all topics in the segment, and the loop subtracts each topic that it visits.
+      // To save index lookups, the loop below measures only some of the segment's topics individually. The
+      // disk usage of the others is found by subtraction: `remainder` starts as the usage of all topics, and
+      // each measured topic is deducted.
       let remainder = ofBlocks + (indexed ? -topicCount * TOPIC_BYTES : blockCount * ROW_BYTES);
       const sums = { trimmed: 0, deleted: 0 };
       const accounts = new Map<RetentionAccount, number>();

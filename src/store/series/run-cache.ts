@@ -21,7 +21,10 @@ export interface CachedAggregates {
   readonly tally: Tally;
 }
 
-/** A cache entry that summarises all messages of a topic above `after` and up to `through`. */
+/**
+ * A cache entry for time series queries. It holds the aggregates (count, minimum, sum and so on) of a topic's
+ * messages with stream positions above `after` and up to `through`.
+ */
 export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toMs" | "expiresAtMs"> {
   readonly after: number;
   readonly first: number;

@@ -22,7 +22,10 @@ export interface SeriesPage {
   readonly next: number;
 }
 
-/** The aggregates of one non-empty page of messages. */
+/**
+ * What one non-empty page of a topic's messages contributes to a time series: the count, minimum, sum and
+ * other aggregates of their values for each time bucket.
+ */
 export interface AggregatedPage extends Omit<PageReadings, "readings"> {
   readonly messages: number;
   readonly first: number;

@@ -203,7 +203,10 @@ interface LmdbTree {
   readonly isKeyBytes: (bytes: number) => boolean;
   /** Compares two keys in the tree's sort order. Called only with keys of a valid length. */
   readonly compareKeys: (a: Buffer, b: Buffer) => number;
-  /** Receives each value; the buffer is valid only during the call. */
+  /**
+   * Called with each value stored in the B-tree while the tree is validated. The buffer is valid only during
+   * the call.
+   */
   readonly onValue: ((value: Buffer) => void) | null;
 }
 
@@ -390,7 +393,8 @@ export class LmdbPages {
   readonly #present: number;
 
   /**
-   * `count` is the number of committed pages, and `present` is the number of pages that the file contains.
+   * Starts tracking which pages of an LMDB file are in use. `count` is the number of pages according to the
+   * last commit. `present` is the number that the file really contains, which can be lower.
    */
   constructor(count: number, present: number) {
     this.#isTaken = new Uint8Array(count).fill(1, 0, PAGES_FIRST);

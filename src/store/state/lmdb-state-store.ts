@@ -66,8 +66,8 @@ type Environment = RootDatabase<Uint8Array, Uint8Array>;
  */
 const FIRST_KEY = Buffer.from([0]);
 /**
- * The name of a marker file which records that the store must contain a digest of its entries. Stores of
- * earlier releases have neither the marker nor the digest.
+ * The name of a marker file which records that the state store has a checksum over all its keys and values.
+ * With the marker, a missing checksum means corruption. Stores written by earlier releases have neither.
  */
 const SUMMED = "summed";
 /** The name of the directory in which `renew` builds the new data file. */
@@ -166,8 +166,11 @@ export class LmdbStateStore implements StateStore {
   }
 
   /**
-   * Copies the entries to a new data file and renames it over the old file. Both have the same entries, so a
-   * crash may safely leave either.
+   * Replaces the LMDB file with a fresh copy, to erase the deleted values that remain in its free pages. Both
+   * files have the same entries, so a crash may safely leave either.
+   *
+   * Returns `null` on success, "busy" if the store is being read or `isWanted` returns false, and "room" if
+   * the copy would exceed `freeSpaceBytes`.
    */
   async renew(freeSpaceBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
     const dir = `${this.#path}/${RENEWED}`;
@@ -302,7 +305,10 @@ export class LmdbStateStore implements StateStore {
     }
   }
 
-  /** Yields all entries, then compares their digest with `expected` to detect missing or stale entries. */
+  /**
+   * Yields all keys and values in the state store. At the end, it throws if their combined checksum differs
+   * from `expected`, which means that entries are missing or stale.
+   */
   *#summed(environment: Environment, expected: StateSum | null): Iterable<Entry> {
     const sum = new StateSum();
     for (const entry of this.#entries(environment, { start: FIRST_KEY })) {
@@ -312,7 +318,10 @@ export class LmdbStateStore implements StateStore {
     this.#compare(sum, expected);
   }
 
-  /** Computes the digest of all entries, for the first commit to a store that has no digest yet. */
+  /**
+   * Computes the combined checksum of all keys and values in the state store, by reading them all. This is
+   * needed only for the first commit to a store that has no such checksum yet.
+   */
   #counted(environment: Environment, transaction: Transaction): StateSum {
     const sum = new StateSum();
     for (const { crc } of this.#entries(environment, { start: FIRST_KEY, transaction })) sum.add(crc);

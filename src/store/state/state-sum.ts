@@ -20,7 +20,10 @@ function spread(crc: number, factor: number): number {
 export class StateSum {
   readonly #words = new Uint32Array(3);
 
-  /** Decodes a stored digest. Returns `null` if its length is wrong. */
+  /**
+   * Decodes the saved checksum over all keys and values of the state store. Returns `null` if `bytes` has the
+   * wrong length.
+   */
   static decode(bytes: Uint8Array): StateSum | null {
     if (bytes.length !== BYTES) return null;
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

@@ -112,13 +112,15 @@ export function applyOpen(
 }
 
 /**
- * Keeps a delayed CONNECT from displacing a newer connection of the same client on another node. Returns a
- * cutoff time: only a connection made by then may be displaced. The cutoff is the later of:
+ * Returns the latest time at which a client's existing connection may have begun for this CONNECT to replace
+ * it. This keeps a delayed CONNECT from closing a newer connection on another node.
  *
- * - The CONNECT's arrival time, adjusted for clock differences between nodes. This is not used after a leader
- *   change, when the difference is unknown.
- * - The time of the last log entry that the CONNECT's node had seen, capped at the arrival time. From cluster
- *   version 8, no tolerance is added to it, because even a small step in log time can span a whole outage.
+ * The nodes' clocks can differ, so the result is the later of two estimates:
+ * - When the CONNECT arrived, allowing for the clock difference. This is not used after a leader change, when
+ *   the difference is unknown.
+ * - The timestamp of the last log entry that the CONNECT's node had seen, but no later than the arrival. From
+ *   cluster version 8, no tolerance is added, because entries with close timestamps can be a whole outage
+ *   apart.
  */
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
@@ -157,8 +159,9 @@ function mayEvict(state: State, known: SessionState, identity: Identity): boolea
 
 function mayTake(state: State, known: SessionState, identity: Identity, cleanStart: boolean): boolean {
   if (known.identity.user !== "") return !isOfAnother(known, identity) || mayEvict(state, known, identity);
-  // Anyone may take over an anonymous client's session. Otherwise an anonymous client could lock a real
-  // device out by connecting first with the device's client id.
+  // The session belongs to no user, so anyone may take it over. Otherwise an anonymous client could lock a
+  // real device out by connecting first with the device's client id. The exception, checked below, is a
+  // session that has subscriptions and dates from before access control was turned on (`by` is "open").
   if (known.identity.by !== "open" || known.subscriptions.length === 0) return true;
   // This session was created before access control was turned on, so it has no owner. Use the client's read
   // permissions to decide whether it may resume the session, since queued messages that it may not read would

@@ -205,12 +205,12 @@ class SubscriptionChange {
   }
 
   /**
-   * Updates the subscription `present` after a permission change, so that it matches only topics that the
-   * client may read.
+   * Restricts the subscription `present` to the topics that the client may read after a permission change.
    *
-   * The old version is kept for messages that were already published. Packet identifiers may be assigned by
-   * counting those messages, so adding or removing one could change the identifiers of retransmissions. If
-   * the session has no room for both versions, the old one is edited, and only to remove topics.
+   * The change normally applies only to new messages, and a copy of the old subscription is kept for earlier
+   * ones. A retransmission must keep its packet identifier, which can depend on how many earlier messages
+   * match. If the session has no room for the copy, the subscription is edited in place, and can only lose
+   * topics.
    */
   narrow(present: StoredSubscription, permissions: Permissions): void {
     const options = permissions.narrow({ ...present.terms, filter: present.filter });

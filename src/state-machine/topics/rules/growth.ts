@@ -90,10 +90,9 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const retained = lastRetained(messages);
   if (retained === undefined) return;
   const bytes = state.retained.growthBy(topic?.id, name, retained);
-  // Check whether the new retained message is more than `JITTER_BYTES` longer than the old one. Smaller
-  // growth is accepted even on a full node, because a device's status updates vary slightly in length. The
-  // next line allows twice that much memory for it, since a large message is copied while it is saved to
-  // disk.
+  // Check whether the new retained message is more than `JITTER_BYTES` longer than the old one. Even a node
+  // that is short of memory accepts smaller growth, because a device's status updates vary slightly in
+  // length. Such growth can cost twice its size in memory, since a large message is copied while it is saved.
   const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
   needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
   demandRetained(state, topic, retained, needs);

@@ -121,9 +121,9 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
     return storePublish(state, command, effects, topic);
   const refusal = checkCapacity(state, needsOf(state, command));
   if (refusal !== null) return refusal;
-  // Since cluster version 9, keep only the latest publish in a `$pins/` topic, which stores what a user has
-  // pinned on the dashboard. Every user may write to their own, so its history must not take space from other
-  // topics. Removing the topic here discards that history, and the publish below creates the topic again.
+  // A `$pins/` topic stores what a user has pinned on the dashboard. Every user may publish to one, so its
+  // old messages must not take disk space from other topics. Since cluster version 9, discard them by
+  // removing the topic. The publish below creates it again.
   if (topic !== undefined && isPinsTopic(name) && state.clusterVersion >= LATEST_PINS_SINCE)
     endTopic(state, topic, effects);
   return storePublish(state, command, effects);

@@ -16,11 +16,11 @@ import { retainedOf } from "./conditions.js";
  */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
 /**
- * How many bytes of retained messages the JSON merge patches in one Raft log entry may copy, as a budget that
- * is divided among users. One user may take only 90% (`ofRest`) of a budget. Dividing by that lets a lone
- * user still copy the full `PATCHED_BYTES_PER_ENVELOPE_MAX`.
+ * The budget, shared by all users, for the bytes of retained messages that JSON merge patches may copy in one
+ * Raft log entry. It is a soft limit, because every user is also granted a small minimum.
  *
- * This is a soft limit, because every user is also granted a small minimum.
+ * A single user may take only 90% (`GROWTH_QUOTA.ofRest`) of any shared budget. This one is sized so that
+ * those 90% equal `PATCHED_BYTES_PER_ENVELOPE_MAX`.
  */
 const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_QUOTA.ofRest;
 
