@@ -74,15 +74,14 @@ export class PresenceService {
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
   /**
-   * The clients whose "online" status has not been proposed to Raft yet, for example because of an outage.
-   * Each is given by the id of its presence request. If one disconnects, no "offline" command is needed,
-   * which keeps useless commands from piling up during the outage.
+   * The ids of the client connections that this process has not yet proposed to Raft as "online", for example
+   * during an outage. If such a connection closes, there is no need to propose "offline", so useless commands
+   * do not pile up.
    */
   readonly #unproposed = new Set<number>();
   /**
-   * The pending retries for telling the cluster that a client is online or offline, keyed by retry delay in
-   * milliseconds. Retries with the same delay share one timer, which `cancel` stops. `holds` identifies the
-   * clients. Their status is not stored here, because a retry sends whatever is true by then.
+   * The client connections whose online or offline status must be sent to the cluster again, grouped by retry
+   * delay in milliseconds. Each group has the connections' ids (`holds`) and one timer, which `cancel` stops.
    */
   readonly #retries = new Map<number, { readonly holds: Set<number>; readonly cancel: Cancel }>();
   #lastHold = 0;

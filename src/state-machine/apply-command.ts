@@ -1,6 +1,6 @@
 /**
- * Checks a command against its client's permissions and its topics' retention budgets, and then dispatches it
- * to the feature that applies it.
+ * Passes a committed command to the code that applies it. It first checks that the client has permission, and
+ * that no retention rule rejects the write because its topics have reached their size limit.
  */
 
 import type { Identity } from "../base/access/model.js";
@@ -22,8 +22,8 @@ export function applyCommand(
   const refusal =
     command.actor === undefined ? null : reauthorizeActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
-  // A publish skips the check of retention byte limits below. Its `apply` function makes that check itself,
-  // so that other commands that publish through the same function are covered too.
+  // Apply a publish directly. It does not need the check below for topics that have reached their size limit,
+  // because the publishing code has that check built in for all of its callers.
   if (command.kind === "publish") return PUBLISH_RULES.apply(state, command, effects, envelope);
   const needs = state.retention.mayRefuse ? needsOf(state, command) : null;
   return (

@@ -88,10 +88,11 @@ export interface Envelope {
    */
   readonly timeMs: number;
   /**
-   * How far the timestamp `timeMs` may have fallen behind real time during cluster outages. After an outage,
-   * the leader advances its timestamps only by the downtime that a majority of the voters' wall clocks
-   * confirm. If an outage may have lasted 60 seconds but only 50 are confirmed, the lag is 10 seconds (see
-   * commands/log-clock.ts). This field is present only if the `deadline` field is.
+   * How far this log entry's timestamp may be behind real time. After an outage, the cluster's clock advances
+   * only by the downtime that a majority of voters confirm. If they confirm 50 of a possible 60 seconds, it
+   * may be 10 seconds behind (see commands/log-clock.ts).
+   *
+   * Only entries with a `deadline` have this field.
    */
   readonly lagMs?: number;
   /** The deadline after which the commands are rejected. Added in cluster version 7. */

@@ -27,7 +27,9 @@ const SLACK = 1024;
 export class DueTimes<Item extends Due> {
   readonly #entries = new Heap<Entry<Item>>(isBefore);
 
-  /** The number of heap entries, including stale ones. */
+  /**
+   * The size of the timer heap, including the entries left behind by timers that were changed or cancelled.
+   */
   get entries(): number {
     return this.#entries.size;
   }

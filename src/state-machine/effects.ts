@@ -128,10 +128,11 @@ export interface Failed {
   readonly code: ErrorCode;
   readonly detail?: string;
   /**
-   * Says which precondition made a transaction fail. `index` counts the transaction's conditions first and
-   * its job acknowledgements after them: with 2 conditions, index 2 is the first acknowledgement. For a
-   * condition on a topic, `position` is the stream position of that topic's retained message, or 0 if it has
-   * none.
+   * Says which precondition made a transaction fail. `index` points into the list of the transaction's
+   * conditions followed by its job acknowledgements.
+   *
+   * If the condition was about a topic's retained message, `position` is the stream position of the message
+   * actually found, or 0 if there was none.
    */
   readonly unmet?: { readonly index: number; readonly position: number };
 }
@@ -153,8 +154,9 @@ export type Effect =
   | { readonly kind: "topic-created"; readonly topic: TopicRef }
   | { readonly kind: "topic-deleted"; readonly topic: TopicRef }
   /**
-   * A client asked to delete a topic that does not exist. A topic of that name may have existed and been
-   * removed automatically when it became empty. The dead letters made from its messages must still be erased.
+   * Tells the node to erase the dead letters that came from the topic `name`, which a client asked to delete
+   * but which does not exist. Dead letters can outlive their topic, because an empty topic may be removed
+   * automatically.
    */
   | { readonly kind: "name-deleted"; readonly name: string }
   /**
@@ -281,11 +283,11 @@ export interface SharedItem {
   readonly topicId: number;
   readonly position: number;
   /**
-   * When this message was assigned to its subscriber, expressed as the newest stream position at that moment.
-   * It determines where the message goes among the client's other messages.
+   * Places this shared subscription message among the subscriber's other messages. It is the position of the
+   * newest message in the cluster at the moment when the subscriber was chosen.
    *
-   * Before cluster version 3, packet identifiers are not stored, so a node that resumes the session
-   * reconstructs them from this order.
+   * Before cluster version 3, a resumed session needs this order to give each message the same packet
+   * identifier again.
    */
   readonly asOf: number;
   /**
@@ -401,8 +403,8 @@ export class EffectList {
   }
 
   /**
-   * Queues an action (`effect`) that the node must carry out only after it has stored the messages that this
-   * batch of commands has published so far.
+   * Adds `effect` to the list of actions that the node carries out after applying this log entry. It runs
+   * after the messages published so far have been stored.
    */
   atEnd(effect: Effect): void {
     this.#endAppend();

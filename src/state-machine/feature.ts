@@ -127,8 +127,8 @@ export const NO_GROWTH: GrowthRules<unknown> = { disk: () => "none", check: () =
 export const FREES_DISK: GrowthRules<unknown> = { ...NO_GROWTH, disk: () => "frees" };
 
 /**
- * Returns whether a client is an administrator. It is the permission check for management commands, and for
- * commands that no client submits.
+ * Returns whether a client is an administrator. Management commands use this as their permission check. So do
+ * the broker's internal commands, because every kind of command must name a check.
  */
 export function isAdmin({ access }: State, identity: Identity): boolean {
   return access.permissionsOf(identity, "").isAdmin;
@@ -171,8 +171,9 @@ export interface Loader {
 /** Tracks memory use while the state is loaded, so that loading fails before the memory is exhausted. */
 export interface Loading {
   /**
-   * Adds to the estimated memory use while the state is being loaded. A loader calls it for a record that it
-   * keeps buffered until all records are read. `outsideBytes` is the part outside the V8 heap.
+   * Reports the memory of a record that has been read from disk but cannot be added to the state until all
+   * records are read. It is counted so that loading can stop before memory runs out. `outsideBytes` is the
+   * part outside the V8 heap.
    */
   waits(memoryBytes: number, outsideBytes?: number): void;
   /**

@@ -37,8 +37,8 @@ export const COSTS = Object.freeze({
   endedConnection: 350,
   subscription: 70,
   /**
-   * Bytes per unfinished delivery of retained messages to a new subscription. Each of its filters adds
-   * `passFilter`.
+   * The bytes of memory needed to track one SUBSCRIBE whose retained messages are still being sent. Each of
+   * its topic filters adds `passFilter` bytes.
    */
   pass: 400,
   passFilter: 100,
@@ -65,8 +65,8 @@ export const COSTS = Object.freeze({
   /** Bytes per job in a consumer's table, and per waiting pull request. */
   job: 220,
   /**
-   * Bytes of overhead for each per-topic job queue (lane) of a consumer. The same estimate is used for two
-   * other small objects: a paused topic's read position, and a range of handled dead letters.
+   * The bytes of memory for each topic's job queue in a consumer, excluding the jobs. The consumer's other
+   * small bookkeeping objects are estimated at the same size.
    */
   lane: 100,
   presence: 380,

@@ -39,9 +39,9 @@ export function leaveCluster(state: State): void {
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // Clients that were connected when this state was saved are not connected to the new cluster, so let their
-  // retained "online" messages be cleared. That might otherwise never happen, because a new node can be
-  // mistaken for the old node that served them. From cluster version 7, `applyGenesis` does this instead.
+  // Mark all clients as offline, because they were connected to the old cluster. Otherwise their retained
+  // "online" messages could stay forever, since a new node can be mistaken for the one that served them. From
+  // cluster version 7 (`DEADLINES_SINCE`), the new cluster does this when it starts.
   if (state.clusterVersion < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;

@@ -134,8 +134,8 @@ export class Machine {
   }
 
   /**
-   * Returns whether the current cluster version supports both the command and the kind of client identity
-   * that will be attached to it.
+   * Returns whether the cluster version is high enough for this command. The sender's `identity` matters too,
+   * because older versions do not support clients that an external login service authenticated.
    */
   supports(command: Command, identity: Identity | null | undefined = command.actor?.identity): boolean {
     if (identity?.by === "service" && this.#state.clusterVersion < LOGIN_SERVICES_SINCE) return false;
@@ -148,10 +148,11 @@ export class Machine {
   }
 
   /**
-   * Returns the error with which a command would fail, or `null`, so that a node can reject it without
-   * proposing it. It detects writes that conflict with each other, and writes to topics that have reached a
-   * retention rule's byte limit. The byte limit is skipped for a possible retry: if the first attempt
-   * succeeded, the retry stores nothing and must succeed too.
+   * Returns the error with which a command is expected to fail, or `null`, so that a node can reject it
+   * without proposing it to Raft. `needs` describes the command's writes, which may conflict with each other
+   * or go to full topics.
+   *
+   * A possible retry is not rejected for a full topic, because its message may already be stored.
    */
   predictFailure(needs: Needs): Failed | null {
     return needs.contradiction ?? (needs.mayBeRepeat ? null : checkRetentionBudgets(this.#state, needs));

@@ -50,8 +50,8 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Parses the wire form. Throws `JangadaError` `internal` for bytes that no protocol server could have
- * produced.
+ * Decodes a message's MQTT 5 properties from the bytes that represent them in a PUBLISH packet. The bytes
+ * were validated on arrival, so malformed ones throw `JangadaError` `internal`.
  */
 export function readMessageProperties(bytes: Uint8Array): MessageProperties {
   if (bytes.length === 0) return EMPTY_PROPERTIES;
@@ -82,8 +82,9 @@ export function readMessageProperties(bytes: Uint8Array): MessageProperties {
 }
 
 /**
- * Builds the wire form. Throws `invalid_request` for ill-formed text, NUL, or a field above 65,535 bytes. The
- * caller enforces `limits.messagePropertiesBytesMax`.
+ * Encodes a message's MQTT 5 properties as they appear in a PUBLISH packet. Throws `invalid_request` for
+ * ill-formed text, NUL, or a field above 65,535 bytes. The caller enforces
+ * `limits.messagePropertiesBytesMax`.
  */
 export function buildMessageProperties(properties: MessageProperties): Uint8Array {
   const { payloadFormat, responseTopic, correlationData, userProperties } = properties;

@@ -1,7 +1,7 @@
 /**
- * Describes the resources that a command needs, given the current state. The submitting node uses this to
- * reject the command for lack of memory, disk space or user quota. The state machine uses it to enforce
- * cluster-wide limits and retention budgets (topics/rules/capacity.ts).
+ * Describes the resources that a command needs, so that one that does not fit can be rejected. A node checks
+ * memory, disk space and user quotas before it proposes the command. The state machine checks cluster-wide
+ * limits when it applies the command (topics/rules/capacity.ts).
  */
 import type { Failed } from "./effects.js";
 import type { PublishCommand } from "./topics/commands.js";
@@ -14,8 +14,9 @@ export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" 
    */
   readonly delay?: { readonly key: string; readonly bodyBytes: number; readonly refusal: Failed | null };
   /**
-   * Whether the broker publishes the messages itself, with no client waiting for a response, as for a will
-   * message. The write counts against a retention budget, but is accepted even if the budget is full.
+   * Whether the broker publishes the messages itself, as for a will message. No client is waiting to be told
+   * of a rejection, so they are accepted even if their retention rule has reached its size limit. They still
+   * count towards that limit.
    */
   readonly isBrokerInitiated?: boolean;
 }
@@ -60,9 +61,8 @@ export interface Demand {
   readonly used: number;
   readonly max: number;
   /**
-   * Whether the command only keeps existing data up to date, for example by replacing a message with one of
-   * similar size. Such a command gets a higher per-user quota (`WORK_QUOTA`), so it still works when the user
-   * may add no new data.
+   * Whether the command only updates existing data, for example by replacing a message with one of similar
+   * size. Updates get a higher quota (`WORK_QUOTA`), so a user who may add nothing new can still make them.
    */
   readonly isWork?: boolean;
   /**
@@ -99,23 +99,26 @@ export class Needs {
    * publish.
    */
   causedBytes = 0;
-  /** The user against whose quotas the command counts, if the command carries no client identity. */
+  /**
+   * The user whose quotas apply if the command does not name its sender. For a SUBSCRIBE, for example, it is
+   * the session's user.
+   */
   user = "";
   /**
-   * Whether the command has a QoS 2 packet identifier or an idempotency key, and so may be a retry that
-   * stores nothing. A node cannot rule that out in advance, because it may not have applied the first attempt
-   * yet.
+   * Whether the command may be a client's retry of a message that is already stored, and so need no space.
+   * This is assumed of every command with a QoS 2 packet identifier or an idempotency key, because this node
+   * may not have applied the first attempt yet.
    */
   mayBeRepeat = false;
   /**
-   * Whether the command bundles several writes, as a transaction does. Such a command checks the resource
-   * limits itself, so that a failed precondition is reported first. If a write exceeds a limit, the error
-   * names that write's topic.
+   * Whether the command bundles several writes, as a transaction does. Its resource limits are then checked
+   * only after its preconditions, so that a client hears of a failed precondition first. An error about a
+   * limit also says which topic exceeded it.
    */
   hasParts = false;
   /**
-   * The error to return if the command's parts conflict with each other, so that it fails regardless of
-   * capacity.
+   * The error to return if a transaction's writes conflict with each other, as when two delayed messages have
+   * the same topic and key. It is `null` if they do not.
    */
   contradiction: Failed | null = null;
 

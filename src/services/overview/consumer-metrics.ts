@@ -95,9 +95,9 @@ export function registerConsumerMetrics(
     async () => {
       const consumers = named();
       const table = await counted();
-      // Report each consumer's number of unfinished messages. Use the length of its in-memory queue (`size`)
-      // if that holds them all, because it is always current. If more are waiting on disk, use the cached
-      // count in `table`.
+      // Report how many messages each consumer has yet to finish. If all of them are in its in-memory queue,
+      // the queue's `size` is the exact answer. Otherwise use the count in `table`, which includes the
+      // messages on disk but may be out of date.
       return consumers.map(({ name, size, backlog, redrive, bookmarks }) => {
         const isAllQueued = backlog === null && redrive === null && bookmarks.size === 0;
         const more = isAllQueued ? 0 : (table.get(name)?.lag ?? 0);

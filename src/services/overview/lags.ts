@@ -77,9 +77,10 @@ interface Reader {
 }
 
 /**
- * One term of the sum that gives the lag of the consumer `name`. Its value is `sign` times the number of
- * stored messages after the read positions in `cursors`. Negative terms express ranges: the messages from 11
- * to 20 are those after 10, minus those after 20.
+ * A message count to add to (`sign` is 1) or subtract from (`sign` is -1) the backlog of the consumer `name`.
+ * It counts the stored messages after the positions in `cursors`.
+ *
+ * For example, a backlog of messages 11 to 20 takes two terms: all messages after 10, minus all after 20.
  */
 interface Term {
   readonly name: string;

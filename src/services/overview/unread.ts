@@ -241,7 +241,8 @@ export class UnreadCounter {
     if (newestPosition <= after) return 0;
     const { messages, firstPosition } = this.#sources.store.stats(id);
     if (messages === 0 || firstPosition > after) return messages;
-    // The cursor lies between the topic's only two messages, so exactly one is unread.
+    // The checks above showed that the topic's first message has been read and its last has not. So if it has
+    // only two, exactly one is unread.
     if (messages === 2) return 1;
     const offset = this.#offsets.get(`${id} ${after}`);
     return offset === undefined ? null : nextOffset - offset;

@@ -100,9 +100,9 @@ export class RepairPeers {
     if (!this.#isAlive(voter) || (diskPressure.diskOf(voter)?.state ?? "ok") !== "ok") return false;
     return calls.call(voter, IS_DAMAGED, {}, { timeoutMs: IS_DAMAGED_TIMEOUT_MS }).then(
       ({ params }) => params["isDamaged"] === false,
-      // Treat a voter that is too old to know this RPC (`call_failed`) as fit to take over as leader. The RPC
-      // asks whether its files are corrupt, so that two corrupt members do not keep handing leadership to
-      // each other. An older release never hands it back for that reason.
+      // A voter on an older release cannot say whether its files are corrupt, and responds with
+      // `call_failed`. Let it become leader anyway. The check keeps two corrupt members from handing
+      // leadership back and forth, and an older release never gives up leadership because of corruption.
       (error: unknown) => systemCode(error) === "call_failed",
     );
   }

@@ -10,8 +10,8 @@ export interface ScrubLimits {
   readonly firstAfterMs: number;
   readonly bytesPerSecond: number;
   /**
-   * The pause after a scrub pass, as a multiple of the pass's duration, clamped to `restMsMin` and
-   * `restMsMax`.
+   * The pause between two background checks for corrupt files, as a multiple of the last check's duration.
+   * The pause stays between `restMsMin` and `restMsMax`.
    */
   readonly restFactor: number;
   readonly restMsMin: number;
@@ -22,8 +22,8 @@ export interface ScrubberOptions {
   readonly clock: Clock;
   readonly limits: ScrubLimits;
   /**
-   * Runs one scrub pass. If `followsStart` is true, the pass may skip the files that were just read at
-   * startup.
+   * Checks the node's files for corruption once, using `pace` to limit the read rate. If `followsStart` is
+   * true, it may skip the files that were just read at startup.
    */
   readonly pass: (pace: Pace, followsStart: boolean) => Promise<void>;
   readonly onFailed: (error: Error) => void;
@@ -36,9 +36,11 @@ export interface ScrubberOptions {
 const WAIT_MS_MIN = 25;
 
 export class Scrubber {
-  /** The number of bytes scrubbed since startup. */
+  /** The number of bytes that the background check for corrupt files has read since startup. */
   bytes = 0;
-  /** The wall-clock time at which the last complete scrub pass finished, or `null` if none has. */
+  /**
+   * The wall-clock time at which the last complete check for corrupt files finished, or `null` if none has.
+   */
   checkedAt: number | null = null;
   readonly #options: ScrubberOptions;
   #running: Promise<void> | null = null;
@@ -70,7 +72,10 @@ export class Scrubber {
     this.#rest(this.#options.limits.firstAfterMs);
   }
 
-  /** Requests a full scrub pass. It starts now, or after the pass in progress. */
+  /**
+   * Requests a check of all of this node's files for corruption. It starts now, or after the check in
+   * progress.
+   */
   ask(): void {
     this.#requested += 1;
     if (this.#running !== null) return;

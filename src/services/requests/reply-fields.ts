@@ -110,9 +110,9 @@ export class ReplyFields {
 
   #readerOf(topic: string): Reader {
     const matching = [...this.#trie.match(topic)];
-    // Build the cache key for the parser of this topic's replies. Each matching topic filter has a list of
-    // JSON fields to extract. A list's `version` is unique across all filters, and changes when a field is
-    // added. So a parser cached under the same versions extracts every field needed.
+    // Build the cache key for a parser that extracts the JSON fields that the waiting requests need from a
+    // reply. Each item of `matching` is a list of such fields. It gets a new, unique `version` whenever it
+    // grows, so a parser that lacks a field is never reused.
     const key = matching.map(({ version }) => version).join();
     let reader = this.#readers.get(key);
     if (reader === undefined) {

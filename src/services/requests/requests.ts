@@ -47,9 +47,9 @@ interface Waiting {
    */
   expiresAtMs: number;
   /**
-   * Whether `expiresAtMs` is only a guess that may be too early. For example, if this request is a retry, the
-   * cluster may already hold the first attempt's message, with a different expiry time. While this is set, a
-   * caller that times out must be told that its request may still be delivered.
+   * Whether the request might still be delivered after its expected expiry time, `expiresAtMs`. For example,
+   * the request may be a retry whose first attempt is already stored and expires later. If so, a timeout
+   * error must not promise the caller that the request will never be delivered.
    */
   mayBeOutlived: boolean;
   isCommitted: boolean;

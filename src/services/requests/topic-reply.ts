@@ -64,9 +64,9 @@ const NO_FIELD = "";
 
 interface IndexedBatch {
   /**
-   * The value of `ReplyFields.versionOf` when this batch of replies was indexed. If that value has risen
-   * since, a new request wants to look up its reply by a JSON field that was not indexed. The batch must then
-   * be indexed again.
+   * Tells whether the index of this batch of replies is out of date. The index covers only the JSON fields,
+   * such as `id`, that requests were looking for when it was built. This is the version of that list of
+   * fields, from `ReplyFields.versionOf`.
    */
   readonly version: number;
   /**
@@ -167,10 +167,9 @@ export class TopicReplies {
           if (reply !== undefined) found(reply);
           return batch.through;
         },
-        // `gap` is called if messages were deleted before they could be read, possibly including the reply. A
-        // request that simply takes the next message as its reply (`field === null`) must then give up, or it
-        // could get an unrelated one. A request that recognizes its reply by a payload field can safely keep
-        // waiting.
+        // `gap` means that messages were deleted before they could be read, possibly including the reply.
+        // Keep waiting only if the request can recognize its reply by a payload `field`. Without that, it
+        // would mistake the next message for its reply.
         gap: field === null ? lost : () => undefined,
         topicDeleted: lost,
         failed: lost,

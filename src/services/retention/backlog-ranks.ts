@@ -33,21 +33,20 @@ const UNNEEDED = Number.POSITIVE_INFINITY;
 const CLASSES_PER_DOUBLING = 64;
 
 /**
- * Decides which unread messages to drop first when subscribers' backlogs take too much disk space. A
- * message's rank is roughly how many bytes of unread data its user would have to keep in order to keep that
- * message. The highest rank is dropped first: the oldest messages of the user with the most unread data.
+ * Decides which unread messages to drop first when subscribers' backlogs take too much disk space. The oldest
+ * messages of the user with the most unread data get the highest rank, and are dropped first.
  *
- * Messages are ranked in groups, in a table with a row per topic filter and a column per range of sequence
- * numbers.
+ * For example, if a user's only subscriber is 10 MB behind, its oldest unread messages have a rank of about
+ * 10 million, and newer ones have lower ranks.
  */
 export class BacklogRanks {
   readonly #ends: readonly number[];
   readonly #bytes: Float64Array;
   readonly #ranks: Float64Array;
   /**
-   * Scratch space for deciding which of one user's unread messages to drop first. For each group of messages,
-   * it holds the size in bytes of a subscriber's backlog from that group to the newest message. Groups with
-   * larger values are dropped first. If several subscribers need a group, the smallest value is used.
+   * Scratch space for choosing which of one user's unread messages to drop first. For each range of messages,
+   * it holds how many bytes from the newest end of a subscriber's backlog the range begins. The ranges
+   * furthest back are dropped first. A range that is in several backlogs gets the smallest of its distances.
    */
   readonly #depths: Float64Array;
   #needed: number[] = [];
@@ -113,11 +112,11 @@ export class BacklogRanks {
   }
 
   /**
-   * Lowers a topic's ranks (`spans`) in place, so that none exceeds the corresponding rank of the topic
-   * filter numbered `row`. There is one rank per range of messages, and a lower rank means that they are kept
-   * longer when disk space is short.
+   * Gives a topic's unread messages the protection that the subscribers of one topic filter are entitled to.
+   * Call it for every filter that matches the topic, with the filter's index as `row`.
    *
-   * Call this for every filter that matches the topic, so that the filter that keeps them longest wins.
+   * `spans` has a number for each range of the topic's messages, and the ranges with the highest numbers are
+   * dropped first when disk space is short. This method lowers those numbers in place.
    */
   lowerTo(row: number, spans: Float64Array): void {
     spans.forEach((rank, span) => {

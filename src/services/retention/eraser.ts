@@ -180,9 +180,9 @@ export class Eraser {
       const isRenewed = newest !== null && newest !== stale && newest.meta.index <= replica.durableIndex;
       if ((await dropLog?.()) !== false && isRenewed)
         return (await storage.snapshots.hasOthers?.()) ? "busy" : null;
-      // Append a no-op entry, so that old Raft log files get deleted even in an idle cluster. A file can be
-      // deleted only once the log has grown past every index in it. That includes entries that Raft has
-      // truncated, whose indexes may lie beyond the current end of the log.
+      // Append a no-op entry, so that old Raft log files get deleted even in an idle cluster. A file that
+      // reaches index 100 can be deleted only once the log has grown past 100, even if Raft has since
+      // truncated the log to 90.
       tick();
       raft.cutLog();
       return "log";

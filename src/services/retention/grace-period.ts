@@ -59,15 +59,17 @@ const noteShape = z.object({
    */
   earlier: settings,
   /**
-   * When the data was last written, if the retention settings of that time are unknown, as with a backup or
-   * data from an older release. Otherwise `null`. If many messages were already too old for today's settings
-   * at that time, the node concludes that the settings have been lowered.
+   * When the node's data was last written. It is set only if the retention settings of that time are unknown,
+   * as with a backup or data from an older release.
+   *
+   * The node uses it to detect that retention has been shortened. For example, if the data then held a month
+   * of messages, the age limit cannot have been one day.
    */
   guessedAtMs: z.number().nullable(),
   /**
-   * Whether the data was restored from a backup. Retention postpones a large removal of messages that became
-   * too old during a long downtime. "Long" normally means four days. For a backup it means one hour, because
-   * the operator restored it to get those messages back.
+   * Whether the node's data was restored from a backup. The operator wants those messages back, even if they
+   * have since passed their age limit. Retention therefore postpones a large removal once the backup is an
+   * hour old. After an ordinary restart, it does so only if the node was down for four days.
    */
   isRestored: z.boolean(),
   /**
@@ -329,8 +331,8 @@ export class GracePeriod {
    * Returns whether removing `messages` out of `ofMessages` stored messages is such a large loss that
    * retention should wait 24 hours, in case it is a mistake.
    *
-   * Once the wait has begun, the loss is compared with its own initial size instead, if that is smaller.
-   * Otherwise, new publishes would raise the total, make the loss look small, and end the wait early.
+   * During the wait, the total used for this comparison is capped. New publishes could otherwise make the
+   * loss look small, and end the wait early.
    */
   #isSignificant({ messages, ofMessages }: Excess): boolean {
     const { earlier, guessedAtMs, messages: saved } = this.#note;

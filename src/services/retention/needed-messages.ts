@@ -38,9 +38,8 @@ class SessionCursors {
   /** The read position of the session that is furthest behind. Messages after it must be kept. */
   above: number;
   /**
-   * This topic or filter's row in the `BacklogRanks` table, which decides which unread messages to drop first
-   * when disk space is short. It is -1 if no row is needed, because no matching message is being kept beyond
-   * its retention limit.
+   * The index of this topic filter in `BacklogRanks`, which chooses the unread messages to drop when disk
+   * space is short. It is -1 if no message that matches the filter is a candidate for dropping.
    */
   row = -1;
   readonly #first: number;
@@ -63,7 +62,7 @@ class SessionCursors {
     else this.#others.push(session, above);
   }
 
-  /** Yields the numbers of the sessions that still need a message at or before `position`. */
+  /** Yields the ids of the MQTT sessions that have not yet read the message stream as far as `position`. */
   *sessionsBelow(position: number): Iterable<number> {
     if (this.#firstAbove < position && this.#first !== NO_SESSION) yield this.#first;
     const others = this.#others ?? [];
@@ -122,9 +121,8 @@ export class NeededMessages {
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
   /**
-   * The ids of the topics in which all messages past their retention limit have QoS 0. Such messages are
-   * never kept for an MQTT session that has yet to read them. So sessions are ignored when deciding what to
-   * drop from these topics.
+   * The ids of the topics from which retention is about to remove only QoS 0 messages. There is no need to
+   * check whether MQTT sessions have read those, because only QoS 1 and 2 messages are kept for a session.
    */
   #qos0Topics: ReadonlySet<number> | undefined;
   /**
@@ -288,7 +286,11 @@ export class NeededMessages {
   }
 }
 
-/** Visits each filter for which a session needs messages, with the position after which it needs them. */
+/**
+ * Tells retention which messages to keep for an MQTT session. It calls `visit` for each topic filter of the
+ * session's unshared QoS 1 and 2 subscriptions. The session still needs the matching messages after stream
+ * position `above`.
+ */
 function eachFilter(
   { live, subscriptions, passes }: Session,
   visit: (filter: string, above: number) => void,

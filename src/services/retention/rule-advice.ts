@@ -14,9 +14,8 @@ import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js"
  */
 const FORECAST_FROM = 0.5;
 /**
- * The fraction of its size limit at which a retention rule is reported as filling up, if its final size
- * cannot be predicted. That is the case if the rule has no age limit, or keeps a fixed number of messages per
- * topic. Other rules use `FORECAST_FROM`.
+ * Operators are warned when a retention rule's topics use this fraction of the rule's size limit. This fixed
+ * threshold is for rules whose final disk usage cannot be forecast, such as a rule without an age limit.
  */
 const NEARLY_FULL = 0.8;
 /**

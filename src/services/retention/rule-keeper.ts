@@ -106,9 +106,9 @@ export class RuleKeeper implements RetentionControl {
    */
   #applied: RuleSet | null = null;
   /**
-   * For each retention rule that rejects publishes when full, how many bytes had ever been published under it
-   * when its disk usage was last measured. The key is the rule's topic filter. If that total has not changed,
-   * there is no need to measure again early.
+   * Tells whether anything was published to a retention rule's topics since their disk usage was last
+   * measured. It maps the rule's topic filter to the total bytes published by then. Only rules that reject
+   * publishes when full are listed.
    */
   #measuredAt: ReadonlyMap<string, number> = new Map();
   /**
@@ -417,12 +417,11 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Computes a topic's effective retention limits from its own settings, its matching retention rule and the
-   * node's defaults, in that order of priority.
+   * Computes the retention limits in effect for a topic. Its `own` settings override the matching retention
+   * `rule`, which overrides the `node` defaults.
    *
-   * The rule's limit on the total size of its topics applies even to a topic with its own settings.
-   * Otherwise, just raising a topic's maximum age would move it under the node's size limit, which may be
-   * smaller.
+   * The topic always counts towards the rule's size limit, though. Otherwise, giving a topic a longer maximum
+   * age could make it lose messages sooner, under the node's smaller size limit.
    */
   #limitsOf(
     own: Retention,
@@ -458,9 +457,11 @@ function isOwn({ ageMs, bytes }: Retention): boolean {
 }
 
 /**
- * Returns how much extra data a change to retention would remove. `changed` and `unchanged` are dry runs with
- * and without the change. `onTopic` is called for each topic that loses extra messages, and `due` is how many
- * that topic would lose anyway.
+ * Returns how much more data retention would remove after a proposed change to its settings. `changed` and
+ * `unchanged` are the results of dry runs with and without the change.
+ *
+ * `onTopic` receives the id of each affected topic, and the number of messages that it would lose even
+ * without the change.
  */
 function removedBeyond(
   changed?: RetentionSurvey,

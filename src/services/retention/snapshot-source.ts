@@ -18,9 +18,9 @@ export interface SnapshotSourceOptions {
 }
 
 /**
- * Before sending a snapshot, a leader tries to hand leadership to a voter that retains more messages. This is
- * the minimum time between two such attempts. If the transfer fails, the leader sends its own snapshot in the
- * meantime, because the cluster tolerates fewer failures until the follower has caught up.
+ * The minimum time between two attempts to hand leadership to a voter that keeps more message history, so
+ * that a lagging follower gets that voter's fuller snapshot. Between attempts, this leader sends its own
+ * snapshot, because the cluster tolerates fewer failures while a follower is behind.
  */
 const TRANSFER_INTERVAL_MS = 60_000;
 

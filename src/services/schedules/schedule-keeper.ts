@@ -149,9 +149,9 @@ export class ScheduleKeeper {
       if (isLeader()) this.#step();
       this.wake();
     });
-    // Remember when the timer will fire. It is restarted only if work turns up that is due before `dueMs`. A
-    // timer that already has the minimum delay (`GAP_MS`) gets 0, so that it is never restarted. Overdue work
-    // could otherwise restart it again and again, and keep it from firing.
+    // Remember when the timer fires, so that it is restarted only for work that is due earlier. If it already
+    // has the shortest allowed delay (`GAP_MS`), record 0, so that nothing counts as earlier. Constant
+    // restarts could otherwise keep it from ever firing.
     this.#alarm = { dueMs: waitMs === GAP_MS ? 0 : nowMs + waitMs, cancel };
   }
 

@@ -7,16 +7,14 @@ import { DueTimes } from "../../state-machine/due-times.js";
 export interface QueuedSchedule {
   readonly number: number;
   /**
-   * When the recurring schedule was last due to publish. The queue is sorted by this time, earliest first.
-   *
-   * The value goes stale if the schedule's next occurrence passes while it waits. It is enough to update it
-   * when the schedule reaches the front, since a later time can only move it back.
+   * When the recurring schedule became due to publish. The queue is sorted by this time, earliest first. If
+   * the schedule becomes due again while it is queued, this time is updated only once it reaches the front.
    */
   readonly dueMs: number;
   /**
-   * When this recurring schedule was moved back in the queue, or 0 if it has not been. A schedule is moved
-   * back if its next occurrence passes while it waits. Recording that keeps a very frequent schedule from
-   * being moved back again and again, and never publishing.
+   * When this recurring schedule lost its place in the publishing queue because it had become due a second
+   * time, or 0 if it has not. It keeps its place the next time that happens. Otherwise a very frequent
+   * schedule might never get its turn.
    */
   readonly foundMs: number;
 }

@@ -31,8 +31,9 @@ export class AuthenticationQueue {
   }
 
   /**
-   * Queues `task` for a source address. `heldBytes` is the memory that the task holds while it waits. Throws
-   * `overloaded` if the source already holds too much memory.
+   * Queues an authentication `task` for the client address `source`. `cost`, such as the estimated hashing
+   * time, counts against the limit on work that runs at once. `heldBytes` is the memory that the task uses
+   * while queued. Throws `overloaded` if this address's tasks use too much memory.
    */
   run<Result>(source: string, cost: number, heldBytes: number, task: () => Promise<Result>): Promise<Result> {
     const bytes = JOB_BYTES + heldBytes;

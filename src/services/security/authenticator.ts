@@ -127,10 +127,9 @@ class NodeAuthenticator implements OwnAuthenticator {
       );
     const latestMs = this.#clock.nowMs() + authenticationLimits.cookieMs;
     const expiresAtMs = Math.min(identity.expiresAtMs || latestMs, latestMs);
-    // Choose the version of the access rules (`revision`) to record in the new cookie. A logout can
-    // invalidate cookies with older versions, so use the current one, or the cookie might be invalid from the
-    // start. An identity that is no longer valid keeps its old version, so that the cookie does not revive
-    // it.
+    // A login cookie records a `revision` of the access rules, and a logout can revoke the user's cookies
+    // with older revisions. So give the new cookie the current revision, unless this login is already revoked
+    // and must stay so.
     const revision = rules.admits(identity) ? rules.revision : identity.revision;
     const value = writeCookie({ ...identity, revision, expiresAtMs }, key);
     if (value.length <= authenticationLimits.cookieBytesMax) return { value, expiresAtMs };

@@ -64,8 +64,8 @@ export function trustedPems(
     (one) =>
       Date.parse(one.validFrom) <= nowMs &&
       nowMs < Date.parse(one.validTo) &&
-      // Despite its name, Node's `keyUsage` is the extended key usage. It is undefined if the certificate has
-      // none.
+      // Require that the CA may be used for this purpose, unless its certificate lists no purposes at all.
+      // Despite its name, Node's `keyUsage` is the X.509 extended key usage.
       (one.keyUsage?.some((usage) => fitting.includes(usage)) ?? true) &&
       !authorities.some((above) => hasIssued(above, one)),
   );

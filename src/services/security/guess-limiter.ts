@@ -29,9 +29,8 @@ export function sourceOf(address: string): string {
   if (ipv4 !== undefined) return ipv4;
   const halves = address.replace(/^\[|[%\]].*/g, "").split("::");
   const [head = [], tail = []] = halves.map((half) => half.split(":").filter((group) => group !== ""));
-  // Expand the IPv6 "::" into enough zero groups to make eight groups in all. If the address ends in a port
-  // without brackets, `tail` has one item too many. So never use fewer than two zero groups, the least that
-  // "::" stands for (RFC 5952, 4.2.2).
+  // Replace the "::" of an IPv6 address with enough zero groups to make eight groups. It stands for at least
+  // two (RFC 5952, 4.2.2). That minimum matters when a trailing ":port" has been counted as a group.
   const zeros = Array.from({ length: Math.max(2, 8 - head.length - tail.length) }, () => "0");
   return [...head, ...zeros, ...tail].slice(0, 4).join(":");
 }

@@ -255,11 +255,9 @@ export class AclTranslation {
     const ofUsers = users.flatMap((subject) => this.#limiting(rule, this.#deniesOf(subject)));
     if (!patternDenies.some(({ filter }) => covers(filter, rule.filter)))
       this.#leaveOut(USERS, rule, [...patternDenies, ...ofUsers]);
-    // A deny line keeps this ACL rule from being imported for users in general. Try it separately for the
-    // clients that the deny line may not affect:
-    //
-    // - Anonymous clients, to which lines with the user name placeholder `%u` do not apply.
-    // - Users with a slash in their name, for whom `%u` expands to several topic levels.
+    // This mosquitto ACL rule overlaps a deny line, so it cannot be imported for all users at once. Try it
+    // separately for anonymous clients and for users with a slash in their name. For them the overlap may not
+    // exist, because the user name placeholder `%u` matches nothing or spans several topic levels.
     for (const subject of [ANONYMOUS, ...this.#withSlash])
       if (this.#subjects.has(subject)) this.#patternFor(subject, rule);
   }
@@ -274,7 +272,10 @@ export class AclTranslation {
     for (const subject of this.#subjects) if (!/[+#]/.test(subject)) this.#patternFor(subject, rule);
   }
 
-  /** Returns the deny rules that mosquitto checks for this user before it applies a pattern. */
+  /**
+   * Returns the deny lines of a mosquitto ACL file that apply to the user `subject`: that user's own
+   * `topic deny` lines, and the `pattern deny` lines with the user name filled in.
+   */
   #deniesOf(subject: string): readonly AclRule[] {
     this.#spend(this.#patternDenies.length);
     const ofPatterns = this.#patternDenies.flatMap((deny) => filledIn(deny, subject) ?? []);

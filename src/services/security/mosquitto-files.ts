@@ -50,7 +50,8 @@ type LineReader = (line: string, number: number) => string | undefined;
 
 const PROBLEMS_SHOWN_MAX = 10;
 /**
- * The number of file lines allowed per imported entry, to allow for comments, blank lines and `user` lines.
+ * Limits the length of an imported mosquitto file: it may have this many lines for each user or grant that an
+ * import may create. The extra lines allow for comments, blank lines and `user` lines.
  */
 const LINES_PER_ENTRY = 4;
 const DIFFERENCES_MAX = 1_000;
@@ -70,7 +71,10 @@ const WITHOUT_ACL = [
 const QUOTED = /^["'“‘].*["'”’]$/;
 const COMMENT = /[ \t]#/;
 
-/** Accumulates the changes, differences and errors of an import. Each collection has a size limit. */
+/**
+ * Collects the results of importing mosquitto's password and ACL files: the users and grants to create, the
+ * lines that could not be translated exactly, and the errors. Each list has a size limit.
+ */
 class Findings implements Sink {
   readonly changes = new Map<string, AccessChange>();
   readonly differences: Difference[] = [];

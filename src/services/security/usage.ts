@@ -93,11 +93,11 @@ export class UserAccount {
    */
   elsewhere = NONE;
   /**
-   * Whether this process reports the user's connection and subscription counts, so that a limit can be
-   * enforced across all of the node's processes.
+   * Whether this process tells the node's other processes how many connections and subscriptions the user
+   * has, so that they can enforce a common limit.
    *
-   * Reporting starts when the user first has such a limit, and never stops. A later login with an unlimited
-   * token must not lift the limit for the user's other clients.
+   * Once true, it stays true. Limits can differ between a user's login tokens, so one login without a limit
+   * does not mean that the counts are no longer needed.
    */
   isCountShared = false;
   readonly #usage: UsageTracker;
@@ -219,9 +219,11 @@ export class UserAccount {
   }
 
   /**
-   * Updates this process's rate limiter for a user with the publishes from all processes of the node.
-   * `debtMs` is how long the user would have to pause to get back to the allowed rate. `spenders` is the
-   * number of processes on which the user published.
+   * Makes this process's rate limiter for a user count what the user has published through the node's other
+   * processes too.
+   *
+   * `debtMs` is the user's node-wide excess as a time: 50 publishes too many at 100 per second are 500 ms.
+   * `spenders` is the number of processes through which the user published.
    */
   applyNodeUsage(debtMs: number, spenders: number): void {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;

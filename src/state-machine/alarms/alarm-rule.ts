@@ -26,9 +26,9 @@ export class Watch {
   /** The alarm state of the topic. Change it only through `AlarmRule.move`. */
   phase: Phase = "normal";
   /**
-   * When the topic fell silent or began to meet the alarm's condition, on the cluster's replicated clock.
-   * This is the time shown in the alarm's notification. `heardMs` is the same moment with cluster downtime
-   * subtracted, and is used for the alarm's timer.
+   * When the topic fell silent or began to meet the alarm's condition, on the cluster's replicated clock. The
+   * alarm's notification shows this time. The alarm's timer uses the next field instead, which leaves out
+   * cluster downtime.
    */
   sinceMs = 0;
   heardMs = 0;
@@ -145,11 +145,11 @@ export class AlarmRule {
   }
 
   /**
-   * Finds where the alarm timer of `watch` belongs in the list of running timers, which is sorted by start
-   * time. Returns the element to insert it before, or `null` to append it, which is the usual case.
+   * Returns the running alarm timer before which `watch` must be inserted to keep the list sorted by start
+   * time. Returns `null` if it belongs at the end, as it usually does.
    *
-   * A new alarm rule inserts many timers with past start times, in sorted order. Each search resumes where
-   * the previous one stopped, so that these insertions traverse the list only once.
+   * The search starts at the previous result, because a new alarm rule inserts many timers next to each
+   * other.
    */
   #successorOf(watch: Watch): Watch | null {
     if (this.#last === null || compareWatches(this.#last, watch) < 0) return null;

@@ -161,9 +161,9 @@ export class Alarms {
   }
 
   /**
-   * Reserves (`sign` is 1) or releases (`sign` is -1) the memory that alarm rules need to monitor the topic
-   * `name`, and counts it against `user`. The reservation begins when the topic is created, or earlier if a
-   * will message or delayed publish is addressed to it. It ends when the topic is gone.
+   * Adds the memory that alarm rules need to monitor the topic `name` to the usage of `user`, or subtracts it
+   * if `sign` is -1. The topic need not exist yet: the memory is reserved as soon as a will message or
+   * delayed publish is addressed to it.
    */
   named(name: string, user: string, sign: 1 | -1): void {
     for (const rule of this.#notWatching(name)) this.#charge(user, watchCost(rule.name, name), sign);
@@ -211,8 +211,8 @@ export class Alarms {
   }
 
   /**
-   * Evaluates a new message against its topic's alarm rules. Silence rules ignore will messages, because
-   * those do not show that the device is alive.
+   * Evaluates a new message against its topic's alarm rules. Rules that detect a silent device ignore will
+   * messages, because those do not show that the device is alive.
    */
   offer(topic: AlarmedTopic, message: StoredMessage, isWill: boolean): void {
     const rules = this.#rulesOf(topic);
@@ -241,9 +241,9 @@ export class Alarms {
   }
 
   /**
-   * Sets a topic's initial alarm state under a new or edited alarm rule. `reading` is the result of
-   * evaluating the topic's last stored message. `isCurrent` is false if the topic has received a newer
-   * message since that evaluation.
+   * Starts monitoring an existing topic under a new or edited alarm rule. `reading` says whether the topic's
+   * last message meets the alarm's condition. If a newer message has arrived since (`isCurrent` is false),
+   * that result is out of date.
    */
   takeLast(rule: AlarmRule, reading: LastReading, isCurrent: boolean): void {
     const isKnown = rule.watches.has(reading.topic);
@@ -576,11 +576,9 @@ export class Alarms {
   }
 
   /**
-   * Counts the memory for monitoring one topic against the user who created the topic (`sign` is 1), or
-   * releases it (`sign` is -1).
-   *
-   * The amount includes room for the alarm's future retained notification. That part is left out once the
-   * alarm is raised, because the notification is then counted with the other retained messages.
+   * Adds the memory of one topic's alarm to the usage of the topic's creator, or subtracts it if `sign` is
+   * -1. Until the alarm is raised, this includes room for the retained message that will announce it.
+   * Afterwards that message is counted like any other retained message.
    */
   #chargeWatch({ rule, topic, user, phase }: Watch, sign: 1 | -1): void {
     this.#charge(

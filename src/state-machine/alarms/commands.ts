@@ -56,8 +56,8 @@ export interface LastReading extends AlarmReading {
    */
   readonly position: number;
   /**
-   * When the topic's last message was stored. The next field, `countedFromMs`, is this time plus any cluster
-   * downtime since. The alarm's timer starts there, so that an outage does not bring the alarm closer.
+   * When the topic's last message was stored. The alarm's timer starts from the next field instead, which is
+   * later by the length of any cluster outages since, because devices could not publish during those.
    */
   readonly sinceMs: number;
   readonly countedFromMs: number;

@@ -21,7 +21,10 @@ const INDEXED_RULES_MAX = 10_000;
 
 interface RuleIndex {
   readonly byEquality: EqualityIndex<AlarmRule>;
-  /** The rules that cannot be indexed, because their `where` has no equality condition. */
+  /**
+   * The alarm rules that must be tested against every message. They do not require an exact payload value,
+   * such as a sensor id, by which they could be looked up.
+   */
   readonly others: readonly AlarmRule[];
 }
 

@@ -52,12 +52,13 @@ export class Uptime {
   }
 
   /**
-   * Advances the clock for alarm timers to `timeMs`, the timestamp of a new log entry. To avoid early alarms,
-   * two kinds of time are not counted:
+   * Advances the alarm timers to `timeMs`, the timestamp of a new Raft log entry.
    *
-   * - Outages. A running leader would have written an entry by `expectedMs` (0 if none was due). If this
-   *   entry is much later, all time since the previous entry is skipped.
-   * - The fraction `slew` by which the leader's clock may be running fast, such as 0.05 for 5%.
+   * `expectedMs` is when that entry was expected, or 0. If it came much later, the cluster was down and
+   * devices could not publish, so the timers do not advance.
+   *
+   * `slew` is how much too fast the leader's clock may run, such as 0.05 for 5%. The timers are slowed by
+   * that much, so that no alarm is early.
    */
   advance(timeMs: number, expectedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;
@@ -79,11 +80,11 @@ export class Uptime {
   }
 
   /**
-   * Returns when an alarm timer fires, on the cluster's replicated clock. That is normally after `lengthMs`
-   * of cluster uptime. `fromMs` is the value of `this.nowMs` when the timer started.
+   * Returns when an alarm timer fires, on the cluster's replicated clock. The timer started when `this.nowMs`
+   * was `fromMs`, and runs for `lengthMs`, not counting outages.
    *
-   * After an outage, the timer is extended so that devices can reconnect first. The extension is limited to
-   * `HELD_MS_MAX`. Editing the alarm rule, last done at `ruleSetMs`, renews that allowance.
+   * After an outage, it also waits for devices to reconnect. That wait ends at most `HELD_MS_MAX` after the
+   * timer's normal end, or after the alarm rule's last edit (`ruleSetMs`) if that is later.
    */
   endOf(fromMs: number, lengthMs: number, ruleSetMs: number): number {
     const endMs = fromMs + lengthMs + this.#downMs;

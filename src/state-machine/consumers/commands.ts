@@ -149,12 +149,9 @@ export interface FillCommand extends OfConsumer {
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
   /**
-   * Detects whether the consumer has changed since the leader read these messages. It is the consumer's job
-   * id counter at the time of the read, and the command is rejected if the counter has moved. Added in
-   * cluster version 7.
-   *
-   * For example, the read may have left out a paused topic that has since resumed. Applying the command would
-   * then skip that topic's messages for good.
+   * The version of the consumer's job queue (its `nextNumber`) when the leader read this command's messages
+   * from disk. The command is rejected if the queue has changed since, because the consumer may now need
+   * messages that the leader skipped. Added in cluster version 7.
    */
   readonly asOf?: number;
 }
@@ -187,11 +184,11 @@ export interface FillLanesCommand extends OfConsumer {
 }
 
 /**
- * Identifies one dead letter to redeliver or discard, by its stream `position`.
+ * Identifies one dead letter to redeliver or discard. It must be the only dead letter after stream position
+ * `after`, up to its own `position`.
  *
- * `after` is an earlier position, such as that of the previous dead letter. There must be no dead letter
- * between the two. The consumer marks this whole range as handled, so that consecutive handled dead letters
- * can be stored as a single range.
+ * For dead letters at 10 and 25, the second can be given as the range from 10 to 25. Such ranges have no gaps
+ * between them, so the consumer can merge them in its record of what it has handled.
  */
 export interface LetterSource extends JobSource {
   readonly after: number;

@@ -105,11 +105,11 @@ export class ConsumerState implements Consumer {
    */
   newest = 0;
   /**
-   * The stream position of the newest message that this consumer knows retention has deleted. Only deletions
-   * beyond it are reported as lost messages, so no loss is reported twice.
+   * Keeps a consumer from reporting the same lost messages twice. It is the stream position up to which the
+   * consumer already knows that retention has deleted messages.
    *
-   * After the consumer is rewound, it is `UNKNOWN` and the first read reports no loss. Asking for more
-   * history than exists is not a failure.
+   * Rewinding the consumer sets it to `UNKNOWN`, so that history that was already gone is not reported as
+   * lost.
    */
   trimmedThrough = 0;
   /**
@@ -120,9 +120,8 @@ export class ConsumerState implements Consumer {
   failingSinceMs = 0;
   probeAtMs = 0;
   /**
-   * When the last commands were applied before a leader change, or 0 if no leader change remains to be
-   * handled. While it is set, the consumer still has to renew its workers' job leases. The workers could not
-   * extend those themselves while there was no leader.
+   * Roughly when the cluster lost its previous leader. Workers could not ask for more time for their jobs
+   * while there was no leader, so the consumer must renew their leases. It is 0 once that is done.
    */
   leaderlessSinceMs = 0;
   pulls: WaitingPull[] = [];
@@ -318,11 +317,11 @@ export class ConsumerState implements Consumer {
     if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
-      // Decide whether the consumer can handle the new message now. It can if its job queue has room. It also
-      // can if this topic is paused (has a bookmark), because no job is added then.
+      // Handle the new message now if the consumer's job queue has room. No room is needed for a topic in
+      // `bookmarks`, whose messages the consumer is skipping for now.
       //
-      // Otherwise the leader queues the message later from disk. Only the leader may exceed the queue's
-      // normal limit, because the state machine cannot know whether the nodes have memory to spare.
+      // Otherwise the leader queues the message later. Unlike the state machine, it knows whether the nodes
+      // have memory for a longer queue.
       const hasCapacity = (this.capacity > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
       if (hasCapacity)
         this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
@@ -365,18 +364,18 @@ export class ConsumerState implements Consumer {
   }
 
   /**
-   * Continues a topic that the consumer had stopped reading because too many of its jobs were queued.
+   * Queues more `jobs` for a topic that the consumer had stopped reading, at `bookmark`, because too many of
+   * its jobs were waiting.
    *
-   * `bookmark` records where reading stopped, and `jobs` has the topic's messages from there up to stream
-   * position `through`. If the topic has still not caught up, a new bookmark is left for the rest. `newest`
-   * is the position of the topic's last message.
+   * The new jobs reach up to stream position `through`, and the topic's last message is at `newest`. Any
+   * messages in between are left for later.
    */
   fillLane(bookmark: JobState, { through, jobs }: LaneFill, newest: number): void {
     const { table } = this;
     table.remove(bookmark);
-    // Invalidate any read that the leader began for this consumer while this topic was paused. That read
-    // leaves the topic out, so using it now would lose messages. Incrementing the job id counter is enough,
-    // because a read is rejected if the counter has changed since it began (`FillCommand.asOf`).
+    // The consumer now stops skipping this topic. The leader may be in the middle of a disk read that still
+    // skips it, and using that result would lose messages. Changing `nextNumber` gets the result rejected as
+    // out of date (see `FillCommand.asOf`).
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
     if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);

@@ -43,9 +43,12 @@ export interface ConsumerJob extends JobSource {
   /** The reason for the job's last failure, or "" if it has not failed. */
   readonly reason: string;
   /**
-   * When the job's lease or retry delay ends, on the cluster's replicated clock. For a job that waits for a
-   * failing endpoint to recover (state "held"), it is when that wait began. It is 0 in other states, and
-   * while the job is being pushed, because such a lease has no timeout.
+   * A time on the cluster's replicated clock, whose meaning depends on what the job is waiting for:
+   *
+   * - A worker that pulled it: when the worker's time runs out.
+   * - A retry: when the retry is due.
+   * - The recovery of a failing push endpoint: when the wait began.
+   * - Anything else, including the response to a push: 0.
    */
   readonly dueMs: number;
   /**
@@ -157,9 +160,8 @@ export interface Consumer {
   readonly hungry: ReadonlySet<ConsumerJob>;
   readonly laneMax: number;
   /**
-   * The id that the consumer's next job will get. It also serves as a version number of the job queue: jobs
-   * that the leader has read from disk are rejected if it changed during the read. Job ids can therefore have
-   * gaps.
+   * The id that the consumer's next job will get. Ids can have gaps, because this counter doubles as a
+   * version number of the job queue, and is sometimes incremented only to signal a change.
    */
   readonly nextNumber: number;
   /**
@@ -181,9 +183,9 @@ export interface Consumer {
    */
   oldestOf(topicId: number): number;
   /**
-   * Returns whether an MQTT bridge is sending a topic's messages out of order. That is the case if a message
-   * that has never failed is in flight while the one before it still waits to be sent. It scans all of the
-   * bridge's jobs.
+   * Returns whether an MQTT bridge is forwarding a message ahead of its turn, while the previous message of
+   * the same topic still waits to be sent. Retries of failed messages do not count. It scans the bridge's
+   * whole queue.
    */
   hasJobOutOfTurn(): boolean;
   /**
@@ -192,7 +194,8 @@ export interface Consumer {
    */
   readonly lettersAfter: number;
   /**
-   * Returns whether the dead letter at this position in `$dead/NAME` has been neither redriven nor discarded.
+   * Returns whether the dead letter at this stream position is still unhandled: nobody has discarded it or
+   * asked for its redelivery.
    */
   isDead(position: number): boolean;
 
@@ -210,11 +213,10 @@ export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason
 );
 
 /**
- * The name of the MQTT user property that stores a request's deadline when the request becomes a dead letter.
- * The request is not redelivered after that time.
+ * The MQTT user property that records when a dead letter's original request expires, so that it is not
+ * redelivered later. MQTT's own message expiry would also hide the dead letter from operators.
  *
- * MQTT's own message expiry is not used, because operators must still be able to see the dead letter
- * afterwards. This property comes before the other dead-letter properties, which `ORIGIN` lists.
+ * In a dead letter, this property comes before those in `ORIGIN`.
  */
 export const EXPIRY = "jangada-expires-at";
 

@@ -136,7 +136,10 @@ export class Consumers {
     this.#listen(consumer, true);
   }
 
-  /** Marks a consumer as changed in the current batch of commands. Call it before making the change. */
+  /**
+   * Marks a consumer as changed in the current batch of commands. Call it before the change, because it notes
+   * when the consumer's timer is due in order to detect later whether that time has moved.
+   */
   touch(consumer: ConsumerState): void {
     if (!this.#touched.has(consumer)) this.#touched.set(consumer, consumer.dueMs);
   }

@@ -16,7 +16,10 @@ export interface LateLetter extends PositionRange {
 const LATE_LETTERS_MAX = 1_000;
 
 export class DeadLetters {
-  /** The stream position up to which every dead letter has been redriven or discarded. */
+  /**
+   * The stream position up to which each of the consumer's dead letters has been queued for redelivery or
+   * discarded.
+   */
   cursor = 0;
   /**
    * Records an operator's request to redeliver all dead letters: it covers those up to this stream position.
@@ -62,8 +65,9 @@ export class DeadLetters {
 
   settle({ after, through }: PositionRange): void {
     const { settled } = this;
-    // Mark only the dead letters after position `this.floor` as handled. Earlier ones may be waiting for a
-    // redelivery that an operator requested, and marking them would cancel it.
+    // Cut the range of dead letters to mark as handled, so that it starts no earlier than `this.floor`. An
+    // operator may have asked to redeliver all dead letters up to that position, and marking them would
+    // cancel the request.
     const range = { after: Math.max(after, this.floor), through };
     const first = this.#firstReaching(range.after);
     let end = first;

@@ -223,8 +223,9 @@ function spendAttempt(consumer: ConsumerState, job: JobState, restMs: number, no
 
 function retry(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
   consumer.counts.retried += 1;
-  // At cluster version 6 (`setsAside` is false), the on-disk format has no failure reason for a job that will
-  // be retried. Clear the reason in memory too, so that the state is the same after a restart.
+  // Forget why the job failed if the cluster is still at version 6, which is what `!setsAside` means. That
+  // version does not save the reason to disk, so keeping it would make this node's state differ from that of
+  // a restarted node.
   if (!consumer.setsAside) consumer.table.setReason(job, "");
   if (restMs === 0) consumer.move(job, "waiting");
   else rest(consumer, job, restMs, nowMs);

@@ -8,8 +8,8 @@ import type { JobSource } from "./commands.js";
 import type { ConsumerJob } from "./consumer-view.js";
 
 /**
- * The number of consecutive job numbers in one stored page. Paging lets a checkpoint write only the pages
- * that have changed.
+ * A consumer's jobs are saved to disk in pages, each covering this many consecutive job ids. Only the pages
+ * that have changed need to be written again.
  */
 export const PAGE_JOBS = 64;
 
@@ -29,11 +29,9 @@ export class JobState implements ConsumerJob {
   /** Whether the job was last leased together with other jobs. */
   isInBatch = false;
   /**
-   * This job's failed pushes count towards its retry limit only once the consumer has completed this many
-   * jobs in total. It is 0 if the job has never failed.
-   *
-   * A failure sets it to the current total plus 1. Another job thus has to succeed first, which proves that
-   * the endpoint is not simply down.
+   * Keeps an outage of the push endpoint from using up this job's retries. If the job fails when the consumer
+   * has completed 7 jobs, this is set to 8. Its next failure counts only if an 8th job has succeeded by then,
+   * which shows that the endpoint works. It is 0 if the job has never failed.
    */
   blamedFrom = 0;
   /** The job's index in the `Heap` that contains it. */
@@ -154,9 +152,9 @@ export class JobTable {
   }
 
   /**
-   * Returns the job at the front of a topic's queue. Only consumers that deliver each topic in order have
-   * such queues. If the topic has no queued job but has messages that were put off for later, returns a
-   * placeholder job with the position at which those begin.
+   * Returns a topic's oldest queued job, for a consumer that delivers each topic in order. If none is queued
+   * but more of the topic's messages wait on disk, it returns a placeholder job with the position of those
+   * messages.
    */
   firstOf(topicId: number): JobState | undefined {
     return this.#lanes?.get(topicId)?.first ?? this.bookmarks.get(topicId);
@@ -194,8 +192,8 @@ export class JobTable {
   }
 
   /**
-   * Changes a job's state and marks the job for the next checkpoint, which also saves changes to its other
-   * fields.
+   * Changes a job's state, and marks the whole job as needing to be saved to disk. `dueMs` is the time that
+   * goes with the new state, such as when a retry is due.
    */
   move(job: JobState, state: ConsumerJob["state"], dueMs = 0): void {
     this.#leave(job);
@@ -212,9 +210,9 @@ export class JobTable {
   }
 
   /**
-   * Records that pushing `job` to the endpoint has failed. Pass the consumer's number of completed jobs plus
-   * 1 as `blamedFrom`. Until that many are complete, the endpoint may simply be down, so the job's failures
-   * do not count towards its retry limit.
+   * Records that pushing `job` to the consumer's endpoint has failed. The endpoint may simply be down, so the
+   * job uses up no retries until some other job succeeds. `blamedFrom` is the consumer's total of completed
+   * jobs once that has happened.
    */
   setBlamedFrom(job: JobState, blamedFrom: number): void {
     const isFirstFailure = job.blamedFrom === 0;

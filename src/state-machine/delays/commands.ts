@@ -88,11 +88,9 @@ export interface RecurCommand {
 }
 
 /**
- * The maximum time that a node may add to the delay of a delayed publish. The cluster's replicated clock can
- * be slightly behind the node's wall clock, so the node adds the difference to keep the message from
- * appearing early. The limit prevents a long postponement if the wall clock is wrong.
- *
- * The node passes the adjusted due time in `DelayCommand.atMs`, as a time on the replicated clock.
+ * The most by which a node may lengthen a delayed publish's delay, through `DelayCommand.atMs`. A node does
+ * that when the cluster's clock is behind its own, so that the message does not appear early. The limit keeps
+ * a node with a wrong clock from postponing the message for long.
  */
 export const DELAY_CORRECTION_MS_MAX = 100;
 

@@ -310,8 +310,8 @@ export class DelayedPublishes {
    * Adds a delayed publish, replacing any with the same topic and key. The caller must have checked the
    * quota.
    *
-   * If `continues` is true, the new schedule keeps the id of the schedule that it replaces. The leader may
-   * already have proposed a command that runs the schedule with that id, and a new id would invalidate it.
+   * Set `continues` when a client registers the same repeating schedule again. The schedule then keeps its
+   * id, so that a run that the leader has already proposed still happens.
    */
   put(record: DelayRecord, body: DelayBody, continues = false): void {
     const replaced = this.find(record.topic, record.key);
@@ -431,9 +431,9 @@ export class DelayedPublishes {
   }
 
   /**
-   * Saves memory by letting consecutive delayed publishes use one copy of their publisher's encoded identity,
-   * if it is long. Only the previous publish is compared. That is enough, because the publishes of one
-   * transaction are always added and loaded one after another.
+   * Saves memory when one transaction creates many delayed publishes, each with the same long description of
+   * its publisher. If `waiting` has the same description as the publish added before it, the two share one
+   * copy.
    */
   #shareIdentity(waiting: PendingPublish, body: Uint8Array): void {
     let identity = this.#lastIdentity;

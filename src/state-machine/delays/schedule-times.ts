@@ -82,9 +82,9 @@ export function continues(
   if (before.startMs === schedule.startMs) return true;
   const isPending = old.dueMs <= nowMs;
   if ("cron" in schedule) {
-    // The new schedule's first run is already due, as when a client registers "daily at 09:00" again at
-    // 08:59:59. Return true, which keeps the old schedule's timing, if the old schedule has run or is about
-    // to. Otherwise the 09:00 message could be published twice.
+    // A client may register "daily at 09:00" again at 08:59:59, so that it is already due when the command is
+    // applied. Keep the old schedule's timing if that schedule is about to run or has run. Starting afresh
+    // could publish the 09:00 message twice.
     if (dueMs <= nowMs) return isPending || old.hasOccurred;
     return isPending && !isPostponed(schedule, dateMs);
   }

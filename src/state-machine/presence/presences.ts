@@ -116,7 +116,10 @@ export class PresenceTable {
     return this.#holders;
   }
 
-  /** The estimated memory use of all presences, in bytes. See footprint.ts. */
+  /**
+   * The estimated bytes of memory used to track which clients are shown as online on which topics. See
+   * footprint.ts.
+   */
   get memoryBytes(): number {
     return COSTS.presence * this.size + this.#topicBytes + COSTS.holder * this.#holders;
   }
@@ -135,9 +138,11 @@ export class PresenceTable {
   }
 
   /**
-   * Queues a message under `$clients/` that says that a client has connected (`reason` is `null`) or
-   * disconnected. The message names the client's node, so call this while the session is still marked as
-   * connected. `makesTopic` allows the client's status topic to be created.
+   * Queues a message for a client's status topic under `$clients/`. `reason` says why the client
+   * disconnected, or is `null` if it has just connected. `makesTopic` allows the topic to be created if it is
+   * missing.
+   *
+   * For a disconnect, call this before the session forgets its node, because the message names that node.
    */
   noteClient(
     { clientId, identity, owner, isPersistent }: Session,

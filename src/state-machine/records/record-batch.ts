@@ -36,8 +36,8 @@ export class RecordBatch {
    */
   recordsMax = Number.POSITIVE_INFINITY;
   /**
-   * Whether this batch of state records will be discarded instead of written to disk. If so, the code that
-   * fills the batch may skip encoding them.
+   * Whether this batch of state records will be discarded, because this copy of the state is never saved to
+   * disk. The code that fills the batch may then skip encoding the records.
    */
   isDropped = false;
 

@@ -18,7 +18,10 @@ export interface RetentionRule {
   readonly bytes?: number | undefined;
   /** The number of most recent messages to keep in each topic. */
   readonly last?: number | undefined;
-  /** Whether a full budget drops its oldest messages or refuses new ones. */
+  /**
+   * What happens when the retention rule's topics reach their size limit: the oldest messages are dropped, or
+   * new ones are refused.
+   */
   readonly whenFull: (typeof WHEN_FULL)[number];
 }
 
@@ -36,7 +39,10 @@ export interface RemoveRetentionCommand {
 /** The disk usage of a retention rule that rejects publishes when its byte budget is full. */
 export interface BudgetUse {
   readonly filter: string;
-  /** The bytes in use: the leader's last measurement, plus an estimate for each message published since. */
+  /**
+   * The disk space that the retention rule's topics use: the leader's last measurement, plus an estimate for
+   * each message published since.
+   */
   readonly usedBytes: number;
   /**
    * A running total of the estimated bytes published to the retention rule's topics. A disk measurement is
@@ -46,8 +52,8 @@ export interface BudgetUse {
 }
 
 /**
- * Reports the disk usage of retention budgets, as measured by the leader. The state machine cannot compute
- * sizes on disk, because they differ between members.
+ * Reports the disk usage, on the leader, of the retention rules that reject publishes when their topics reach
+ * a size limit. The state machine cannot measure that itself, because sizes on disk differ between members.
  */
 export interface MeasureBudgetsCommand {
   readonly kind: "measure-budgets";

@@ -51,8 +51,8 @@ export class RetentionRules {
   }
 
   /**
-   * Whether any rule rejects publishes when its budget is full. If none does, a publish need not look up its
-   * rule.
+   * Whether any retention rule is set to reject publishes when its topics reach their size limit. If none is,
+   * a publish need not look up its rule.
    */
   get mayRefuse(): boolean {
     return this.#refusing > 0;
@@ -71,7 +71,10 @@ export class RetentionRules {
     return this.#byFilter.get(filter)?.rule;
   }
 
-  /** Returns the budget usage of each rule that rejects publishes when full. */
+  /**
+   * Returns the disk usage of each retention rule that is set to reject publishes when its topics reach their
+   * size limit.
+   */
   uses(): BudgetUse[] {
     return [...this.#byFilter.values()]
       .filter(({ rule }) => rule.whenFull === "refuse")

@@ -75,7 +75,10 @@ const CLOSE_EXPIRY = 0x02;
 const CLOSE_REASON = 0x04;
 const CLOSE_BITS = 0x07;
 
-/** The flag bit for the `forget` field of a `displace-session` command. */
+/**
+ * The flag bit, in the encoded command that disconnects a client, that says to delete the client's session
+ * too.
+ */
 const DISPLACE_FORGET = 0x01;
 
 /** The flag bit in the `subscribe` command code that marks a subscription that replays history. */

@@ -53,8 +53,8 @@ export const ALARMS = {
     "watch-topics": {
       ...MANAGED,
       codec: WATCH_TOPICS_CODEC,
-      // Adding existing topics to an alarm rule needs no memory check. The `set-alarm` command that created
-      // the rule already reserved memory for them.
+      // This command, which adds existing topics to an alarm rule, is checked for disk space but not for
+      // memory. The memory was already reserved when the rule was created.
       growth: { ...NO_GROWTH, disk: () => "takes" },
       apply: withRule(applyWatch),
     },

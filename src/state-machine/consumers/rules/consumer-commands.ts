@@ -111,8 +111,8 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   }
   if (settings.destination !== consumer.settings.destination) consumer.endFailing();
   if (settings.destination !== consumer.settings.destination || isPaused === true) consumer.link = null;
-  // If the consumer is behind, make it read up to the newest message of the whole stream. Its topic filters
-  // may be changing, and the new ones may match messages that the old ones did not.
+  // A consumer that is behind reads stored messages up to `newest`, the last one that matched its topic
+  // filters. The filters may be changing now, so make it read to the end of the stream (`head`).
   if (consumer.backlog !== null) consumer.newest = head;
   consumers.configure(consumer, settings);
   consumer.refreshPermissions(state.access);
@@ -339,9 +339,9 @@ export function applyReport(
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
-  // An unreachable endpoint is no message's fault, so reset the timer after which a failing message becomes a
-  // dead letter. The exception is an MQTT bridge that was connected until now (`link` is set). There, a bad
-  // message may be what made the remote broker disconnect.
+  // Reset the timer for giving up on a failing message, because an unreachable endpoint is not the message's
+  // fault. Do not reset it for an MQTT bridge that has just lost its connection (`link`), since the message
+  // may have caused that disconnect.
   if (endpoint === "down" && consumer.link === null) consumer.failingSinceMs = 0;
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;

@@ -97,9 +97,9 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
     if (state.clusterVersion >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
   }
   const endsMs = state.timeMs + state.stretched(delayMs);
-  // If a delay is given, the due time `atMs` is only a small correction to it, which the submitting node adds
-  // to allow for clock lag. The code below caps that correction. Otherwise the publish could be far too late
-  // if the cluster's clock has since restarted from an earlier time.
+  // If a publish has both a delay and a due time, the due time is only a small correction for clock lag, and
+  // is capped below. Without the cap, the publish could be far too late if the cluster's clock has since
+  // restarted from an earlier time.
   const isCorrection = delayMs > 0 && state.clusterVersion >= DEADLINES_SINCE;
   // Return at least 1, because a due time of 0 means "never".
   return Math.max(
@@ -117,7 +117,10 @@ export function applyCancelDelay(state: State, { topic, key }: CancelDelayComman
   return DONE;
 }
 
-/** Publishes the one-time delayed messages that are due, ordered by due time and then by arrival. */
+/**
+ * Publishes the one-time delayed messages that are due by `throughMs`, ordered by due time and then by
+ * arrival. If there are too many for one log entry, the rest stay pending.
+ */
 export function publishDue(state: State, effects: EffectList, throughMs = state.timeMs): void {
   const { delays } = state;
   let messages = 0;

@@ -14,10 +14,9 @@ import { nextOnGrid, UNTIMED } from "../schedule-times.js";
  */
 const RETIMED_FROM_MS = 60_000;
 /**
- * Keeps a schedule such as "every 10 s" from drifting later with each election, in which the cluster's clock
- * loses a few milliseconds. When the clock is corrected forward by at most this much, the schedule's next run
- * is brought forward by the same amount. Larger corrections do not affect such schedules. Applies from
- * cluster version 9.
+ * The largest forward correction of the cluster's clock that also brings forward a schedule such as "every 10
+ * s". The clock loses a few milliseconds in each election, so such a schedule would otherwise drift later and
+ * later. Applies from cluster version 9.
  */
 const CATCH_UP_MS_MAX = 1_000;
 
@@ -43,9 +42,9 @@ export function waitsForDate({ calendar }: State, waiting: PendingPublish, stepM
   if (!(waiting instanceof RepeatingPublish)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
-  // Infer whether this schedule is tied to the wall clock, because no flag records that. For "every hour from
-  // 09:00", `startMs` is a date, and each run is a whole number of intervals after it. For "every hour,
-  // starting in 5 minutes", `startMs` is a duration, so this test passes only by chance.
+  // No flag says whether the schedule is tied to the wall clock, like "every hour from 09:00". Assume so if
+  // the wall-clock time of its next run is a whole number of intervals after `startMs`. Other schedules pass
+  // this test only by chance.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 

@@ -73,10 +73,9 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
 function occur(state: State, waiting: RepeatingPublish, dueMs: number, effects: EffectList): void {
   const { clusterVersion, calendar, delays } = state;
   const { schedule } = waiting;
-  // Detect a schedule such as "every 10 s", whose first run is simply one interval after its creation. It
-  // must keep running when the wall clock is set back, whereas "daily at 09:00" skips the runs that it has
-  // already made. The `waitsForDate` test below is not enough, because it occasionally confuses the two
-  // kinds.
+  // When the wall clock is set back, the code below keeps "daily at 09:00" from running twice. Exempt a plain
+  // interval such as "every 10 s", which must keep running. It is recognized by an initial delay (`startMs`)
+  // that equals its interval.
   const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
   if (clusterVersion >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);

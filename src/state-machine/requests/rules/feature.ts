@@ -11,9 +11,9 @@ import { REPLY_CODEC } from "../codec.js";
 import type { ReplyCommand } from "../commands.js";
 
 /**
- * Passes a reply on to the processes where requesters wait for it, without storing it. The responder sent the
- * reply as a publish, so it gets a publish result. That result needs a stream position, and the newest stored
- * message's position stands in.
+ * Passes a reply on to the clients that are waiting for it, without storing it. The responder gets the same
+ * kind of result as for any publish. An unstored reply has no stream position, so the result gives that of
+ * the newest stored message.
  */
 export function applyReply(
   state: State,
