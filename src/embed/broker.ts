@@ -74,7 +74,10 @@ export interface Broker extends Addresses, AsyncDisposable {
    * closes.
    */
   readonly client: Jangada;
-  /** The absolute path of the data directory, or `null` for an edge, which stores nothing. */
+  /**
+   * The absolute path of the data directory. It is `null` for an edge node, which serves clients but stores
+   * nothing on disk.
+   */
   readonly dataDir: string | null;
   /**
    * Returns the broker's current role in its cluster. A standalone broker is the leader. Rejects with the

@@ -152,8 +152,8 @@ export class EdgeCore implements ReplicationHalf {
   }
 
   /**
-   * Resolves when this edge has applied everything that was committed before the call. See
-   * `ClusterControl.readBarrier`.
+   * Resolves when this node's copy of the replicated state includes everything that the cluster had committed
+   * before the call. See `ClusterControl.readBarrier`.
    */
   async readBarrier(): Promise<void> {
     const { lifecycle } = this.ports;
@@ -166,7 +166,7 @@ export class EdgeCore implements ReplicationHalf {
   }
 
   async handOver(): Promise<void> {
-    // An edge is never the leader, so there is no leadership to transfer.
+    // An edge node takes no part in Raft, so it has no leadership to transfer.
   }
 
   stoppingSteps(hasFailed: boolean): readonly (() => unknown)[] {

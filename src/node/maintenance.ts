@@ -95,9 +95,9 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   const versionUpgrader = createClusterVersionUpgrader(ports, group);
   const topics = new EmptyTopicRemover({
     ...shared,
-    // The leader removes empty topics only if topics are created automatically (`autoCreate`). Otherwise
-    // users created them on purpose, and they must stay. This cannot be decided for each topic alone, because
-    // Jangada's first release did not record how a topic was created.
+    // Only the leader removes empty topics, so returning false here turns that cleanup off. Without
+    // `autoCreate`, users create topics on purpose, so even empty ones must stay. Checking each topic would
+    // not be enough: Jangada's first release did not record how a topic was created.
     isLeader: () => config.autoCreate && raft.isLeader,
     machine: () => replica.machine,
     store: storage.store,

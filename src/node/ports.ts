@@ -123,9 +123,9 @@ export interface MemberLimits
   readonly checkpointSliceRecords: number;
   readonly nodeGoneAfterMs: number;
   /**
-   * How long an edge node, which serves clients from a copy of one Raft member's state, may be unreachable
-   * before it is declared down. This must leave it enough time to notice that its member has failed and
-   * connect to another.
+   * How long an edge node may be unreachable before it is declared down. An edge node serves clients without
+   * running Raft, and reaches the cluster through one Raft member. If that member fails, the edge node needs
+   * this time to notice and connect to another.
    */
   readonly edgeGoneAfterMs: number;
   readonly feed: FeedLimits;

@@ -1,6 +1,7 @@
 /**
- * Relays an edge's HTTP upgrade request from a worker to the main process. The edge's address and headers are
- * preserved, because the main process authorizes the edge by them.
+ * Passes an edge node's connection from the worker process that received it to the main process. Edge nodes
+ * connect with an HTTP upgrade request to copy the replicated state. The request's remote address and headers
+ * are preserved, because the main process needs them to authorize it.
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";

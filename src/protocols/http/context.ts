@@ -52,8 +52,8 @@ export interface NodeFacts {
 }
 
 /**
- * The fields of `GET /node` and `GET /readyz` that only a cluster member can supply, because edges and
- * workers store no log.
+ * The fields of `GET /node` and `GET /readyz` that describe storage. Only a Raft member has storage, so a
+ * process that merely serves clients fetches them from a member.
  */
 export interface MemberFacts extends Pick<NodeFacts, "durability"> {
   readonly disk: DiskNotice | null;
@@ -61,7 +61,10 @@ export interface MemberFacts extends Pick<NodeFacts, "durability"> {
   readonly damagedFiles?: number;
 }
 
-/** The interface through which an edge or worker forwards HTTP requests to a cluster member. */
+/**
+ * Lets a process that does not run Raft (an edge node or a worker process) forward HTTP requests to a Raft
+ * member.
+ */
 export interface MemberAccess {
   /** Opens a connection to a cluster member. Rejects with the reason if none is reachable. */
   connect(): Promise<Socket>;
@@ -80,7 +83,10 @@ export interface EdgeGate {
    */
   checkRequest(request: IncomingMessage): string | null;
   take(request: IncomingMessage): void;
-  /** Closes all accepted edge connections. */
+  /**
+   * Closes the connections over which edge nodes, which serve clients without running Raft, copy this node's
+   * state.
+   */
   close(): void;
 }
 
@@ -107,7 +113,10 @@ export interface MemberServices {
   readonly retention: RetentionControl;
   readonly damage: DamageControl;
   readonly eraser: Pick<Eraser, "askAll">;
-  /** Lists the edges and workers of the whole cluster. */
+  /**
+   * Lists all processes in the cluster that serve clients without running Raft: the edge nodes, and the
+   * members' worker processes.
+   */
   allEdges(): Promise<readonly EdgeView[]>;
   /**
    * Streams a backup of this node's applied state by calling `send` for each chunk. `eventId` identifies the
@@ -148,9 +157,15 @@ export interface NodeServices {
    */
   readonly checkDestination: (url: string, field: string) => Promise<void>;
 
-  /** Connects to a cluster member in order to forward requests. It is set only on an edge or worker. */
+  /**
+   * Connects to a Raft member, to forward the HTTP requests that this process cannot serve. It is set only in
+   * a process that does not run Raft itself (an edge node or a worker process).
+   */
   readonly member?: MemberAccess;
-  /** Accepts connections from edge nodes. It is absent on a node that is itself an edge. */
+  /**
+   * Accepts connections from edge nodes, which copy this node's state to serve clients without running Raft.
+   * It is absent if this node is itself an edge node.
+   */
   readonly edgeGate?: EdgeGate;
 }
 

@@ -13,11 +13,12 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
  */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
 /**
- * When the memory for HTTP responses is full, a new request waits this long for room, and then fails. To make
- * room, responses that have gone unread for this long may be dropped.
+ * Two timeouts that apply when the memory for HTTP responses is full:
+ * - A new request fails if it has waited this long for memory.
+ * - A response may be dropped to free memory if its client has left it unread for this long.
  *
- * The two times are equal on purpose. If a client sends many requests and reads nothing, its waiting requests
- * fail before they can take the memory freed by dropping its responses.
+ * They are equal on purpose. If a client sends many requests and reads nothing, its waiting requests fail by
+ * the time its responses are dropped, so they cannot fill the memory again.
  */
 const TIMEOUT_MS = 10_000;
 

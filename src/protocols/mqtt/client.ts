@@ -86,8 +86,8 @@ export class Client
   readonly connect: ConnectFields;
   readonly level: ProtocolLevel;
   /**
-   * The client's session. Commands include its epoch, which identifies this connection, so that the state
-   * machine can ignore a connection that was replaced.
+   * Identifies the client's MQTT session, and which of that session's successive connections this is. Raft
+   * commands carry both, so that the state machine can ignore those from a connection that has been replaced.
    */
   readonly session: ClientSession;
   readonly access: ClientAccess;

@@ -27,8 +27,9 @@ const KEY_PROPERTY = "jangada-key";
  */
 const DELAY_LENGTH_MAX = 64;
 /**
- * The length of the random prefix of generated keys, in characters from [a-z0-9]. It is long enough to avoid
- * collisions between nodes and across restarts.
+ * A delayed message gets a generated key if its publisher gave none. This is the length of the key's random
+ * prefix, in characters from [a-z0-9]. It is long enough to avoid collisions between nodes and across
+ * restarts.
  */
 const KEY_PREFIX_LENGTH = 14;
 

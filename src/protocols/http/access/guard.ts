@@ -144,8 +144,8 @@ export class Guard {
   }
 
   /**
-   * Returns whether authentication is disabled, either on this node or on the edge that forwarded the
-   * request.
+   * Returns whether this request is exempt from authentication. It is if authentication is disabled on this
+   * node, or on the node that received the request from the client and forwarded it here.
    */
   isOpenTo(request: Request): boolean {
     return this.#context.gate.isOpen || this.#given.get(request)?.by === "open";

@@ -57,11 +57,10 @@ export function reauthorizeFilters(gate: Gate, identity: Identity, before: Filte
 }
 
 /**
- * Tries to obtain the user's quota for one SSE stream, then calls `open`. A stream counts as one connection,
- * plus one subscription per topic filter. The result may be a promise, because the quota is shared with the
- * node's other processes.
+ * Calls `open` once it is known how much of the user's quota is in use, which may require asking the node's
+ * other processes. `open` must then call `checkStreamQuota` before it starts the SSE stream.
  *
- * This does not enforce the quota. `open` is always called, and must call `checkStreamQuota`.
+ * A stream counts as one connection, plus one subscription per topic filter.
  */
 export function withStreamQuota<Result>(
   gate: Gate,

@@ -225,9 +225,9 @@ export function patchConsumerSettings(
   const settings: ConsumerSettings = {
     filters: [...new Set(filters)],
     user: given.as === undefined ? before.user : (given.as ?? ""),
-    // If the consumer switches between pull, webhook and bridge delivery, settings that were at their
-    // defaults get the new mode's defaults. For example, a webhook must not inherit the pull default of 1,000
-    // unacknowledged messages (`maxOpen`), or it would receive 1,000 concurrent requests.
+    // If the consumer switches between pull, webhook and bridge delivery, a setting that had the old mode's
+    // default (`was`) gets the new mode's default (`is`). For example, a webhook must not inherit the pull
+    // default of 1,000 unacknowledged messages (`maxOpen`), or it would receive 1,000 concurrent requests.
     order: given.order ?? (before.order === was.order || isBridged ? is.order : before.order),
     maxOpen: given.maxOpen ?? (before.maxOpen === was.maxOpen ? is.maxOpen : before.maxOpen),
     ackWaitMs: given.ackWaitSeconds === undefined ? before.ackWaitMs : millisecondsOf(given.ackWaitSeconds),

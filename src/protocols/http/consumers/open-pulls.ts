@@ -126,8 +126,8 @@ export class OpenPulls {
   }
 
   /**
-   * Counts a waiting pull against the user's connection limit, and returns a function that undoes this.
-   * Throws `quota_exceeded`.
+   * Counts an HTTP request that waits for a consumer's next messages as one of the user's connections.
+   * Returns a function that releases it. Throws `quota_exceeded` if the user is at the connection limit.
    */
   #reserveConnection(identity: Identity): Cancel {
     const { gate } = this.#context;

@@ -77,12 +77,13 @@ export function conditionalWrite(
 }
 
 /**
- * Catches a transaction that would succeed without taking the lock that its client wants. A lock is a
- * retained message that expires, so writing it with an empty payload only clears the topic.
+ * Catches a transaction that tries to take a lock with an empty payload. Clients take a lock by conditionally
+ * writing a retained message with an expiry. An empty payload stores no retained message, so the write would
+ * succeed without locking anything.
  *
- * Throws `invalid_request` if the write requires the topic to be clear already, since only a lock can then be
- * meant. Other conditional writes get a warning, because older JavaScript clients send an expiry even when
- * they mean to clear a topic.
+ * Throws `invalid_request` if the condition is that no retained message exists, since only a lock can then be
+ * meant. Any other condition gives a warning, because older JavaScript clients send an expiry even when they
+ * mean to delete the message.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {

@@ -35,7 +35,10 @@ export interface PublishTarget {
   readonly acknowledged: boolean;
   /** The delay or schedule, or `null` for an immediate publish. */
   readonly delay: Delay | null;
-  /** The event name and end-of-stream flag from `?event=` and `?end=true`, or `null` if neither is given. */
+  /**
+   * How the published message appears to SSE subscribers: `?event=` sets its event name, and `?end=true`
+   * marks it as the end of the stream. It is `null` if the URL has neither.
+   */
   readonly marks: Marks | null;
   /** The warnings from parsing the URL. They are cached so that every request with this URL receives them. */
   readonly warnings: readonly string[];

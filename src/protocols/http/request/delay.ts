@@ -21,7 +21,10 @@ import {
 import { TIME_RULE, timeOf } from "../../replay-rules.js";
 import type { Query } from "./query.js";
 
-/** The timing and key of a delayed publish. At most one of `delayMs` and `atMs` is nonzero. */
+/**
+ * When a delayed message is to be published: after `delayMs`, or at the time `atMs`. At most one of the two
+ * is nonzero. `key` identifies the message while it waits.
+ */
 export interface Delay extends DelayTiming {
   /**
    * The key that identifies the delayed message within its topic, or `undefined` to have the node generate

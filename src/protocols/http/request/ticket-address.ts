@@ -1,4 +1,7 @@
-/** Builds the URL for a stream ticket, and recognizes requests that use one. */
+/**
+ * Builds and recognizes URLs of the form `/stream?ticket=...`. A ticket is a signed token with which a client
+ * can open an event stream without other credentials.
+ */
 import type { IncomingMessage } from "node:http";
 import { isIPv6 } from "node:net";
 import { JangadaError } from "../../../base/errors.js";
@@ -79,7 +82,10 @@ export function publicOrigin(request: IncomingMessage): string {
   return `${isSecure ? "https" : "http"}://${host}`;
 }
 
-/** Returns the absolute stream URL for a ticket. Tickets are URL-safe, so no escaping is needed. */
+/**
+ * Returns the absolute URL that opens an event stream with `ticket`, a signed token that serves as the
+ * client's credentials. The token is URL-safe, so it needs no escaping.
+ */
 export function ticketAddress(request: IncomingMessage, ticket: string): string {
   return `${publicOrigin(request)}${publicPath(request, PATH)}?ticket=${ticket}`;
 }

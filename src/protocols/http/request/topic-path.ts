@@ -143,7 +143,10 @@ export function topicNameOf(url: string): string {
   return name;
 }
 
-/** Throws `invalid_topic` unless a topic of this name can have messages. */
+/**
+ * Throws `invalid_topic` unless `name` is a valid name for a topic to read from. That includes the topics
+ * that only the broker writes, such as those for dead letters and alarms.
+ */
 export function assertStored(name: string): void {
   if (!isStoredName(name)) throw new JangadaError("invalid_topic", whyNotStored(name));
 }

@@ -29,7 +29,7 @@ export const selectionQuery = {
 };
 
 export interface DelayedSelection {
-  /** The only topic to search, or `null` to search all topics. */
+  /** The topic whose delayed messages are selected, or `null` if they may belong to any topic. */
   readonly topic: string | null;
   has(waiting: DelayedView): boolean;
 }

@@ -66,8 +66,9 @@ async function pageByKey(
 }
 
 /**
- * Closes an event stream, and returns whether it existed. If the stream is on an edge or a worker, its id
- * identifies that process.
+ * Disconnects the SSE client with this `id`, and returns whether it was connected. If another process serves
+ * the client, that process is asked to do it. The process is derived from `id` if possible, and is otherwise
+ * given by `node`.
  */
 async function disconnectStream(
   context: RouteContext,
@@ -93,9 +94,9 @@ async function disconnectMqtt(
   request: IncomingMessage,
   clientId: string,
 ): Promise<boolean> {
-  // Avoid closing an HTTP event stream that happens to have the MQTT client's id. The `kick` call below
-  // disconnects either kind of client. So allow it only if no stream has this id, or if the MQTT client
-  // really is connected to this process.
+  // The `kick` call below disconnects a client of this process by id, whether it uses MQTT or SSE. Skip the
+  // call if only an SSE client has this id here, because it would be disconnected in place of the MQTT
+  // client.
   const mayKick =
     !context.streams.has(clientId) ||
     context.monitoring.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");

@@ -157,8 +157,9 @@ export const retentionRoutes: readonly Route[] = [
       carryOut(call, context, { kind: "remove-retention", filter: call.query.filter }),
   }),
 
-  // The preview is a separate route, not a dry-run flag on PATCH /topic: an older node behind the same
-  // address would ignore the flag and apply the change.
+  // This route previews how many messages a change to a topic's retention would delete. A dry-run flag on
+  // PATCH /topic would be unsafe: an older node behind the same address would ignore the flag and apply the
+  // change.
   route({
     operationId: "previewTopicRetention",
     method: "GET",

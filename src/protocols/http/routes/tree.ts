@@ -13,7 +13,10 @@ import { keyOfPermissions } from "../tree/selections.js";
 import { countSchema, type Json, type Route, type RouteContext, route } from "./route.js";
 
 const ROWS_MAX = 500;
-/** The maximum row offset, which is far above the number of topics that a node can hold. */
+/**
+ * The highest row number at which a page of the topic tree may start. It is far above the number of topics
+ * that a node can hold.
+ */
 const OFFSET_MAX = 2 ** 31;
 const NAMES_MAX = 500;
 const UNFOLD_MAX = 1_000;

@@ -163,11 +163,11 @@ export const userRoutes: readonly Route[] = [
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
-      // Require the user to exist: `userNamed` throws `user_not_found` otherwise.
+      // Throw `user_not_found` for an unknown user, unless the request blocks that user. Users who log in
+      // with a token may have no record, so blocking creates one.
       //
-      // Blocking an unknown user is allowed, and creates its record, because users who log in with a token
-      // may have none. But authentication must already be on (`isClosed`). Creating the first user turns it
-      // on, and a mistyped name must not do that.
+      // That exception applies only if authentication is already on (`isClosed`). Creating the first user
+      // turns authentication on, which a mistyped name must not do.
       if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
       const fields = {
         ...(secret === undefined ? {} : { password: secret.hash }),

@@ -370,8 +370,8 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
     backups: { running: 0 },
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
     // Set how many reads of stored messages may run at once while the publish rate is high. Normally it is
-    // one, to leave CPU time for publishers. An edge node allows more, because its reads mostly wait for a
-    // cluster member to send the messages.
+    // one, to leave CPU time for publishers. An edge node (`isWorker === false`) allows more. It stores no
+    // messages, so its reads mostly wait for another node.
     historyReads: new HistoryReads(
       broker,
       clock,

@@ -51,16 +51,16 @@ interface ForwardedClient extends ForwardedRequest {
 const OF_THIS_PROCESS: ReadonlySet<string> = new Set(["node", "metrics", "clients", "usage"]);
 
 /**
- * Matches request headers that are not forwarded, because the edge has already handled them: those about the
- * connection, the body encoding, and the calling web page.
+ * Matches the headers that are left out when a client's request is forwarded to a Raft member. They concern
+ * the connection, the body encoding or the calling web page, which the forwarding node has already handled.
  */
 const NOT_FORWARDED =
   /^(?:connection|keep-alive|te|upgrade|expect|transfer-encoding|content-(?:length|encoding)|host|origin|cookie|sec-.*)$/;
 const NOT_RETURNED = /^(?:connection|keep-alive|transfer-encoding|date|vary|access-control-.*)$/;
 
 /**
- * How long an edge waits for the member's response to begin before treating the member as hung. It is long
- * because deleting many topics is slow.
+ * How long a node that has forwarded an HTTP request to a Raft member waits for the response to begin. The
+ * timeout is long because some requests, such as deleting many topics, are slow.
  */
 const RESPONSE_MS_MAX = 120_000;
 /**
@@ -84,8 +84,8 @@ export async function forwardToMember(
   reply: FastifyReply,
 ): Promise<void> {
   const memberResponse = await ask(context, member, request, reply.raw);
-  // After a successful write, wait until this edge has applied it, so that the client's next request sees the
-  // change.
+  // If the forwarded request changed something, wait until that change has been replicated back to this node.
+  // The client's next request here then sees it.
   if (!isReading(request.method) && (memberResponse.statusCode ?? 0) < 300)
     await context.cluster.readBarrier().catch(() => undefined);
   const headers = {

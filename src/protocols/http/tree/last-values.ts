@@ -16,7 +16,10 @@ import { PreviewFields, previewFieldsSchema } from "./preview-fields.js";
 
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 16;
-/** The maximum number of cached previews. This covers the rows of many open dashboards in a few megabytes. */
+/**
+ * The maximum number of cached message previews, the short excerpts that the dashboard shows next to each
+ * topic. This is enough for many open dashboards, and takes a few megabytes.
+ */
 const CACHED_MAX = 2_000;
 const CONTROL = /[^\P{Cc}\t\n\r]/u;
 

@@ -11,7 +11,10 @@ export interface Row extends TopicTreeEntry {
    */
   readonly label: string;
   readonly depth: number;
-  /** The row's index among its parent's children. `siblings` is the number of those children. */
+  /**
+   * The index of this row of the topic tree among its parent's children. The next field, `siblings`, is the
+   * number of those children.
+   */
   readonly place: number;
   readonly siblings: number;
   readonly isOpen: boolean;
@@ -28,9 +31,12 @@ export interface Outline {
 }
 
 export interface Folding {
-  /** The names of the branches to expand, together with their ancestors. */
+  /**
+   * The branches of the topic tree to show expanded. Their ancestors are expanded too: listing `a/b` also
+   * expands `a`.
+   */
   readonly open: readonly string[];
-  /** The names of the branches that stay collapsed, regardless of the other options. */
+  /** The branches of the topic tree to show collapsed, even if another option would expand them. */
   readonly closed: ReadonlySet<string>;
   /**
    * The maximum number of topics to show by expanding branches of the topic tree automatically. Top-level
@@ -45,7 +51,10 @@ class Branch implements Outline {
   readonly #prefix: string;
   readonly #depth: number;
   readonly #children: readonly number[];
-  /** The expanded child branches, keyed by their index among the children, in ascending order. */
+  /**
+   * The children of this topic tree branch that are shown expanded. Each is keyed by its index among all of
+   * the branch's children, in ascending order.
+   */
   readonly #open: ReadonlyMap<number, Branch>;
   readonly rowCount: number;
 

@@ -12,8 +12,8 @@ import type { ListedTopic } from "../../../replica/broker.js";
  */
 const SUMS_PER_STEP = 5_000;
 /**
- * The minimum number of children for which a branch's child list is cached. Smaller lists are recomputed for
- * each request.
+ * A branch of the topic tree has its list of children cached only if it has at least this many. Shorter lists
+ * are recomputed for each request.
  */
 const CACHED_CHILDREN_MIN = 1_000;
 
@@ -136,9 +136,9 @@ export class TreeSelection {
     let { name } = child;
     while (name !== first && last.startsWith(`${throughLevel(first, name.length + 1)}/`)) {
       const longer = throughLevel(first, name.length + 1);
-      // A chain of tree levels is shown as one row, such as "p/a", as long as each level has only one child.
-      // Stop if there is a second child that the loop condition missed, because it compares only the first
-      // and last topic. An example is "p/a-b" in the sorted topics "p/a", "p/a-b", "p/a/x".
+      // The loop merges a tree level with its only child, so that "p" and "a" are shown as one row, "p/a".
+      // Its condition checks only the first and last topic, and can miss a second child between them. For
+      // example, "p/a-b" sorts between "p/a" and "p/a/x". Stop merging in that case.
       if (longer === first && this.entry(longer).beneath.start !== child.beneath.start + 1) break;
       name = longer;
     }

@@ -50,8 +50,9 @@ export class CongestionWindow {
    */
   #slow: RateSample | null = null;
   /**
-   * The extra time allowed for an acknowledgement, because the client processes each message before
-   * acknowledging it. It is 0 until such a delay is detected.
+   * The time allowed for the client to process a message before acknowledging it. A delay of this length is
+   * not blamed on the network, so it does not make the broker send less. It is 0 until slow processing is
+   * detected.
    */
   #ownMs = 0;
   /**

@@ -1,8 +1,9 @@
 /**
- * Tracks a client's open exchanges (in-flight QoS 1 and 2 deliveries) by packet identifier (MQTT-2.2.1-4).
- * The low bits of the identifier select a slot in a flat array of numbers, so adding a message allocates
- * nothing. Collisions are rare, because open identifiers are close together. Colliding entries are stored in
- * the overflow map `#overflow`.
+ * Tracks the QoS 1 and 2 messages that are in flight to one client, by packet identifier (MQTT-2.2.1-4).
+ *
+ * They are stored in a flat array of numbers, indexed by the low bits of the identifier, so adding a message
+ * allocates nothing. Collisions are rare, because the identifiers in use are close together. A colliding
+ * message goes into a separate map, `#overflow`.
  */
 import type { OpenExchange } from "../../../state-machine/command.js";
 
@@ -22,13 +23,13 @@ export const Stage = {
   AwaitsPuback: 1,
   /** PUBLISH at QoS 2 was sent. */
   AwaitsPubrec: 2,
-  /** PUBREC was received. PUBREL is sent once the receipt is committed. */
+  /** The client has sent PUBREC. The broker sends PUBREL once that fact is committed to the Raft log. */
   Received: 3,
   /** PUBREL was sent. */
   AwaitsPubcomp: 4,
   /**
-   * The client has completed the exchange. The packet identifier stays reserved until the completion is
-   * committed.
+   * The client has fully acknowledged the message. Its packet identifier stays reserved until the
+   * acknowledgement is committed to the Raft log.
    */
   Done: 5,
   /** The packet identifier is reserved, but this connection has not sent the PUBLISH yet. */
@@ -39,8 +40,9 @@ export type Stage = (typeof Stage)[keyof typeof Stage];
 const SLOTS_MIN = 2;
 
 /**
- * The offsets of the fields within a table slot. An `ID` of 0 marks a free slot. `BYTES` holds the size of
- * the PUBLISH until it is acknowledged.
+ * Each in-flight message is stored as a row of numbers, and these constants are indexes into that row. `ID`
+ * holds the packet identifier, or 0 if the row is unused. `BYTES` holds the size of the PUBLISH until it is
+ * acknowledged.
  */
 const ID = 0;
 const POSITION = 1;
@@ -55,7 +57,10 @@ const FIELDS = 4;
  */
 const OVERFLOW = 0x1_0000;
 
-/** The empty slot array that all tables share until their first entry is added. */
+/**
+ * The initial, empty array of in-flight messages. To save memory, all clients share it until they are first
+ * sent a QoS 1 or 2 message.
+ */
 const NO_SLOTS: number[] = [];
 const NO_OVERFLOW = new Map<number, { position: number; stage: Stage; bytes: number }>();
 const NONE_OPEN: ReadonlyMap<number, readonly OpenExchange[]> = new Map();
@@ -64,8 +69,8 @@ const NO_DETAILS = new Map<number, OpenExchange>();
 export class ExchangeTable {
   readonly #windowMax: number;
   /**
-   * The table's slots, each consisting of `FIELDS` numbers. This is a plain array, because a typed array's
-   * fixed overhead is several times the size of a small table.
+   * The messages in flight to the client, each stored as `FIELDS` consecutive numbers. This is a plain array,
+   * because a typed array's fixed overhead is several times the size of a few entries.
    */
   #slots = NO_SLOTS;
   #mask = -1;
@@ -88,8 +93,8 @@ export class ExchangeTable {
   #sizePeak = 0;
 
   /**
-   * Creates an empty table. `windowMax` limits the number of exchanges that the client has not completed
-   * (Receive Maximum: MQTT 5.0, 4.9).
+   * Creates an empty table of the QoS 1 and 2 messages in flight to one client. `windowMax` is how many may
+   * be unacknowledged at once (Receive Maximum: MQTT 5.0, 4.9).
    */
   constructor(windowMax: number) {
     this.#windowMax = windowMax;
@@ -113,7 +118,10 @@ export class ExchangeTable {
     return this.#unackedBytes;
   }
 
-  /** Adds a QoS 1 or 2 exchange to the table. Returns false if its packet identifier is in use. */
+  /**
+   * Registers a QoS 1 or 2 message as in flight to the client. `stage` says how far its delivery has got.
+   * Returns false if its packet identifier is already in use.
+   */
   open(exchange: OpenExchange, stage: Stage): boolean {
     if (!this.openLive(exchange.packetId, exchange.position, stage, 0)) return false;
     if (this.#details === NO_DETAILS) this.#details = new Map();
@@ -122,8 +130,9 @@ export class ExchangeTable {
   }
 
   /**
-   * Records that a QoS 1 or 2 message is being sent with the packet identifier `id`. Unlike `open`, it needs
-   * no object for each message. Returns false if `id` is already in use.
+   * Registers a QoS 1 or 2 message as in flight with the packet identifier `id`, or returns false if `id` is
+   * already in use. `stage` says how far its delivery has got, and `bytes` is the size of its PUBLISH. All
+   * arguments are numbers, so that sending a batch needs no object per message.
    */
   openLive(id: number, position: number, stage: Stage, bytes: number): boolean {
     if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * (this.#mask + 1)));
@@ -140,8 +149,8 @@ export class ExchangeTable {
   }
 
   /**
-   * Returns the slot of a packet identifier, or -1 if it is not in use. The slot is valid until the table
-   * changes.
+   * Looks up the in-flight message with the packet identifier `id`. Returns its index in this table, or -1 if
+   * there is none. The index is valid until the table changes.
    */
   find(id: number): number {
     if (id === 0 || this.#size === 0) return -1;
@@ -202,7 +211,9 @@ export class ExchangeTable {
   }
 
   /**
-   * Moves the exchange in `slot` to a new stage. At `Done`, it no longer counts towards the Receive Maximum.
+   * Records how far the delivery of a QoS 1 or 2 message has got. `slot` is the message's index in this
+   * table. Once it is fully acknowledged (`Stage.Done`), it no longer counts towards the client's Receive
+   * Maximum.
    */
   advance(slot: number, stage: Stage): void {
     this.#clearUnackedBytes(slot);
@@ -216,7 +227,10 @@ export class ExchangeTable {
     if (overflow !== undefined) overflow.stage = stage;
   }
 
-  /** Removes the in-flight message in `slot` from the table, which frees its packet identifier. */
+  /**
+   * Stops tracking an in-flight message, which frees its packet identifier. `slot` is the message's index in
+   * this table, as returned by `find`.
+   */
   remove(slot: number): void {
     this.#count(this.stageAt(slot), -1);
     this.#clearUnackedBytes(slot);
@@ -232,7 +246,10 @@ export class ExchangeTable {
     else if (stage === Stage.Done) this.#done += more;
   }
 
-  /** Stops counting the bytes of the PUBLISH in `slot` as unacknowledged. */
+  /**
+   * Subtracts one message's size from the client's total of unacknowledged bytes. `slot` is the message's
+   * index in this table.
+   */
   #clearUnackedBytes(slot: number): void {
     const overflow = slot < OVERFLOW ? undefined : this.#overflow.get(slot - OVERFLOW);
     if (overflow === undefined) {
@@ -278,8 +295,8 @@ export class ExchangeTable {
   }
 
   /**
-   * Releases memory when the table becomes empty. An oversized slot array is halved each time, so it shrinks
-   * gradually after a burst.
+   * Releases memory when the client has no message in flight any more. If the array that tracks such messages
+   * is far larger than was needed, it is halved, so that it shrinks gradually after a burst.
    */
   #emptied(): void {
     const slots = this.#mask + 1;

@@ -1,6 +1,6 @@
 /**
- * Manages the outgoing QoS 1 and 2 exchanges with one client (MQTT 5.0, 4.3). It allocates their packet
- * identifiers and tracks which acknowledgement each one awaits.
+ * Manages the QoS 1 and 2 messages that are in flight to one client (MQTT 5.0, 4.3). It allocates their
+ * packet identifiers and tracks which acknowledgement each one awaits.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -42,16 +42,18 @@ export class Exchanges {
   }
 
   /**
-   * Handles PUBACK (MQTT-4.3.2-3). Like `pubrec` and `pubcomp`, it throws `PacketRefused` if the exchange
-   * awaits a different packet (MQTT 5.0, 4.13).
+   * Handles the client's PUBACK (MQTT-4.3.2-3). Throws `PacketRefused` if the message with this identifier
+   * awaits a different acknowledgement, such as PUBREC (MQTT 5.0, 4.13). `pubrec` and `pubcomp` make the same
+   * check.
    */
   puback(packetId: number): void {
     if (this.#end(packetId, Stage.AwaitsPuback)) this.#outbox.acknowledged(packetId);
   }
 
   /**
-   * Handles PUBREC (MQTT-4.3.3-4). A failure code ends the exchange. For an unknown packet identifier, PUBREL
-   * is sent with reason code 0x92 (MQTT 5.0, 3.6.2.1).
+   * Handles the client's PUBREC (MQTT-4.3.3-4). If `reason` is a failure code, the message's delivery ends
+   * without PUBREL. For an unknown packet identifier, PUBREL is sent with reason code 0x92 (MQTT 5.0,
+   * 3.6.2.1).
    */
   pubrec(packetId: number, reason: number): void {
     const slot = this.#table.find(packetId);
@@ -74,8 +76,8 @@ export class Exchanges {
   }
 
   /**
-   * Restores a persistent session's open exchanges from the replicated state. Their PUBREL packets are sent
-   * before anything else (MQTT-4.6.0-4).
+   * Restores a reconnected session's in-flight QoS 1 and 2 messages from the replicated state. For those that
+   * the client has answered with PUBREC, PUBREL is sent before anything else (MQTT-4.6.0-4).
    */
   resume({ inflight, live, passes, shared }: Session): void {
     this.isResuming = true;
@@ -97,8 +99,10 @@ export class Exchanges {
 
   /**
    * Whether this session can save the packet identifiers of its unacknowledged messages in the replicated
-   * state, for use after a reconnect. Older releases cannot do that. So this is false until every node is
-   * upgraded, and the client has been resent any messages that an older release left unacknowledged.
+   * state, for use after a reconnect.
+   *
+   * Older releases cannot, so this is false until every node is upgraded. It then stays false until any
+   * messages left unacknowledged from before the upgrade have been resent.
    */
   get hasInflightTable(): boolean {
     return this.reporter.hasInflightTable;
@@ -135,9 +139,11 @@ export class Exchanges {
   }
 
   /**
-   * Returns whether this node can keep track of one more QoS 1 or 2 message to the client. It limits both the
-   * packet identifiers in use and the acknowledgements held in `progress` to `limits.unsettledMax`. A
-   * retransmission (`again`) is exempt from the second limit.
+   * Returns whether this node can keep track of one more QoS 1 or 2 message to the client. Two counts must be
+   * below `limits.unsettledMax`:
+   * - The packet identifiers in use.
+   * - The acknowledgements that `progress` must remember individually, because they came out of order. A
+   *   retransmission (`again`) is exempt from this check.
    */
   canTrack(progress: SourceProgress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
@@ -156,8 +162,9 @@ export class Exchanges {
   }
 
   /**
-   * Returns an unused packet identifier, preferably the one derived from `position`. The caller must check
-   * `hasIdentifiers` first.
+   * Chooses an unused packet identifier for a message. By default, it is computed from the message's stream
+   * `position`. If that one is in use, another is taken. The caller must first check with `hasIdentifiers`
+   * that any is free.
    */
   freeIdentifier(position: number): number {
     const { packetIds } = this.#options.context;

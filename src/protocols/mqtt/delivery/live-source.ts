@@ -51,7 +51,10 @@ export class LiveSource implements SubscriberSink {
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
   readonly #owner: LiveOwner;
-  /** The delivery progress to record in the replicated state, or `null` if the session is not persistent. */
+  /**
+   * Tracks which messages the client has been sent and has acknowledged, so that this can be saved in the
+   * replicated state. It is `null` if the session is not persistent.
+   */
   #progress: SourceProgress | null = null;
   #filters = NO_FILTERS;
   #running: Subscription | null = null;
@@ -89,9 +92,8 @@ export class LiveSource implements SubscriberSink {
    */
   #addedAt = NONE_ADDED;
   /**
-   * When the client's current topic filters took effect, given as the sequence number of the broker's newest
-   * message at that moment. If the persistent session records a SUBSCRIBE or UNSUBSCRIBE with a higher
-   * number, the filters are out of date.
+   * The client's current topic filters apply to the messages after this stream position. If its persistent
+   * session records a SUBSCRIBE or UNSUBSCRIBE at a later position, the filters are out of date.
    */
   #changedAt = 0;
 
@@ -192,7 +194,8 @@ export class LiveSource implements SubscriberSink {
   gap(after: number, resumedAt: number): void {
     reportGap(this.#options, after, resumedAt);
     // Retention has deleted the messages up to `resumedAt` on this node. Remember to commit that the client
-    // skips them. Otherwise a node that still has them would send them if the client reconnected there.
+    // skips them, or a node that still has them would send them after a reconnect. This is not done for a
+    // session that is still in an older release's format (`hasInflightTable` is false).
     if (this.#sender.exchanges.hasInflightTable)
       this.#skippedThrough = Math.max(this.#skippedThrough, resumedAt);
   }
@@ -217,8 +220,9 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Continues sending the messages of the client's non-shared subscriptions after one had to wait. Does
-   * nothing if flow control or the send order still blocks that message.
+   * Continues sending the messages of the client's non-shared subscriptions after a pause. Does nothing if
+   * the client cannot take more yet, or if other messages must go first, such as the retained messages for a
+   * new subscription.
    */
   pump(): void {
     const { outbox } = this.#sender;
@@ -251,8 +255,9 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
     this.#noteChanges(subscriptions);
     const way = this.#filterSequenceFrom(state.through);
-    // If the client's subscriptions have not changed since its backlog began, the topic filters for reading
-    // that backlog (`way.filters`) equal its current ones. Keep one object instead of two copies.
+    // `way.filters` are the topic filters that applied at `way.after`, the position where the client resumes.
+    // If the subscriptions have not changed since, they equal the current filters, so keep one object instead
+    // of two.
     if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
@@ -320,10 +325,12 @@ export class LiveSource implements SubscriberSink {
     const committed = this.#progress?.committed ?? 0;
     if (committed >= this.#skippedThrough) return "canonical";
     if (this.#sender.exchanges.hasInflightTable) return "noncanonical";
-    // After messages were skipped, the next ones normally wait until the skip is committed ("noncanonical").
-    // But this session can only commit how far it has sent, so waiting before the end of the skipped range
-    // would deadlock. Send at once ("canonical") up to there, as long as the packet identifiers do not wrap
-    // around.
+    // Decide whether this message may be sent at once ("canonical") or must wait for a Raft commit
+    // ("noncanonical"). It would normally wait until the skipping of messages up to `#skippedThrough` is
+    // committed.
+    //
+    // But this session, in an older release's format, can commit only as far as it has sent. To avoid a
+    // deadlock, keep sending up to that position, as long as the packet identifiers do not wrap around.
     return position <= Math.min(this.#skippedThrough, committed + this.#options.context.packetIds)
       ? "canonical"
       : "noncanonical";
@@ -381,9 +388,10 @@ export class LiveSource implements SubscriberSink {
 
   /**
    * Updates the client's topic filters to match the `subscriptions` of its persistent session. Returns the
-   * message sequence number after which the old filters stopped being valid, or `undefined` if they still
-   * are. The filters themselves are compared too, since two SUBSCRIBEs with no publish in between have the
-   * same number.
+   * stream position after which the old filters no longer apply, or `undefined` if nothing has changed.
+   *
+   * Positions alone cannot reveal every change: two SUBSCRIBEs with no publish in between take effect at the
+   * same position. So the filters are compared too.
    */
   #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
     const above = (position: number): FilterSet =>

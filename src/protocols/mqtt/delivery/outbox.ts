@@ -153,8 +153,8 @@ export class Outbox {
   }
 
   /**
-   * Queues a PUBLISH for sending. `packetId` is 0 at QoS 0, and must otherwise be in the exchange table
-   * already. `again` sets the DUP flag.
+   * Queues a PUBLISH for sending. At QoS 1 and 2, the caller must already have registered `packetId` as in
+   * flight. At QoS 0, pass 0. `again` sets the DUP flag.
    */
   add(packet: Packet, packetId: number, again: boolean): void {
     if (again && packetId !== 0) markDuplicate(packet.head);
@@ -180,8 +180,9 @@ export class Outbox {
   }
 
   /**
-   * Writes live messages that were encoded once for all subscribers, until flow control stops it or a packet
-   * identifier is in use. Returns the number of messages written.
+   * Writes a batch of PUBLISH packets to this client. The batch was encoded once for many subscribers, so its
+   * packet identifiers are fixed. Writing stops at an identifier that this client still has in use, or when
+   * flow control allows no more. Returns the number of messages written.
    */
   writeShared(encoded: EncodedPublishes): number {
     const { ends, indexes } = encoded;
@@ -198,7 +199,10 @@ export class Outbox {
     return taken;
   }
 
-  /** Reports a received PUBACK or PUBREC to the congestion window. */
+  /**
+   * Records the client's PUBACK or PUBREC. How quickly these arrive determines how many unacknowledged bytes
+   * the client may be sent.
+   */
   acknowledged(packetId: number): void {
     this.#congestion?.acknowledged(packetId);
   }
@@ -275,11 +279,11 @@ export class Outbox {
   }
 
   /**
-   * Registers the QoS 1 and 2 packets of an encoded batch as in flight, before they are written to this
-   * client. It stops early if flow control allows no more, or if a packet identifier is in use.
+   * Registers the QoS 1 and 2 packets of a batch as in flight, before they are written to this client. It
+   * stops early if flow control allows no more, or if a packet identifier is in use.
    *
-   * It starts at `ids[first]`, and returns the index in `ids` at which to continue. Only the batch's first
-   * `end` messages, counting those at QoS 0, are considered.
+   * `first` is how many of them earlier calls have registered, and the result is the new total. `end` limits
+   * the call to that many packets, of any QoS, from the start of the batch.
    */
   #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {
     if (first === indexes.length) return first;
