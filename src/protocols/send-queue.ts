@@ -11,7 +11,10 @@ const KIB = 1024;
  * The maximum size of one write to the stream. Further writes wait while the stream buffers this many bytes.
  */
 const PIECE_BYTES = {
-  /** The default write size, which fits a whole batch of small messages. */
+  /**
+   * The most bytes that are normally written to a client's socket at once. It is large enough to send a whole
+   * batch of small messages in one write.
+   */
   usual: 512 * KIB,
   /**
    * The size of the pieces in which a buffer larger than `usual` is written to a TLS socket. It is small

@@ -95,7 +95,8 @@ export function withTrace(
   const additions = trace.map((pair) =>
     buildMessageProperties({ ...EMPTY_PROPERTIES, userProperties: [pair] }),
   );
-  // Cache the results, so that messages that share one properties buffer still share one afterwards.
+  // Maps a message's encoded properties to their copy with the W3C trace context added. Messages that share
+  // one properties buffer thus share one copy too.
   const traced = new Map<Uint8Array, Uint8Array>();
   return messages.map((message) => {
     const properties =

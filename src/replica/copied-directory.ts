@@ -24,9 +24,11 @@ export interface CopiedDirectoryParts {
 }
 
 /**
- * Handles a data directory that was copied and may be out of date. A single node changes the random suffix of
- * its event ids, so that no id is used twice. A member of a larger cluster logs a warning. Call this after
- * the log is applied and before any client is served.
+ * Handles startup from a copy of a data directory. Call this after the log is applied and before any client
+ * is served.
+ *
+ * The original may have stored more messages since the copy was made. A single node would reuse their ids, so
+ * it changes the random suffix of its new message ids. A member of a larger cluster only logs a warning.
  */
 export async function handleCopiedDirectory(parts: CopiedDirectoryParts): Promise<void> {
   const { directory, raft, replica, logger, renew, isStarting } = parts;

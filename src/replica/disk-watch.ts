@@ -28,7 +28,10 @@ const PERIOD_MS = 500;
  */
 const FOREIGN_BYTES_PER_MS = 2 * 1024 ** 2;
 const REST_MS_MAX = 5_000;
-/** The disk is also measured whenever the node has written this fraction of the free space. */
+/**
+ * Once the node has written this fraction of its free disk space, it measures the free space again without
+ * waiting for the next periodic check.
+ */
 const WRITTEN_RATIO = 1 / 32;
 /**
  * The node reserves disk space for emergencies by writing a placeholder file. With more than this much free,

@@ -70,9 +70,9 @@ export class DueMessageGate {
     const isDue = (dueMs !== 0 && dueMs <= nowMs()) || machine().schedules.holdsDelays();
     const isHeld = isDue && isLeader() && !this.#hasFreeSpaceFor(1);
     const otherMs = isHeld ? machine().nextDueMs(false) : dueMs;
-    // Log when timed messages, such as wills, start or stop waiting for disk space (`isHeld`). Log nothing if
-    // space is short but the next timer can fire anyway (`otherMs === dueMs`), as a session expiry can. It is
-    // then unknown whether any message is waiting.
+    // Log when timed messages, such as wills, start or stop waiting for disk space. `isHeld` means that a
+    // timer is due while space is short. But that timer may need no space (`otherMs === dueMs`), as with a
+    // session expiry. It then does not show that any message is waiting, so nothing is logged.
     if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#logWaiting(isHeld);
     return otherMs;
   }
@@ -83,10 +83,10 @@ export class DueMessageGate {
     // Set aside disk space for all pending delayed and will messages. Unlike a client's publish, they cannot
     // be rejected when their time comes.
     const reservedBytes = delays.bytes + sessions.willBytes;
-    // Estimate the disk space for the delayed and will messages that the next `entries` log entries could
-    // publish. Each entry can publish `DUE_BYTES_PER_ENVELOPE_MAX` of delayed messages and as much again of
-    // wills, but only `reservedBytes` exist in total. Both bounds are halved here, because
-    // `diskAcceptsGrowth` at least doubles the amount that it is given.
+    // Estimate the size of the delayed and will messages that applying the next `entries` log entries could
+    // publish. The worst case is twice `DUE_BYTES_PER_ENVELOPE_MAX` per entry, but no more than all pending
+    // ones (`reservedBytes`). Half of the worst case is enough here, because the free space check at least
+    // doubles this number.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, reservedBytes / 2);
     return clusterVersion < ADMISSION_SINCE || diskAcceptsGrowth(disk(), pendingBytes);
   }

@@ -56,7 +56,10 @@ export interface ReplicaOptions {
    * old state, so that `onRestored` can compare them with the new one.
    */
   readonly watched?: () => WatchedState;
-  /** Overrides the state machine's default limits. */
+  /**
+   * Overrides the default limits on what the replicated state may hold, such as the number of topics,
+   * sessions and retained messages.
+   */
   readonly ceilings?: MachineOptions | undefined;
   /**
    * The memory available to this process. If the state does not fit, the node stops with `memory_too_small`
@@ -116,8 +119,8 @@ const STEP_RATIO = 1 / 16;
  */
 const UNWRITTEN_RATIO = 1 / 2;
 /**
- * How many messages may wait to be written to disk before the replica stops applying log entries. The limit
- * is `perSegmentByte` times the segment file size, and at least `min`. A byte limit alone would not bound
+ * How many messages may wait to be written to disk before the node pauses applying log entries. It allows one
+ * message per 512 bytes of a message file's size, and at least `min`. A byte limit alone would not bound
  * memory, because even an empty message is a heap object.
  */
 const UNWRITTEN_MESSAGES = { perSegmentByte: 1 / 512, min: 32_768 } as const;
@@ -133,9 +136,9 @@ const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
  */
 const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
 /**
- * How many copies of a record are in memory at once while a checkpoint writes it to disk. It is used to
- * estimate the cost of saving delayed messages, which can be much larger when serialized, because each one
- * then repeats its publisher's identity.
+ * Saving a record of the replicated state to disk briefly takes this many copies of it in memory. The node
+ * uses this factor to estimate the cost of saving delayed messages. They can be much larger when serialized,
+ * because each then repeats its publisher's identity.
  */
 const CHECKPOINT_COPIES = 3;
 const ENCODER = new TextEncoder();
@@ -241,14 +244,15 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Drops all messages to free disk space for a snapshot; see cluster/disk-pressure.ts. Errors are reported
-   * through `onBroken`.
+   * Discards all of this member's stored messages, so that a snapshot from the leader fits on its full disk
+   * (see cluster/disk-pressure.ts). Errors go to the `onBroken` callback instead of rejecting the promise.
    */
   async shed(): Promise<void> {
     const { messageStore, onBroken } = this.#options;
     const machine = this.#machine;
     await this.#inTurn(async () => {
-      // Do nothing if a snapshot was installed while this task was queued.
+      // The stored messages were to be discarded to make room for a snapshot. A different state machine
+      // instance means that a snapshot has been installed meanwhile, so keep them.
       if (this.#machine !== machine) return;
       this.#needsSnapshot = true;
       this.#dirty = true;
@@ -373,7 +377,9 @@ export class Replica implements StateMachine {
             if (systemCode(error) === "store_corrupt") onStateDamaged?.();
             throw error;
           });
-          // Release the view early: a backup may take minutes, and LMDB reuses no pages while a view is open.
+          // The replicated state has been copied, so close its read-only view of the LMDB database now.
+          // Copying the message files for a backup may take minutes, and LMDB cannot reuse freed pages while
+          // a view is open.
           view.release();
           for (const { name, path, bytes } of files) {
             const from = await sink.link(name, path, bytes).catch(async (error: unknown) => {
@@ -637,11 +643,12 @@ function unsharedBytesOf({ size, delays }: Machine): number {
 }
 
 /**
- * Passes on the records of a peer's snapshot (`chunks`), adding a note that makes this node wipe deleted
- * topics' data from its disk later. The node never sees the log entries that the snapshot replaces. So it
- * must assume that topics were deleted after `timeMs`, the time of its last applied entry.
+ * Yields the records of a peer's snapshot (`chunks`), with a reminder added that deleted topics' data must
+ * still be wiped from disk. This node skips the log entries that the snapshot covers, and any of them may
+ * have deleted a topic.
  *
- * The note also covers any wiping that this node (`own`) or the peer had yet to do.
+ * The reminder covers deletions since `timeMs`, the time of this node's last applied entry. It goes further
+ * back if this node (`own`) or the peer has older deletions left to wipe.
  */
 async function* withPendingErasure(
   timeMs: number,
@@ -658,7 +665,10 @@ async function* withPendingErasure(
     yield chunk.map((record) => (record.key === MARK_KEY ? markPending(record) : record));
 }
 
-/** Reads all records of a state store, and returns the one that says where the message store ends. */
+/**
+ * Returns where the message files ended when the replicated state was last saved to disk. That is stored
+ * among the saved state's `records`, all of which are read.
+ */
 export function markIn(records: Iterable<StateRecord>): StoreMark {
   let mark = EMPTY_MARK;
   for (const { key, value } of records) if (key === MARK_KEY) mark = JSON.parse(DECODER.decode(value));
@@ -680,9 +690,9 @@ function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
  */
 const FREED_RATIO_MIN = 1 / 4;
 /**
- * If more than this fraction of a Raft snapshot's bytes is in message files that are no longer needed, the
- * snapshot is replaced even for a small gain in disk space. The required gain drops to a sixteenth of the
- * usual one, because the new snapshot will be small and cheap to take.
+ * A Raft snapshot keeps old message files on disk until a new snapshot replaces it. If more than this
+ * fraction of its bytes is obsolete, the new snapshot will be small and cheap. It is then worth taking to
+ * free just 1/16 of a message file, instead of the usual whole file.
  */
 const FREED_RATIO_HIGH = 3 / 4;
 

@@ -22,8 +22,8 @@ export class Reserve {
   #filling: Promise<void> | null = null;
   #spending: Promise<void> | null = null;
   /**
-   * How many times the reserve file has been deleted. A failed write uses this to detect whether space was
-   * freed after it began.
+   * How many times the node has freed emergency disk space by deleting its placeholder file. If this rose
+   * during a write that failed on a full disk, the write is worth retrying.
    */
   #spent = 0;
 
@@ -70,8 +70,8 @@ export class Reserve {
   }
 
   /**
-   * Runs `call`. If it fails because the disk is full, deletes the reserve file, and retries once if that
-   * freed any space.
+   * Runs the disk operation `call`. If it fails because the disk is full, deletes the placeholder file that
+   * reserves space for emergencies. If that freed any space, retries `call` once.
    */
   async cover<Result>(call: () => Promise<Result>): Promise<Result> {
     const spent = this.#spent;

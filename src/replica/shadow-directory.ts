@@ -215,8 +215,9 @@ export class ShadowDirectory {
   }
 
   /**
-   * Returns a /proc/self/fd path that stays valid even if a running node deletes the file. Falls back to
-   * `path` where that is not possible.
+   * Opens the file at `path`, and returns a /proc/self/fd path for it. `serve --check` can then still read
+   * the file if a node running in the same data directory deletes it. Returns `path` itself where that is not
+   * possible.
    */
   #pinned(path: string): string {
     if (this.#descriptors.length >= this.#descriptorsMax || !fs.existsSync("/proc/self/fd")) return path;

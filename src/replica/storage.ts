@@ -218,8 +218,9 @@ const HARMLESS: Command = { kind: "tick" };
 const GROWING: Command = { kind: "create-topic", topic: "", retention: {}, ifMissing: true };
 
 /**
- * Returns the disk status for admission control. `unstoredBytes` of space are kept free for the next
- * checkpoint.
+ * Returns which commands this member must reject for lack of disk space, and how much space is left.
+ * `unstoredBytes` is the size of the state changes that it has yet to save. That much space counts as already
+ * used.
  */
 export function diskStatusOf(
   space: Pick<StorageSpace, "refuses" | "bytesAbove">,

@@ -59,7 +59,10 @@ export interface SubmitterOptions {
   readonly clock: Clock;
   readonly publishSeconds: DurationHistogram;
   readonly limits: {
-    /** The size at which a batch is closed and a new one is started. */
+    /**
+     * Commands are proposed to Raft in batches. Once a batch has this many bytes, further commands go into a
+     * new one.
+     */
     readonly proposalBytesTarget: number;
     readonly proposalsInFlightMax: number;
     readonly submitBytesMax: number;
@@ -85,7 +88,10 @@ interface Batch {
    * missing one would block all later ones.
    */
   waiting: readonly Done[];
-  /** The resources reserved for each command, in the same order as `waiting`. */
+  /**
+   * The memory, disk space and quota set aside for each command in this batch while it awaits its Raft
+   * commit, in the order of the commands.
+   */
   readonly reservations: readonly Reservation[];
   readonly bytes: number;
   readonly begunMs: number;
@@ -126,8 +132,8 @@ const PROBE_MS = 1_000;
  */
 const PROBE_SEQUENCE = 2 ** 52;
 /**
- * The minimum interval between two batches in flight, unless a batch is full. Sending them closer together
- * costs more CPU time than it saves.
+ * The minimum time between proposing two batches of commands to Raft, if the first is still uncommitted and
+ * the second is not full. More frequent proposals would cost more CPU time than they save.
  */
 const SPACING_MS_MIN = 1;
 /**
@@ -186,9 +192,11 @@ export class Submitter {
   #probedMs = Number.NEGATIVE_INFINITY;
   #lastProbe = PROBE_SEQUENCE;
   /**
-   * The number of the oldest probe that still counts. A probe is an empty Raft proposal that a follower sends
-   * when its commands are slow to commit. If the probe commits before them, they were lost and must be
-   * resent. Older probes are ignored, because commands have been applied or resent since.
+   * A follower whose commands are slow to commit sends numbered, empty Raft proposals, called probes. If a
+   * probe commits first, the commands were lost and are resent.
+   *
+   * Probes numbered below this value are ignored. They are out of date, because commands have been applied or
+   * resent since.
    */
   #firstProbe = 0;
   /**
@@ -419,7 +427,10 @@ export class Submitter {
     for (const listener of listeners) listener();
   }
 
-  /** Flushes after the sockets have been read, so that commands that arrived together share a batch. */
+  /**
+   * Schedules the queued commands to be proposed to Raft once the event loop has read all sockets. Commands
+   * that arrived together thus share one log entry.
+   */
   #flushSoon(): void {
     this.#cancelFlush = this.#options.clock.soon(() => {
       this.#cancelFlush = null;

@@ -161,9 +161,9 @@ export class Timekeeper {
       this.#correcting = null;
       this.#askAtMs = Number.NEGATIVE_INFINITY;
       if (kind !== "done") return;
-      // Append a no-op log entry now that the cluster's clock is corrected. Entries record how far that clock
-      // is estimated to be behind real time. Without a new entry, the latest estimate would still be the one
-      // from before the correction.
+      // The cluster's clock has just been corrected, so append a no-op log entry. Each entry records an
+      // estimate of how far that clock is behind real time. Without a new entry, the log would still show the
+      // lag from before the correction.
       submit({ kind: "tick" }, () => undefined);
       if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
         logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);

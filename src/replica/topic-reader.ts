@@ -17,7 +17,7 @@ export interface TopicView extends TopicRef {
    */
   readonly messages: number;
   readonly bytes: number;
-  /** Offset that the next message gets. */
+  /** The number that the topic's next message will get. Each topic numbers its own messages consecutively. */
   readonly nextOffset: number;
   /** Position of the newest message ever appended, 0 for none. */
   readonly newestPosition: number;

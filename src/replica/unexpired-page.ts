@@ -1,6 +1,6 @@
 /**
- * Reads a page of history without expired messages. It keeps reading to replace the expired ones, so that a
- * request such as `last=10` is served in one page.
+ * Reads a page of stored messages, skipping those that have expired. If that leaves the page short, it reads
+ * further, so that a request such as `last=10` is served in one page.
  */
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { MessageStore, ReadPage, ReadQuery } from "../store/message-store.js";

@@ -29,7 +29,10 @@ const REPEATED =
   "a subscription that the session already has continues from its current position: unsubscribe first to replay its history";
 
 export class SubscribeHistoryRequest {
-  /** The position after which the requested history starts, once `search` has found it. */
+  /**
+   * The past messages that the client asked for in its SUBSCRIBE begin after this sequence number. It is
+   * `undefined` until `search` has found them.
+   */
   after: number | undefined;
   /** An error that causes every filter in the SUBSCRIBE to be rejected, or `null` if there is none. */
   failure: Failure | null = null;

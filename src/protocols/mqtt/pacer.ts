@@ -88,8 +88,8 @@ export class Pacer {
     for (let next = this.#waiting[0]; next !== undefined && connection.isOpen; next = this.#waiting[0]) {
       const { account } = access;
       const isPublish = packetType(next.first) === PacketType.Publish;
-      // Reject only MQTT 5 publishes. MQTT 3.1.1 has no negative acknowledgement, so its clients are only
-      // throttled.
+      // Reject a publish if its user is so far over the rate limit that it would have to wait too long. Only
+      // MQTT 5 has negative acknowledgements, so an MQTT 3.1.1 publish is delayed instead.
       const isRefused = isPublish && level === LEVEL_5 && !account.mayPublish();
       const waitMs = isPublish && !isRefused ? account.publish(1, next.body.length) : 0;
       if (waitMs > 0) {

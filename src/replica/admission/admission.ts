@@ -27,7 +27,8 @@ const CHECKS: readonly Check[] = [
   checkClientMemory,
   checkStateMemory,
   checkCountQuotas,
-  // The remaining checks also apply to the node's internal commands.
+  // Commands that the node itself issues go through only the next three checks. Clients' commands go through
+  // the whole list.
   checkAvailability,
   checkDiskSpace,
   checkQueue,

@@ -31,10 +31,10 @@ export function checkDiskQuota(candidate: Candidate, { diskQuotas, ledger }: Res
   if (bytes > freeBytes) return isShared && (diskQuotas.freeSpace?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
   const inFlightBytes = isShared ? (ledger.queueOf(user)?.bytes ?? 0) : ledger.causedBytes;
   if (inFlightBytes <= smallCommandBytes) return null;
-  // Estimate how many times each pending byte will be stored on disk. `COPIES` covers the usual places, such
-  // as the Raft log and the message store. If disk quotas apply (`isShared`), add the extra copies that
-  // retained, delayed and will messages need. For simplicity, this command's factor is used for all pending
-  // commands.
+  // Estimate how many times the data of uncommitted commands will be stored on disk, assuming that they all
+  // resemble this command. `COPIES` covers the usual places, such as the Raft log and the message store.
+  // Retained, delayed and will messages need extra copies, which count only if per-user quotas apply
+  // (`isShared`).
   const copies = COPIES + (isShared ? reservedCopiesOf(needs) : 0);
   return copies * (inFlightBytes + bytes) > COPIES * freeBytes ? BUSY : null;
 }

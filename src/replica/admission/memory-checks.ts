@@ -29,9 +29,10 @@ export function checkStateMemory(
   const { kind, bytes, leavesNothing } = needs.memory;
   if (leavesNothing === true && memory.hasFewClients) return null;
 
-  // Get each member's memory usage, since the command is rejected if any member is full. If the command adds
-  // only short-lived state ("passing"), such as an idempotency key, leave out part of the memory that
-  // connections use. Otherwise one member with many clients would block such commands for the whole cluster.
+  // Get each member's memory usage, since the command is rejected if any member is full. The argument is how
+  // much of the connections' memory to ignore. Some is ignored for commands that add only short-lived
+  // ("passing") state, such as an idempotency key. Otherwise one member with many clients would block those
+  // commands for the whole cluster.
   const uses = memory.uses(kind === "passing" ? allowances.session - allowances.passing : 0);
   const fullest = uses.reduce((one, other) => (usedRatioOf(other) > usedRatioOf(one) ? other : one));
   const isFull = usedRatioOf(fullest) >= allowances[kind];

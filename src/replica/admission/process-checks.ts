@@ -53,10 +53,11 @@ export function checkQueue({ needs, reservation }: Candidate, resources: Resourc
   const { submitBytesMax, submitCommandsMax } = resources.queueLimits;
   const { user } = reservation;
   reservation.causedBytes = Math.min(needs.causedBytes, THRESHOLDS.queue.causedRatioMax * submitBytesMax);
-  // Compute the size of the queue of uncommitted commands. It normally includes the data that they will
-  // generate (`causedBytes`), such as the documents that JSON patches produce. Per-user quotas keep that data
-  // from crowding out others. Without quotas (`user === null`), count it only against commands that also
-  // generate data, so that patches cannot block ordinary publishes.
+  // Add up the size of the uncommitted commands, and of the data that they will generate (`causedBytes`). For
+  // example, a small JSON patch generates a whole document.
+  //
+  // Without per-user quotas (`user === null`), patches could thus fill the queue and block ordinary
+  // publishes. So generated data is then ignored when checking a command that generates none.
   const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
   const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
   if (user === null) return fullness < 1 ? null : QUEUE_FULL;

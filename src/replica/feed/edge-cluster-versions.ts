@@ -64,9 +64,10 @@ export class EdgeClusterVersions {
     // refuse to start unless they run the same release as their parent node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
     const lacking = edges.filter((name) => (known.get(name) ?? 0) < clusterVersion).sort();
-    // Check that every Raft member has been running long enough for its edge servers to reconnect. While a
-    // member restarts, its peers may drop those servers from the list of live nodes. One that is too old for
-    // the upgrade could then be overlooked. That cannot happen in a cluster without peers.
+    // Before an upgrade, make sure that the members have reported all edge servers, since any of those might
+    // run a release that is too old. A member that has just restarted reports an incomplete list, because its
+    // edge servers are still reconnecting. A cluster without peers need not wait: no other member can have
+    // dropped those servers from the replicated list of running nodes.
     const isComplete = ofPeers.length === 0 || responses.every((response) => response.isComplete);
     return lacking.length > 0 || isComplete ? lacking : null;
   }

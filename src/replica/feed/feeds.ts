@@ -207,9 +207,11 @@ export class Feeds {
     let trimmed = 0;
     for (const { id } of replica.machine.topics.all()) {
       one.ids[0] = id;
-      // Get the sequence number up to which retention has deleted this topic's messages. Edge servers will
-      // hide every message up to that number. The last argument makes the store ignore messages lost to disk
-      // damage, or losing message 50 would also hide the intact messages 1 to 49.
+      // Get the sequence number up to which retention has deleted this topic's messages. Edge servers, which
+      // cache messages, will hide all up to that number.
+      //
+      // The final 0 means "do not count messages lost to disk damage". Otherwise, losing message 50 would
+      // also hide the intact messages 1 to 49.
       const floor = store.trimmedThrough(one, 0, 0);
       if (floor === 0) continue;
       trimmed += 1;

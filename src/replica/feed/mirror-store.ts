@@ -106,9 +106,9 @@ export class MirrorStore {
     if (after + 1 >= recent.firstPosition) {
       const page = reader.read(query);
       if (page?.messages.some(({ topic }) => !isCacheable(topic))) return null;
-      // Detect a read that found nothing because retention has deleted the messages. This edge server's cache
-      // may just be behind: it can learn that a message was deleted before it receives the newer one that
-      // replaced it. So report a cache miss (`null`), which makes the caller ask the Raft member.
+      // Detect a cache read that found nothing because retention has deleted the messages. Such a result may
+      // be outdated: this edge server can hear of a deletion before it receives the newer message that caused
+      // it. The read should then go to the Raft member instead.
       const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
       return isAllTrimmed && page.next === recent.lastPosition ? null : page;
     }

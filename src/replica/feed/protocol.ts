@@ -48,11 +48,11 @@ export interface Hello {
   /** The highest cluster version that the edge's build supports. */
   readonly behaviour: number;
   /**
-   * The random id of the cluster whose state the edge server holds, or "" if it has none yet. The id changes
-   * when the cluster is restored from a copy.
+   * The random id of the cluster whose state the edge server has copied, or "" if it has no state yet. A
+   * cluster gets a new id when it is restored from a copy.
    *
-   * `index` and `term` are those of the edge server's last applied log entry, or 0 without state. `term` is
-   * also 0 right after loading a snapshot.
+   * The next two fields, `index` and `term`, identify the last Raft log entry in that state. Both are 0
+   * without state, and `term` is also 0 right after loading a snapshot.
    */
   readonly streamTag: string;
   readonly index: number;

@@ -32,8 +32,8 @@ export interface UplinkOptions {
    */
   readonly dial: (member: string) => Promise<FeedSocket>;
   /**
-   * Whether this edge is a worker process. A worker never switches away from its own node, even if that node
-   * is unhealthy.
+   * Whether this process is a worker that a Raft member has started to serve clients, rather than a separate
+   * edge server. A worker always replicates from its parent member, even if that member is unhealthy.
    */
   readonly isWorker: boolean;
   /** The highest cluster version that this build supports. */
@@ -76,8 +76,8 @@ export class Uplink {
   #status: MemberStatus | null = null;
   #chunks: Buffer[] = [];
   /**
-   * For how many heartbeats in a row the connected cluster member has reported that it has no leader, or that
-   * it may have lost contact with the leader.
+   * For how many heartbeats in a row the Raft member that this edge server replicates from has been out of
+   * touch with a leader. If that lasts too long, the edge server tries another member.
    */
   #troubledBeats = 0;
   /**
@@ -254,8 +254,9 @@ export class Uplink {
       socket,
       clock,
       limits,
-      // A worker never times out: it has no other member to switch to, and the socket closes if the main
-      // process dies.
+      // Close the connection if the Raft member is silent for this many heartbeats. A member's own worker
+      // process waits forever instead. It has no other member to switch to, and its socket closes anyway if
+      // the parent process dies.
       silenceBeats: this.#options.isWorker ? Number.POSITIVE_INFINITY : limits.memberSilenceBeats,
       onNotice: (notice) => {
         if (notice.kind !== "refusal") return this.#orFail(() => this.#noticed(member, notice));

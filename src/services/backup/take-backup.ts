@@ -1,6 +1,6 @@
 /**
- * Streams a backup of a running node. The state is pinned as it is for a snapshot, but the backup needs no
- * free space on the node's disk.
+ * Streams a backup of a running node. Like a Raft snapshot, the backup holds the state and messages as of one
+ * log entry. It is not written to the node's disk, so it needs no free space there.
  */
 import { readFully } from "../../../common/disk.js";
 import { nodeDisk } from "../../../common/node-disk.js";
@@ -53,8 +53,8 @@ export async function takeBackup(
         write: (name, bytes) => writer.write(name, bytes),
         async link(name, path, bytes) {
           await copy(path, bytes, (chunk) => writer.write(name, chunk));
-          // Tell the caller that 0 bytes of the copied file are known to be intact, so that it checks the
-          // whole file for corruption.
+          // This callback returns how many bytes of the message file need no check for corruption. Return 0,
+          // so that a backup checks the whole file.
           return 0;
         },
       })

@@ -1,6 +1,7 @@
 /**
- * Runs consumers on a node. Every node serves pulls, and the leader also runs maintenance and push delivery.
- * An idle consumer uses no timer.
+ * Runs a node's consumers, which are durable queues of messages to process. Every node serves the clients
+ * that pull from these queues. The leader also refills the queues, writes dead letters, and delivers to
+ * webhooks and bridges. An idle consumer uses no timer.
  */
 import { type Effect, isSameOwner } from "../../state-machine/effects.js";
 import { ConsumerMaintenance } from "./maintenance.js";

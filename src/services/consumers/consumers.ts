@@ -7,8 +7,8 @@ import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 
 /**
- * A message delivered to a worker or a push endpoint. A redriven dead letter is delivered as the original
- * message.
+ * One attempt to deliver a message from a consumer's queue, to a client that pulls it or to a webhook. When a
+ * dead letter is sent back for another try, the recipient gets the original message.
  */
 export interface JobDelivery {
   readonly message: StoredMessage;

@@ -29,8 +29,8 @@ export function letterOf(
   );
   const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
   // Choose the expiry time that applies if an operator later retries this dead letter. An ordinary message
-  // gets 0, for no expiry. A request, which has a Response Topic, keeps its expiry time. So does a message
-  // that was a dead letter before (`isRedriven`), since this rule has already been applied to it.
+  // gets 0, for no expiry, but a request with a Response Topic keeps its expiry time. A dead letter that was
+  // retried and failed again (`isRedriven`) keeps the time chosen at its first failure.
   const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
   // A dead letter stores the original message's expiry time in a user property named `EXPIRY`, after the
   // publisher's own properties. It is omitted if there is no expiry, unless the publisher's last property

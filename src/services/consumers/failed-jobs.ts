@@ -1,6 +1,7 @@
 /**
- * Looks up a consumer's failing jobs and dead letters for operators. The replicated state identifies them,
- * and their messages are read from the store.
+ * Lets operators look up the messages that a consumer has failed to process: those still being retried, and
+ * the dead letters. The replicated state says which they are, and their contents are read from the message
+ * store.
  */
 
 import { JangadaError } from "../../base/errors.js";
@@ -42,8 +43,8 @@ export interface FailedPage<Row> {
 }
 
 /**
- * A query for one page of failed jobs. `rowOf` extracts what the caller needs from each message, so that a
- * page does not hold a thousand payloads in memory.
+ * A query for one page of the messages that a consumer has failed to process. `rowOf` extracts what the
+ * caller needs from each message, so that a page does not hold a thousand payloads in memory.
  */
 export interface FailedJobPageQuery<Row> {
   readonly after: number;
@@ -112,8 +113,9 @@ export async function failingPage<Row>(
 }
 
 /**
- * Yields the messages in the consumer's dead-letter topic after position `after`, one batch per store read.
- * Includes dead letters that were already redriven or discarded.
+ * Yields the consumer's dead letters after sequence number `after`, in batches that start at `atOnce`
+ * messages and grow. It includes those that an operator has already retried or discarded, since they remain
+ * stored.
  */
 async function* lettersAfter(
   { broker, consumer, nextTurn }: FailedJobSearch,
@@ -185,8 +187,8 @@ function positionOf({ broker }: FailedJobSearch, id: string): number {
 }
 
 /**
- * Finds a job or dead letter by the event id of the original message or of the dead letter. Rejects with
- * `job_not_found` if there is none.
+ * Finds a message in a consumer's delivery queue or among its dead letters. A dead letter is a copy of a
+ * failed message, and `id` may be the event id of either. Rejects with `job_not_found` if there is no match.
  */
 export async function findJob(search: FailedJobSearch, id: string): Promise<FailedJob> {
   const { broker } = search;

@@ -28,7 +28,10 @@ export async function readPage(parts: ConsumerParts, query: ReadQuery): Promise<
   return page;
 }
 
-/** Reads the messages of `jobs` and returns them keyed by position. Deleted messages are omitted. */
+/**
+ * Loads the stored messages for `jobs`, which are entries of a consumer's delivery queue. Returns them keyed
+ * by sequence number, without those that have been deleted.
+ */
 export async function readJobs(
   parts: ConsumerParts,
   jobs: readonly JobLocation[],

@@ -12,7 +12,10 @@ import { readFill, readLanes } from "./fills.js";
 import { originalAt, readJobs } from "./job-reader.js";
 import { type ConsumerParts, RETRY_MS, submit } from "./parts.js";
 
-/** The maximum number of consumers maintained concurrently, which bounds the memory used by their reads. */
+/**
+ * For how many consumers at once the leader refills the delivery queue or writes dead letters. Both tasks
+ * load stored messages, so this bounds their memory use.
+ */
 const AT_ONCE_MAX = 8;
 const LETTERS_MAX = 256;
 const JOBS_MEMORY_FULL =
@@ -39,8 +42,9 @@ export class ConsumerMaintenance {
   }
 
   /**
-   * Queues a consumer for maintenance if it needs any. Called after every change to a consumer, and for all
-   * consumers when this node becomes the leader.
+   * Schedules the leader's background work for the consumer with id `number`, if its delivery queue needs
+   * refilling or it has dead letters to write. Called after every change to a consumer, and for all consumers
+   * when this node becomes the leader.
    */
   look(number: number): void {
     if (this.#busy.has(number) || this.#inNeed(number) === undefined) return;

@@ -1,6 +1,6 @@
 /**
- * Serves pull requests from the workers connected to this node: requests leases from the state machine, reads
- * the leased messages, and submits the workers' acknowledgements.
+ * Serves the clients that pull messages from a consumer's queue through this node. It reserves messages for
+ * each request through Raft, loads them from the store, and submits the clients' acknowledgements.
  */
 import type { Identity } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
@@ -133,9 +133,11 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * Converts a worker's acknowledgement into an entry of the `ack` command. The receipt may be obsolete,
-   * because a backup was restored or the consumer was recreated since. The entry then gets the unused job
-   * number 0, so that it cannot acknowledge the wrong message.
+   * Converts a client's acknowledgement of a pulled message to the form used in the Raft log. `receipt` is
+   * the token that came with the message.
+   *
+   * A receipt from before a restore, or before the consumer was recreated, could match the wrong message. Its
+   * acknowledgement is therefore given the number 0, which matches none.
    */
   #ackOf(consumer: number, { receipt: text, outcome, afterMs, reason = "" }: AckRequest): JobAcknowledgement {
     const { streamTag, consumers } = this.#parts.machine();
@@ -278,8 +280,8 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * Submits acknowledgements without waiting for the result. If the command is lost, the leases simply
-   * expire.
+   * Submits acknowledgements of a consumer's messages to Raft, without waiting for the commit. Losing them is
+   * harmless, because an unacknowledged delivery times out.
    */
   #submitAcks(consumer: number, acks: readonly JobAcknowledgement[]): void {
     if (acks.length > 0) this.#parts.broker.submit({ kind: "ack", consumer, acks }, () => undefined);

@@ -49,7 +49,7 @@ interface Verdict {
   readonly retryAfterMs?: number | undefined;
 }
 
-/** Tracks the number and total size of the pushes in flight. */
+/** Tracks the number and total size of the webhook requests in flight. */
 export class Load {
   pushes = 0;
   bytes = 0;
@@ -125,7 +125,10 @@ export class PushRun {
     for (const cancel of this.#busy.values()) cancel();
   }
 
-  /** Starts as many pushes as the concurrency and rate limits allow. */
+  /**
+   * Sends the consumer's waiting messages to its webhook, starting as many requests as the concurrency and
+   * rate limits allow.
+   */
   look(): void {
     const consumer = this.#consumer();
     if (consumer === undefined) return;
@@ -152,8 +155,8 @@ export class PushRun {
   }
 
   /**
-   * Applies a new revision of the consumer and resets the backoff, because an operator who has changed or
-   * resumed a consumer expects an immediate attempt.
+   * Adopts the webhook's current settings after an operator has changed or resumed it. Also cancels any
+   * backoff, because the operator expects an immediate attempt.
    */
   #begin({ revision, settings }: Consumer): void {
     this.#revision = revision;
@@ -206,7 +209,10 @@ export class PushRun {
     return [...idle.values()];
   }
 
-  /** Marks a job as busy while `work` runs, so that it is not started twice. */
+  /**
+   * Marks a message in the webhook's queue as busy while `work` handles it, so that a second delivery of it
+   * does not start meanwhile.
+   */
   async #whileBusy({ number }: ConsumerJob, work: () => Promise<void>): Promise<void> {
     this.#busy.set(number, () => undefined);
     this.#bounced.delete(number);
@@ -307,8 +313,11 @@ export class PushRun {
   }
 
   /**
-   * Updates the endpoint's health from the result of a push: starts or resets the backoff and reports
-   * changes.
+   * Starts or resets a webhook's backoff according to the result of one request, and tells the cluster when
+   * the endpoint goes down or comes back.
+   *
+   * `round` is how many backoffs had begun when the request started. It lets concurrent requests that fail
+   * together cause only one backoff.
    */
   async #updateHealth(
     { number }: Lease,

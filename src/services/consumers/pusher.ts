@@ -17,8 +17,8 @@ import type { PushSender } from "./sender.js";
  */
 export interface Running {
   /**
-   * Rereads the consumer's replicated state and acts on it, for example by sending newly leased messages.
-   * Called after every change to the consumer.
+   * Makes this webhook or bridge act on its replicated settings and delivery queue, for example by sending
+   * new messages. Called whenever they change.
    */
   look(): void;
   stop(): void;
@@ -39,9 +39,8 @@ export class Pusher {
   }
 
   /**
-   * Starts, updates or stops delivery to a consumer's webhook or bridge, to match the replicated state.
-   * `number` is the consumer's id. Called after every change to a consumer, and for all consumers when the
-   * leader changes.
+   * Starts, updates or stops the webhook or MQTT bridge with id `number` in this process, to match the
+   * replicated state. Called whenever its state changes, and for every id when the leader changes.
    */
   look(number: number): void {
     const { self } = this.#shared.parts;

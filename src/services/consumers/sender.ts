@@ -34,14 +34,14 @@ export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
 export type PushOutcome =
   | { readonly kind: "done" }
   /**
-   * The webhook endpoint did not accept the message. A message has a limited number of delivery attempts, so
-   * it matters who is at fault:
+   * The webhook endpoint did not accept the message. "failed" means that the message may be at fault.
+   * "refused" points to the endpoint, as with a dropped connection, a proxy error or wrong credentials.
    *
-   * - "failed": possibly the message. With custom retry settings, this always counts as an attempt.
-   * - "refused": probably the endpoint, as with a dropped connection, a proxy error or wrong credentials.
+   * The state machine normally decides whether this uses up one of the message's delivery attempts. There are
+   * two exceptions:
    *
-   * Otherwise the state machine decides whether the attempt counts. Before cluster version 7, "failed" always
-   * counts and "refused" never does.
+   * - With custom retry settings, "failed" always does.
+   * - Before cluster version 7, "failed" always does and "refused" never does.
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }

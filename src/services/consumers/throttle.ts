@@ -24,8 +24,11 @@ export class Throttle {
   }
 
   /**
-   * Returns true and counts a send if the rate allows it now. Otherwise returns false and calls `wake` when
-   * the next send is allowed. `rate` is in sends per second, or 0 for no limit.
+   * Returns true, and counts one message as sent, if the rate limit allows sending now. Otherwise returns
+   * false, and calls the constructor's `wake` callback once it does.
+   *
+   * `rate` is in messages per second, or 0 for no limit. `gapMsMin` sets a minimum interval between messages,
+   * whatever the rate.
    */
   take(rate: number, gapMsMin = 0): boolean {
     const gapMs = Math.max(gapMsMin, rate === 0 ? 0 : 1_000 / rate);

@@ -2,8 +2,11 @@
 export const PACKET_IDS = 65_535;
 
 /**
- * Derives a packet identifier from a message's position. The result is the same for every subscriber, so they
- * can share the encoded packet, and on every node, so it does not have to be replicated.
+ * Computes a message's MQTT packet identifier, from 1 to `packetIds`. `position` is the message's
+ * cluster-wide sequence number.
+ *
+ * Every subscriber gets the same identifier, so they can share one encoded packet. Every node computes the
+ * same identifier too, so it need not be replicated.
  */
 export function packetIdOf(position: number, packetIds: number): number {
   return ((position - 1) % packetIds) + 1;

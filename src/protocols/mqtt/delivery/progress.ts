@@ -42,10 +42,10 @@ export interface OrderedSource {
   readonly resendsThrough: number;
   /**
    * The sequence number of the broker's newest message when the client connected. QoS 0 messages up to here
-   * are not sent to it.
+   * are not sent, because they are not queued for an offline client.
    *
-   * The next field, `offlineAbove`, marks where the client went offline. The metrics count the QoS 0 messages
-   * between the two as dropped.
+   * For example, if the client went offline at message 80 (`offlineAbove`) and this is 100, the metrics count
+   * its QoS 0 messages from 81 to 100 as dropped.
    */
   readonly quietThrough: number;
   readonly offlineAbove: number;
@@ -119,7 +119,10 @@ export class Reporter implements ProgressReporter {
     this.soon();
   }
 
-  /** Records that the QoS 1 or 2 exchange in `slot` is complete. */
+  /**
+   * Records that the delivery of a QoS 1 or 2 message to the client is complete. `slot` is the message's
+   * index in the client's table of in-flight messages.
+   */
   done(slot: number, packetId: number): void {
     const { table } = this.#outbox;
     const { session } = this.#options;
@@ -276,17 +279,18 @@ export class SourceProgress {
   readonly #done: number[] = [];
   #persistsAsked = 0;
   /**
-   * The stream position up to which the client has acknowledged every message. This field and the next three
-   * are local copies of what the cluster has committed.
+   * The client has acknowledged every message up to this sequence number. Only acknowledgements that the
+   * cluster has committed count.
    */
   #through: number;
   #inflightThrough: number;
   #hasPersisted = false;
   #doneInState: readonly number[];
   /**
-   * The update of the client's acknowledgements that is awaiting its Raft commit (`entry`), or `null` if
-   * there is none. The three counts say how much of this object's pending work went into that update. The
-   * commit clears only that much, so acknowledgements that arrive in the meantime are not lost.
+   * The client's acknowledgements that are awaiting their Raft commit (`entry`), or `null` if there are none.
+   *
+   * The numbers say how many PUBRECs (`received`), finished deliveries (`done`) and `persist` calls were
+   * pending when `entry` was built. The commit clears only that many, so that those added since are not lost.
    */
   #reported: { entry: SessionProgress; received: number; done: number; persists: number } | null = null;
 
@@ -312,11 +316,11 @@ export class SourceProgress {
   }
 
   /**
-   * The sequence number of the last message that the client may have received before it reconnected. Messages
-   * up to here are sent as retransmissions.
+   * After a reconnect, messages up to this sequence number are sent as retransmissions, because the client
+   * may already have received them.
    *
-   * The old connection had at most `limits.unsettledMax` messages in flight. Once that many have been resent,
-   * the rest must be new to the client, so this returns 0.
+   * It drops to 0, meaning none, after `limits.unsettledMax` retransmissions. The old connection cannot have
+   * had more messages than that in flight.
    */
   get resendsThrough(): number {
     return this.#resendsLeft > 0 ? (this.#ordered?.resendsThrough ?? 0) : 0;
@@ -424,7 +428,10 @@ export class SourceProgress {
 
   /**
    * Builds the update that tells the cluster which messages the client has acknowledged since the last
-   * commit. Returns `null` if there is nothing new. `open` lists the deliveries that are still in flight.
+   * commit. Returns `null` if there is nothing new.
+   *
+   * `open` lists the deliveries that are still in flight. `hasInflightTable` says whether the cluster can
+   * store such a list for this session, which older releases cannot.
    */
   report(
     { number, epoch }: Connection,
@@ -442,10 +449,10 @@ export class SourceProgress {
     const done = this.#done.filter(isAbove);
     let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
     if (this.#persistsAsked > 0 || (this.#hasPersisted && this.#touchesInflight(inflightThrough))) {
-      // Select the unacknowledged messages to save in the replicated session, so that they can be
-      // retransmitted after a reconnect. A shared subscription (`#ordered === null`) saves only those at QoS
-      // 2, because its QoS 1 messages are reassigned when the client disconnects. Otherwise, save all up to
-      // `inflightThrough`.
+      // Select the unacknowledged messages to save in the replicated session, for retransmission after a
+      // reconnect. The saved list normally covers all sequence numbers up to `inflightThrough`. A shared
+      // subscription (`#ordered === null`) saves only QoS 2 messages, because its QoS 1 messages are
+      // reassigned when the client disconnects.
       const exchanges = open.filter(({ position, qos }) =>
         this.#ordered === null ? qos === 2 : position <= inflightThrough,
       );

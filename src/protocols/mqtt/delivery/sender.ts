@@ -37,13 +37,13 @@ export interface DeliveryOffer {
   /** Whether an earlier connection may already have sent the message. */
   readonly again: boolean;
   /**
-   * When the message may be sent:
+   * Says when the message may be sent. If the client reconnects to another node, that node must know what to
+   * retransmit. It assumes that messages were sent in the order in which the session got them.
    *
-   * - "canonical": now. It is sent in the order in which the session got its messages, so any node could
-   *   repeat the delivery after a reconnect.
-   * - "noncanonical": for a persistent session, only after the delivery has been recorded through Raft. It
-   *   may be out of that order, so another node could not work it out.
-   * - "later": not yet, because other messages must go first.
+   * - "canonical": send it now, since it keeps to that order.
+   * - "noncanonical": it may break that order, so a persistent session first records the delivery through
+   *   Raft.
+   * - "later": wait, because other messages must go first.
    */
   readonly order: "canonical" | "noncanonical" | "later";
 }
@@ -121,10 +121,10 @@ export class Sender {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    // Detect a retransmission that must go out as one PUBLISH, instead of one per matching subscription.
-    // Older releases sent just one if the subscriptions had the same Subscription Identifier, and such a
-    // release may have sent the original. An extra PUBLISH could take a packet identifier that the client
-    // still holds for another message.
+    // A message that matches several subscriptions can be sent as one PUBLISH for each. Older releases sent
+    // only one if the subscriptions had the same Subscription Identifier. Do the same for a retransmission
+    // (`again`), since such a release may have sent the original. An extra PUBLISH could take a packet
+    // identifier that is still in use for another message.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
     const copies =
       mayBeSingle || (session.isPersistent && !exchanges.hasInflightTable) ? undefined : match.copies;

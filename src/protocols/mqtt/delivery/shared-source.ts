@@ -155,12 +155,11 @@ export class SharedSource {
   }
 
   /**
-   * Sends the client's shared-subscription messages strictly in the order in which they were assigned to it.
-   * This is for sessions that keep no replicated list of their in-flight messages. After a reconnect, another
-   * node can retransmit correctly only by repeating the same order.
+   * Sends the client's shared-subscription messages strictly in the order in which the cluster assigned them.
+   * It is for sessions whose in-flight messages are not replicated. After a reconnect, another node relies on
+   * this order to work out what to retransmit.
    *
-   * `asOfMax` is a cutoff: with 100, only messages assigned before the broker's message 101 was published are
-   * sent.
+   * Messages wait if they were assigned after the broker's sequence number had passed `asOfMax`.
    */
   pumpAsGiven(asOfMax: number): void {
     for (let share = this.#oldest; share !== undefined; share = this.#oldest) {
@@ -194,8 +193,12 @@ export class SharedSource {
   }
 
   /**
-   * Sends the waiting messages of one shared subscription, and returns whether any was sent. It stops after a
-   * message that was read from disk, so that one subscription cannot monopolize disk reads.
+   * Sends the client the waiting messages of one shared subscription, `share`, and returns whether any was
+   * sent. It stops after a message that was read from disk, so that one subscription cannot monopolize disk
+   * reads.
+   *
+   * Messages wait if they were assigned to the client after the broker's sequence number had passed
+   * `asOfMax`.
    */
   #takeTurn(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { fetched, waiting } = share;
@@ -208,8 +211,8 @@ export class SharedSource {
    * Tries to send the client its next message from the shared subscription `share`. Returns true if the
    * message was sent or skipped, and false if it has to wait or there is none.
    *
-   * `asOfMax` lets the caller send older messages first. With 100, a new delivery starts only if it was
-   * assigned to the client before the broker's message 101 was published.
+   * A new delivery waits if it was assigned to the client after the broker's sequence number had passed
+   * `asOfMax`. That lets the caller send older messages first.
    */
   #offerNext(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;
@@ -232,13 +235,13 @@ export class SharedSource {
   }
 
   /**
-   * Decides when a shared-subscription message may be sent:
+   * Decides when a shared-subscription message may be sent to the client. `asOf` was the broker's newest
+   * sequence number when the client was assigned the message.
    *
-   * - "later": not yet, because it was assigned after the stream position `asOfMax`.
-   * - "noncanonical": in a persistent session, only once its packet identifier is committed, so that any node
-   *   would retransmit it with the same one. This matters at QoS 2, where the client detects duplicates by
-   *   identifier.
-   * - "canonical": at once.
+   * - "canonical": now.
+   * - "later": after older messages, because `asOf` is above the caller's limit.
+   * - "noncanonical": once a persistent session has recorded the packet identifier through Raft. Any node can
+   *   then retransmit with the same identifier, which QoS 2 needs to detect duplicates.
    */
   #orderOf({ asOf, qos }: SharedItem, asOfMax: number): DeliveryOffer["order"] {
     if (asOf > asOfMax) return "later";
@@ -332,8 +335,9 @@ export class SharedSource {
   }
 
   /**
-   * Returns an assigned message, starting a disk read if necessary. Returns `null` if the message was
-   * deleted, and `undefined` while any read is in progress.
+   * Loads a message that the shared subscription `share` is to send to this client. Returns `null` if the
+   * message was deleted. Returns `undefined` if the caller must wait for a disk read, after which sending
+   * resumes automatically.
    */
   #message(
     share: SharedSubscriptionState,

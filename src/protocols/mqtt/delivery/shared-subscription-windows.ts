@@ -201,12 +201,11 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Called when this client's latest update to the cluster has been committed. Returns true if the caller
-   * must submit another update.
+   * Called when the cluster has committed this client's latest flow control update for its shared
+   * subscriptions. Returns true if the caller must submit another update.
    *
-   * That is the case after an UNSUBSCRIBE from a shared subscription, when the update told the cluster to
-   * stop assigning messages to the client. The client may have resubscribed since, and would otherwise
-   * receive nothing.
+   * An UNSUBSCRIBE causes an update that says "assign this client no more messages". If the client has
+   * resubscribed since, it would receive nothing until a further update lifts that.
    */
   commit(): boolean {
     const reported = this.#reported;

@@ -43,9 +43,11 @@ export function pendingRanges(
 }
 
 /**
- * Returns where the range of messages that a session skips because of UNSUBSCRIBE ends, or 0 if it skips
- * none. For example, a client has been sent messages up to 80 (`sentThrough`), and unsubscribes when the
- * newest message is 100. That subscription's messages from 81 to 100 are never sent, and the result is 100.
+ * Returns the sequence number up to which a session's unsent messages were cancelled by UNSUBSCRIBE, or 0 if
+ * none were.
+ *
+ * For example, a client that has been sent messages up to 80 (`sentThrough`) unsubscribes when the broker's
+ * newest message is 100. It never gets that subscription's messages 81 to 100, so the result is 100.
  */
 export function removedThrough(subscriptions: readonly SubscriptionRange[], sentThrough: number): number {
   const pending = new Set(pendingRanges(subscriptions, 0));
@@ -128,8 +130,8 @@ class LaterChange implements FilterChange {
 }
 
 /**
- * Returns a copy of a subscription that ends at `until`. The fields are copied by name, because in the
- * replicated state they are getters, which a spread would miss.
+ * Returns a copy of a subscription that covers only the messages up to sequence number `until`. The fields
+ * are copied by name, because in the replicated state they are getters, which a spread would miss.
  */
 function cutAt(it: SubscriptionRange, until: number): SubscriptionRange {
   const {

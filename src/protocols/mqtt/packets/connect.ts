@@ -56,8 +56,11 @@ export interface ConnectPacket {
 export type ConnectFields = Readonly<ReturnType<typeof lastingFields>>;
 
 /**
- * Returns the CONNECT fields that are still needed after CONNACK. The will message is stored in the session,
- * and the credentials are discarded.
+ * Returns the CONNECT fields that the connection still needs after CONNACK. They exclude the credentials, and
+ * the will message, which is stored in the session.
+ *
+ * `wantsVersions` says whether the client asked to be told the versions of retained messages, for
+ * compare-and-swap.
  */
 export function lastingFields(connect: ConnectPacket, wantsVersions: boolean) {
   return {
@@ -261,7 +264,8 @@ function readWill(level: ProtocolLevel, reader: FieldReader, flags: number): Wil
     qos: qos === 2 ? 2 : qos === 1 ? 1 : 0,
     retain: (flags & WILL_RETAIN_FLAG) !== 0,
     properties: Uint8Array.from(properties),
-    // 0 is stored for "no expiry", so an interval of 0 becomes one second.
+    // The broker uses 0 to mean that a will message never expires. If the client asked for expiry after 0
+    // seconds, store 1 second instead.
     expirySeconds: expirySeconds === null ? 0 : Math.max(expirySeconds, 1),
     delaySeconds: found.number(Property.WillDelayInterval) ?? 0,
   } as const;

@@ -167,8 +167,10 @@ function isSectionWhole(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /**
- * Returns the message fields from a PUBLISH's properties. Unlike `readMessageFields`, it reports an error in
- * `fault` instead of throwing.
+ * Extracts a message's content type, expiry and other properties from a PUBLISH. A reason to reject the
+ * message is returned in `fault` instead of being thrown.
+ *
+ * `isCut` means that the payload was too large and has been truncated, so it is not checked for valid UTF-8.
  */
 function fieldsOf(
   found: Properties,

@@ -133,8 +133,8 @@ class Bridge implements Running {
   }
 
   /**
-   * Reconciles the bridge with its consumer's state by connecting, disconnecting or sending as needed. Called
-   * after every change to the consumer.
+   * Makes the MQTT bridge connect, disconnect or send messages, as its settings and delivery queue require.
+   * Both are part of the replicated state, and this is called whenever they change.
    */
   look(): void {
     const consumer = this.#consumer();
@@ -341,8 +341,10 @@ class Bridge implements Running {
 
   /**
    * Records that the remote broker disconnected while only one message was in flight, so that message may be
-   * the cause. Returns whether reconnecting without a longer backoff is worthwhile. It is if the message has
-   * delivery attempts left, or if it is now out of the way, postponed or made a dead letter.
+   * the cause.
+   *
+   * Returns true if the bridge should reconnect without a longer backoff. That is worthwhile if the message
+   * has delivery attempts left, or if it has now been postponed or made a dead letter.
    */
   #blame(consumer: Consumer, hangUp: HangUp): boolean {
     const ack = this.#suspects.endedOn(consumer, hangUp);

@@ -123,8 +123,9 @@ export class Inbound {
   }
 
   /**
-   * Returns the command that stores an incoming message or reports its rejection. Returns `null` if the
-   * message is a copy of a retained message that is already stored.
+   * Returns the Raft command that stores a message received over a bridge, or that reports why it was
+   * rejected. Returns `null` if the remote broker is only repeating an old retained message, as it does when
+   * the bridge subscribes.
    */
   #commandFor(consumer: Consumer, incoming: LinkMessage | UnfitMessage): Command | null {
     const { parts, topics } = this.#parts;

@@ -48,8 +48,8 @@ export interface LinkTerms {
 export interface LinkEnd {
   readonly reason: string;
   /**
-   * Whether a sent message may have caused the failure: the remote broker disconnected, did not respond, or
-   * reported an exceeded quota.
+   * Whether the bridge's connection may have ended because the remote broker objected to a message. That is
+   * possible if the broker disconnected, stopped responding or reported an exceeded quota.
    */
   readonly mayBeRefusal: boolean;
   /** Whether the remote broker seems to be rate limiting messages. */

@@ -32,9 +32,9 @@ export class Notifier {
   tell(settings: BridgeSettings, isUp: boolean): void {
     const topic = notificationTopicOf(settings);
     if (settings.notifications === "off" || (this.#last?.topic === topic && this.#last.isUp === isUp)) return;
-    // Look up the bridge, to avoid publishing "disconnected" for one that is paused and has never run. That
-    // status message would raise the bridge's `received` count. The tool that imports mosquitto
-    // configurations would then wrongly conclude that the bridge has already been started.
+    // Look up the bridge, because no "disconnected" status must be published if it is paused and has never
+    // run. A status message counts as a message that the bridge received. The tool that imports mosquitto
+    // configurations takes any received message as a sign that the bridge has already been started.
     const consumer = this.#parts.machine().consumers.byNumber(this.#consumer);
     if (!isUp && this.#last === null && consumer?.isPaused && consumer.counts.received === 0) return;
     const isCommitting = this.#pending.size > 0;
@@ -64,9 +64,9 @@ export class Notifier {
    * Publishes the bridge's pending "connected" or "disconnected" status messages in this cluster, retrying on
    * failure.
    *
-   * It uses the command for messages received over the bridge, instead of an ordinary publish. The cluster
-   * accepts that command only from the process that currently runs the bridge, so a former one cannot
-   * overwrite the status. Such messages are also never forwarded to the remote broker.
+   * They are submitted as if the bridge had received them from the remote broker, so they are never forwarded
+   * to it. This also keeps a process that no longer runs the bridge from overwriting the status, because the
+   * cluster rejects its incoming messages.
    */
   async #commit(): Promise<void> {
     const parts = this.#parts;

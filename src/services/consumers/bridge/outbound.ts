@@ -60,7 +60,10 @@ interface ActiveJob {
 interface Refused {
   readonly taken: ActiveJob;
   readonly reason: string;
-  /** How many other messages of the rejected message's topic are still waiting to be sent or acknowledged. */
+  /**
+   * After the remote broker rejects a message, the bridge waits to see whether it accepts others on the same
+   * topic. This is how many of those are still unsent or unanswered.
+   */
   left: number;
 }
 
@@ -206,9 +209,10 @@ export class Outbound {
     const stopped = new Set(this.#refused.keys());
     const idle: ConsumerJob[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
-    // Collect the messages to consider for sending. Normally, leave out those already being sent (`#taken`),
-    // since sorting thousands of them on every call would be slow. After a rejection by the remote broker
-    // (`hasRefusals`), include them: one may be a retry for which the rest of its topic has to wait.
+    // List the bridge's queued messages. Leave out those already being sent (`#taken`), since sorting
+    // thousands of them would be slow. But keep them if the remote broker has rejected a message
+    // (`hasRefusals`). Its retry may be among them, and must be seen so that newer messages on its topic can
+    // be held back.
     const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
     // Go through the messages oldest first, so that a message being retried can hold back newer ones on its
     // topic. Sorting is needed because `open` lists a retried message after the newer ones.
@@ -370,10 +374,9 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    // Find out whether the rejected message has failed before. After a first failure, the topic's later
-    // messages are held back, so that they do not overtake it. After a repeated failure, they are held back
-    // only if the remote broker is known to accept other messages. Otherwise they are sent, to test whether
-    // it accepts any.
+    // Find out whether the message that the remote broker rejected has failed before. The topic's later
+    // messages normally wait, so that they do not overtake it. But after a repeated failure they may be sent
+    // anyway, to test whether that broker accepts any messages at all.
     const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
     const others = [...this.inFlight.sent.map((it) => it.item), ...this.#unsent()];

@@ -59,9 +59,9 @@ export class PoisonMessageDetector {
    */
   #suspect = { job: 0, ends: 0, probes: 0, untilProbe: 0, wasProbed: false };
   /**
-   * The ids of the topics on which a message became a dead letter because it kept making the remote broker
-   * disconnect. That broker may forbid these topics altogether. So when another message on one of them causes
-   * disconnects, the bridge postpones it sooner than usual.
+   * The ids of the topics that the remote broker may forbid. On each, the bridge has already given up on a
+   * message that kept making that broker disconnect. If another message on such a topic causes disconnects,
+   * the bridge postpones it after fewer attempts.
    */
   readonly #topics = new Set<number>();
 

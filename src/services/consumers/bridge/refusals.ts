@@ -99,12 +99,11 @@ export class Refusals {
   }
 
   /**
-   * Returns whether the remote broker has already accepted this message, so that it need not be sent again.
-   * An accepted message stays in the bridge's queue while an earlier, rejected message on its topic is being
-   * retried.
+   * Returns whether the remote broker has already accepted this queued message, so that it need not be sent
+   * again. For example, if it rejected message 1 of a topic but accepted message 2, both stay queued while 1
+   * is retried.
    *
-   * Call this only when the message has become the oldest in its topic's queue, because the call also forgets
-   * the acceptance.
+   * It returns true only once per message, so call it only when the message is first in its topic's queue.
    */
   hasArrived({ number, lane }: JobRef): boolean {
     const arrived = this.#topics.get(lane)?.arrived;

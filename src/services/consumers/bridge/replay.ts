@@ -101,13 +101,16 @@ export class Replay {
     const local = machine().topics.byName(topic);
     const position = ours?.position ?? local?.newestPosition ?? 0;
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
-    // Store the incoming message as retained if a local client has published on this topic since the bridge
-    // connected (`position > #head`). It may well be a fresh response to that publish. This applies only if
-    // the bridge forwards the topic (`goesOut`), and nothing suggests that the remote broker is just
-    // repeating an old retained message.
+    // The bridge forwards this topic (`goesOut`), and a local message was published on it after the bridge
+    // connected (`position > #head`). The remote broker's message may well be a response to that, so store it
+    // as the new retained message. The last two tests rule out signs that it is just an old message being
+    // repeated.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
-    // Decide whether this may be an old retained message that the remote broker sent because the bridge
-    // subscribed. An empty message cannot be one, because brokers do not retain those (MQTT-3.3.1-7).
+    // Decide whether this may be an old retained message, which the remote broker sent only because the
+    // bridge subscribed. An empty message cannot be one, because brokers do not retain those (MQTT-3.3.1-7).
+    //
+    // If many messages were queued for the bridge while it was offline (`#queuedCount`), this may be one more
+    // of those. It is then suspected only if the bridge also forwards its topic (`goesOut`).
     const mayBeKnown = mayBeCopy && payload.length > 0 && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
     if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) {
       this.hasKnownCopy = true;

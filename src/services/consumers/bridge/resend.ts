@@ -23,12 +23,12 @@ export class Resend {
   #places: RetainedRef[];
 
   /**
-   * Collects the retained messages to send again to a remote broker that may have lost them. There are two
-   * kinds:
+   * Collects the retained messages that a bridge sends again to a remote broker that may have lost them:
    *
-   * - Local messages that the bridge has already forwarded. The others will be sent anyway.
-   * - Messages received from that broker on earlier connections, if `topics` maps them back to their original
-   *   topic. `head` is the sequence number of the last message stored before this connection.
+   * - Local messages that the bridge has already forwarded.
+   * - Messages that came from that broker on earlier connections, meaning up to sequence number `head`. They
+   *   are included only if the bridge's topic mappings (`topics`) would send them back to their original
+   *   topic.
    */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);

@@ -118,7 +118,10 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ],
 };
 
-/** Causes that cover several different problems, so the event's `detail` is appended to the explanation. */
+/**
+ * The error codes that are too general to tell an operator why a client was rejected or disconnected. For
+ * these, the explanation also quotes the error's detail text.
+ */
 const TOLD_BY_DETAIL: ReadonlySet<string> = new Set([
   "login_failed",
   "malformed_packet",

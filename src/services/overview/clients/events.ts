@@ -48,9 +48,9 @@ const EVENT_BYTES = 200;
  */
 const EVICTION_RATIO = 1 / 32;
 /**
- * The precision with which memory usage is compared when the cache of client events is full, as a fraction of
- * the cache's size. Clients are grouped, for example by host and user, and the largest group loses entries
- * first. The comparison is coarse so that similar groups tie, in which case the oldest entries go first.
+ * When the cache of client events is full, the group of clients that uses the most memory, such as one user
+ * on one host, loses entries first. Usage is compared in steps of this fraction of the cache's size. Groups
+ * of similar size thus tie, and the oldest entries among them go first.
  */
 const SOURCE_STEP_RATIO = 1 / 64;
 const UNAUTHENTICATED_RATIO = 1 / 4;
