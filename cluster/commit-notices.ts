@@ -8,11 +8,11 @@ import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
 
 const WAIT_MS = 1;
 /**
- * Caps how many commit notifications the leader sends to a follower at once, without delay, before it tries
- * delaying one again.
+ * The leader briefly delays telling a follower about a commit, in the hope that the next AppendEntries will
+ * carry the news. Under light load, that only adds latency. So after each useless delay, it skips the delay
+ * for a growing number of commits.
  *
- * The leader delays a notification in the hope that the next AppendEntries makes it unnecessary. Under light
- * load that only adds latency, so the leader tries less and less often. At this cap, it delays fewer than 1%.
+ * This is the most that it skips in a row, which leaves fewer than 1% delayed.
  */
 const PROMPT_MAX = 128;
 /**

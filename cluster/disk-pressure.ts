@@ -151,9 +151,9 @@ export const COPIES = 3;
  */
 const SMALL_BYTES = 4096;
 /**
- * The most disk space that applying one batch of committed Raft entries is expected to use. A member that is
- * needed for a quorum resumes after a full disk once it has this much room. Less would be unsafe, because
- * free space is not checked during a batch.
+ * The most disk space that applying one batch of committed Raft entries is expected to use. Free space is not
+ * checked during a batch. So a follower that a full disk has stopped, and that is needed for a quorum, waits
+ * for this much room before it applies entries again.
  */
 const STEP_BYTES = 32 * 1024 * 1024;
 /**
@@ -394,10 +394,10 @@ export class DiskPressure {
 
   /**
    * Reserves disk space for the log entries `after + 1` to `index`, whose total size is `bytes`. Returns
-   * false if that would leave less free space than the threshold `floor`.
+   * false if too little space would be left. `floor` names how much must stay free.
    *
-   * At the lowest threshold, "last", a small reservation always succeeds, so that commands that delete data
-   * can still commit.
+   * A member that is needed for a quorum passes "last", the lowest amount. Small entries then always fit, so
+   * that commands that delete data can still commit.
    */
   #reserve(index: LogIndex, bytes: number, floor: FreeSpaceThreshold, after: LogIndex): boolean {
     const { space, core } = this.#options;
@@ -421,9 +421,9 @@ export class DiskPressure {
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
     const isSmall = !this.#isDispensable && lackedBytes <= COPIES * SMALL_BYTES;
-    // Whether the cluster needs this member to carry on despite its full disk. The leader is always needed. A
-    // follower that has stopped applying entries (`#holdsEntries`) is needed once too few voters have free
-    // space to form a majority. Otherwise not even a command that deletes data could commit.
+    // Decide whether this member must resume work despite its full disk, since otherwise not even a command
+    // that deletes data could commit. The leader always must. A follower that has stopped applying entries
+    // (`#holdsEntries`) must if the voters with free space are not a majority (`#isGroupFull`).
     const isNeeded = core.isLeader || (this.#holdsEntries && this.#isGroupFull);
     if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || isNeeded)) {
       this.#lackedBytes = null;

@@ -94,8 +94,9 @@ export class LogSender {
     this.#reading.delete(to);
     input(() => {
       if (read.status === "rejected") {
-        // Do not stop the node over a corrupt log file that is already deleted, or marked for deletion. The
-        // follower that needed its entries can catch up from a snapshot, or from a later leader.
+        // Reading old entries for a follower has failed, which normally stops this node. Carry on if the
+        // cause is a corrupt log file that is already compacted away, or is listed as damaged and will be
+        // deleted. The follower can catch up from a snapshot, or from a later leader.
         if (isDamage(read.reason) && (from < log.firstIndex() || log.repairs?.damaged().length)) return;
         throw read.reason;
       }

@@ -160,8 +160,8 @@ export class MemberChanges {
     if (this.#pending === null || index < this.#pending.index) return;
     const { settle, change: mine } = this.#pending;
     this.#pending = null;
-    // Report success only if the applied change is the proposed one, because another leader may have
-    // overwritten the entry.
+    // Tell the waiting request whether the membership change that this node proposed (`mine`) is the one that
+    // was applied. It may not be, because another leader can overwrite the log entry.
     settle(change !== null && JSON.stringify(change) === JSON.stringify(mine));
   }
 
@@ -334,7 +334,8 @@ export class MemberChanges {
   #checkAddress(peer: string): void {
     const { members } = this.#options.membership.roster;
     const holder = Object.keys(members).find((id) => (this.#movedTo(id) ?? members[id]?.peer) === peer);
-    // Allow duplicates of the empty address, which all members without a peer port have.
+    // Accept the new member's address, `peer`, if no existing member (`holder`) has it. The empty address is
+    // never a conflict, because all members without a port for Raft traffic have it.
     if (peer === "" || holder === undefined) return;
     throw new ClusterError(
       "member_exists",
@@ -384,10 +385,11 @@ export class MemberChanges {
     this.#assertLeads();
     const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
     const { failedAt } = params;
-    // Chooses the new leader if the transfer request names none: normally the most up-to-date voter.
+    // Chooses the new leader for a leadership transfer that names no target: normally the most up-to-date
+    // voter.
     //
-    // On a retry, `failedAt` is the leader that was first asked to step down. If that is not this node
-    // (`id`), leadership has already moved, so this node chooses itself.
+    // A retried request says which leader it was first sent to (`failedAt`). If that was another node,
+    // leadership has already moved as requested, so this node (`id`) stays the leader.
     const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
     const to = params["id"] === "" ? unnamed() : idOf(params);
     if (to === id) return { params: { leaderId: id } };
@@ -396,8 +398,8 @@ export class MemberChanges {
     if (!isVoter && !(roster.members[to]?.wantsVote && isAlive(to))) {
       throw new ClusterError("member_unknown", `node ${to} is not a voter; GET /cluster lists the members`);
     }
-    // The leader accepts no writes while it transfers leadership, so avoid attempts that are bound to fail.
-    // Reject an unreachable target. On a retry, also reject a target whose log is far behind.
+    // Check that the target node can take over before starting the transfer. The leader accepts no writes
+    // while it transfers leadership, so a hopeless attempt would block clients for nothing.
     if (!isAlive(to)) throw new ClusterError("transfer_failed", `node ${to} cannot be reached`);
     if (!isVoter || (failedAt !== undefined && !this.#hasCaughtUp(to)))
       throw new ClusterError("transfer_failed", `node ${to} is still catching up`);
@@ -494,8 +496,9 @@ function memberOf({ peer, tag, wantsVote }: CallParams): RosterMember {
 }
 
 /**
- * Returns whether two member records describe the same node. Compares their tags, which identify a data
- * directory at any address, and falls back to the addresses if a tag is unknown.
+ * Returns whether an existing member, `known`, is the same node as the one `asking` to join. It compares the
+ * random ids of their data directories, since a node's address can change. If either id is unknown, it
+ * compares the addresses.
  */
 function isSameNode(known: RosterMember, asking: RosterMember): boolean {
   if (known.tag !== "" && asking.tag !== "") return known.tag === asking.tag;

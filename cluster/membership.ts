@@ -60,9 +60,9 @@ export class RaftMembership {
   }
 
   /**
-   * Records that the Raft voters and learners are those in `votes` from log entry `index` on. `change` is the
-   * request that caused this, if any. Members keep their known addresses and other details, unless `votes` or
-   * `change` supplies new ones.
+   * Records a new Raft membership that takes effect at log entry `index`. `votes` lists its voters and
+   * learners, and `change` is the request that led to it, such as adding a learner. Member details such as
+   * addresses carry over from the previous membership, unless either argument has new ones.
    */
   changed(index: LogIndex, votes: ConfState, change: MembershipChange | null = null): void {
     assertInvariant(index > (this.#history.at(-1)?.index ?? 0), "membership changes go forward");

@@ -564,8 +564,8 @@ export class RaftNode {
 /** The number of ticks between runs of the periodic membership and snapshot checks. */
 const MAINTENANCE_TICKS = 4;
 /**
- * The factor by which the Raft timer slows down in a single-member cluster, which needs no heartbeats or
- * elections. It is also the number of ticks after startup before the timer may slow down.
+ * In a single-member cluster, which needs no heartbeats or elections, the Raft timer fires only once in this
+ * many ticks. After startup, it first runs at full speed for the same number of ticks.
  */
 const IDLE_TICKS = 20;
 

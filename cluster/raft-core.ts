@@ -187,7 +187,10 @@ export class RaftCore {
     this.#options = options;
   }
 
-  /** Creates the engine over the recovered log. `confState` is the membership as of entry `applied`. */
+  /**
+   * Creates the Raft library's instance at startup, from the log and `hardState` found on disk. `applied` is
+   * the index of the last applied entry, and `confState` is the membership at that index.
+   */
   load(hardState: HardState, confState: ConfState, applied: LogIndex): void {
     const storage = new LogStorage(this.#options.log, hardState, confState);
     this.#loadedHardState = hardState;
@@ -277,9 +280,11 @@ export class RaftCore {
   }
 
   /**
-   * Appends a batch if this node is the leader, and otherwise forwards it to the leader. Returns false if no
-   * leader is known or the append is rejected. An accepted batch can still be lost, so the caller must
-   * propose it again until it reaches `StateMachine.apply`.
+   * Proposes `payload` as one Raft log entry. A leader appends it, and a follower forwards it to the leader.
+   * Returns false if no leader is known or the append is rejected.
+   *
+   * Even an accepted proposal can be lost, so the caller must repeat it until the state machine has applied
+   * it.
    */
   propose(payload: Uint8Array): boolean {
     if (this.isLeader) return this.append([payload]);
@@ -340,9 +345,9 @@ export class RaftCore {
       if (tellsOfCommit && raft.state === StateFollower)
         raft.raftLog.maybeCommit(message.commit, message.rejectHint);
       this.step(message);
-      // Drop this follower's response to an empty append that only advanced the commit index. The follower's
-      // log has not grown, so the response would just repeat its previous acknowledgement. If that
-      // acknowledgement was lost, the leader asks again after a heartbeat.
+      // Detect an empty AppendEntries. If it advanced this follower's commit index, the next line drops the
+      // response, which would only repeat the previous acknowledgement. Should that acknowledgement have been
+      // lost, the leader asks again after a heartbeat.
       const isNotice = message.kind === pb.MessageType.MsgApp && message.entries.length === 0;
       if (isNotice && raft.raftLog.committed > committed) raft.msgs.pop();
     });
@@ -448,11 +453,11 @@ export class RaftCore {
   }
 
   /**
-   * Takes AppendEntries messages from the front of the leader's outgoing queue, so that they can be sent
-   * while its own disk write is in progress. Returns none if this node is no longer the leader of `term`.
+   * Removes and returns the queued AppendEntries messages that the leader may send while its own disk write
+   * is still in progress. Returns none if this node is no longer the leader of `term`.
    *
-   * It stops at a message whose commit index is above `durable`, the last log index on this node's disk. A
-   * crash could still lose the entries that such a message calls committed.
+   * `durable` is the last log index on this node's disk. A message with a higher commit index stays queued,
+   * as do those behind it, because a crash could still lose the entries that it calls committed.
    */
   takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
     const { raft } = this.#engine;
@@ -464,11 +469,11 @@ export class RaftCore {
   }
 
   /**
-   * Returns the commands that have been committed since the current Raft Ready was taken, so that they can be
-   * applied while its log write is still in progress. The next Ready will not deliver them again.
+   * Returns newly committed commands, so that the node can apply them while it is still writing later entries
+   * to disk. The Raft library will not deliver them again.
    *
-   * Only entries up to `durable`, the last log index on this node's disk, are returned. None are returned if
-   * the current term is no longer `term`.
+   * It returns nothing beyond `durable`, the last log index already on this node's disk, and nothing at all
+   * if the current term is no longer `term`.
    */
   takeCommitted(term: Term, durable: LogIndex): readonly RaftEntry[] {
     const { raft } = this.#engine;
@@ -548,8 +553,9 @@ export class RaftCore {
   }
 
   /**
-   * Runs `task` on the Raft engine if the core is open, and otherwise returns `null`. An error stops the node
-   * instead of propagating to the calling socket handler or timer.
+   * Runs `task`, a call into the Raft library, and returns its result. Returns `null` if Raft has not started
+   * or has stopped. An exception stops the node, instead of reaching the socket handler or timer that made
+   * the call.
    */
   #input<Result>(task: (engine: Engine) => Result): Result | null {
     if (!this.isOpen) return null;

@@ -89,14 +89,17 @@ export class ReadyLoop {
   readonly #appliedBefore: LogIndex;
   #hardState: HardState;
   /**
-   * The log indexes of the membership changes whose commit is not yet recorded on disk, in ascending order.
-   * Such a commit must be saved at once, so that a crash cannot undo the change.
+   * The log indexes of the membership changes beyond the commit index saved on disk, in ascending order. When
+   * one commits, the commit index is saved at once, so that a crash cannot undo the change.
    *
-   * At startup, every uncommitted entry is assumed to be a membership change. That is harmless, and saves
-   * reading the entries.
+   * At startup, all uncommitted entries are listed, to avoid reading them. At worst, the commit index is then
+   * saved more often than necessary.
    */
   #uncommittedChanges: readonly LogIndex[];
-  /** The index of the last committed entry that the loop has processed. */
+  /**
+   * The index of the last committed Raft log entry that this node has applied, whether it was a command or a
+   * membership change.
+   */
   #applied: LogIndex;
   /**
    * The member removals that are in the Raft log but not yet applied. This node must stop sending to a member
@@ -170,11 +173,11 @@ export class ReadyLoop {
   }
 
   /**
-   * If disk space is low during the log replay at startup, compacts the Raft log to make room for the state
-   * machine's writes.
+   * Compacts the Raft log during startup if disk space is low, to make room for what replaying the log will
+   * write.
    *
-   * `ready` is the next batch of entries to replay. It is processed up to the first entry that is new to the
-   * state machine, and then the log is compacted. Returns the rest of the batch.
+   * `ready` is the next batch of entries to replay. Those that the saved state already includes are processed
+   * first, so that they can be compacted. Returns the batch with the remaining entries.
    */
   async #freeSpaceFor(ready: CoreReady): Promise<CoreReady> {
     const { keeper } = this.#options;
@@ -232,14 +235,20 @@ export class ReadyLoop {
     if (!this.#isSettled) await new Promise<void>((resolve) => this.#awaitSettled.push(resolve));
   }
 
-  /** Wakes the loop so that it checks for a new Raft Ready. */
+  /**
+   * Wakes the loop that drives Raft, so that it checks for entries to persist, messages to send and entries
+   * to apply.
+   */
   kick(): void {
     const wake = this.#wake;
     this.#wake = null;
     wake?.();
   }
 
-  /** Stops the loop after it has finished processing the current Ready. */
+  /**
+   * Stops the loop that drives Raft, once it has finished its current batch of disk writes, messages and
+   * committed entries.
+   */
   stop(): void {
     this.#isStopping = true;
     this.kick();
@@ -253,8 +262,8 @@ export class ReadyLoop {
 
   #sleep(): Promise<void> {
     return new Promise<void>((resolve) => {
-      // Do not sleep if a snapshot offer or a stop request is already waiting. It arrived while the loop was
-      // awake, so nothing would wake the loop for it again.
+      // The loop that drives Raft must not sleep if a snapshot from the leader (`#offers`) or a stop request
+      // is waiting. Each wakes the loop only on arrival, so it would stay unhandled.
       if (this.#offers.length > 0 || this.#isStopping) resolve();
       else this.#wake = resolve;
     });
@@ -322,13 +331,12 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns whether the node may keep applying committed entries while it writes this batch of Raft work to
-   * disk. Both of these must hold:
+   * Returns whether the node may apply newly committed entries while it is still writing this batch of Raft
+   * work to disk. The batch must only append commands, with no snapshot, membership change, new term or new
+   * vote.
    *
-   * - The batch is ordinary replication of commands, with no snapshot, membership change, new term or new
-   *   vote.
-   * - An entry of the current term is already on disk. Raft needs one to commit entries of older terms, so
-   *   their commit could otherwise depend on this unfinished write.
+   * An entry of the current term must also be on disk already. Raft commits older terms' entries only through
+   * such an entry, so their commit could otherwise depend on the unfinished write.
    */
   #isRoutine({ entries, messages, snapshot, hardState }: CoreReady): boolean {
     const firstNew = entries[0]?.index;
@@ -359,7 +367,8 @@ export class ReadyLoop {
       }
     };
     const work = async (): Promise<void> => {
-      // Yield for one microtask, so that the log starts its disk write first.
+      // Yield for one microtask, so that the Raft log starts its disk write before committed entries are
+      // applied. The two then run in parallel.
       await Promise.resolve();
       this.#apply(ready.committed);
       while (isWriting && !this.#isStopping && this.#offers.length === 0) {
@@ -486,7 +495,8 @@ export class ReadyLoop {
       this.#applied = entry.index;
       if (!isCommand(entry)) this.#changeMembership(entry);
       if (entry.index > this.#appliedBefore) this.#applyToMachine(entry);
-      // If the entry stopped this node by removing it from the cluster, apply no further entries.
+      // If applying this log entry made the node begin to stop, the entry removed it from the cluster. Skip
+      // the remaining committed entries.
       if (this.#isStopping && !wasStopping) this.#isCutShort = true;
       if (this.#isCutShort) break;
     }

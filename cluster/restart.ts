@@ -148,9 +148,11 @@ async function resetLogToSnapshot(
 }
 
 /**
- * Loads the most recently saved cluster membership into `membership` at startup, and returns its log index.
- * It comes from the start of the Raft log, or from a newer snapshot whose index the state machine has already
- * reached.
+ * Loads the saved cluster membership into `membership` at startup, and returns the log index at which it was
+ * saved.
+ *
+ * The Raft log stores the membership as of its last compaction. A newer snapshot's membership takes
+ * precedence, provided that the state machine has applied the log up to that snapshot.
  */
 function adoptMembership(
   { machine, snapshots }: Stores,
@@ -176,11 +178,11 @@ function adoptMembership(
 const PAGE_BYTES = 1024 * 1024;
 
 /**
- * Returns the members' tags and addresses that the Raft log records after index `from`. A tag is the random
- * id of a member's data directory, so a changed tag reveals a lost disk. Returns an empty map if the member
- * list `roster` already has every tag.
+ * Searches the Raft log after index `from` for each member's address (`peer`) and the random id of its data
+ * directory (`tag`). A member that later presents a different id has lost its disk. Uncommitted entries count
+ * too, because each member reported its own id.
  *
- * Uncommitted entries count too. Their tags are just as reliable, because each member reported its own.
+ * Skips the search, and returns an empty map, if the member list `roster` already has all these ids.
  */
 export function tagsInLog(
   log: LogStore,

@@ -274,11 +274,11 @@ export class SnapshotKeeper {
 
   /**
    * Returns the index up to which the Raft log may be compacted now, or 0 if no compaction is due. This is
-   * normally a snapshot's index. It is lower, and `isPartial` is true, if another node still needs entries
-   * that the snapshot covers.
+   * normally a snapshot's index. It is lower, and `isPartial` is true, if another node still needs some of
+   * those entries.
    *
-   * Compaction is usually due only halfway to the next snapshot, so that slightly lagging followers can still
-   * catch up from the log.
+   * After a snapshot, compaction usually waits until the log has grown by half of the amount that triggers
+   * the next snapshot. Slightly lagging followers can thus still catch up from the log.
    */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
@@ -339,7 +339,10 @@ export class SnapshotKeeper {
       crashPoint("snapshot-pinned");
       const { index } = pinned;
       const newest = snapshots.latest()?.meta.index ?? 0;
-      // Skip the snapshot if nothing has changed, or if a newer snapshot has arrived from a peer.
+      // Decide whether a snapshot at log index `index` is worth writing, given the existing one at `newest`.
+      // At the same index, it is only if the existing one is corrupt (`#isRenewing`), a new one was
+      // requested, or replacing it would free much disk space. `newest` can be higher if a peer has sent a
+      // snapshot meanwhile.
       const isNew =
         index > newest || (index === newest && (this.#isRenewing || isAsked || this.#hasOutgrown()));
       if (!isNew || index < log.firstIndex() - 1) return;

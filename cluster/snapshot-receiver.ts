@@ -110,7 +110,8 @@ export class SnapshotReceiver {
       .catch((error: unknown) => this.#failed(offer, error))
       .finally(() => {
         this.#from = null;
-        // If another leader offered a snapshot during this transfer, download that snapshot next.
+        // This download has ended, so look at the latest snapshot offer. If a different leader has made it
+        // meanwhile, that leader's snapshot is downloaded next.
         const next = this.#offer;
         if (next !== null && next.from !== offer.from && !this.#isStopping) this.#begin(next);
       });

@@ -74,8 +74,9 @@ export interface StateMachine {
   pin(): Promise<PinnedState>;
 
   /**
-   * Returns whether `snapshot` keeps a lot of data on disk that has since been deleted from the state, so
-   * that a new snapshot, even at the same index, would free space. Called periodically.
+   * Returns whether `snapshot` should be replaced to free disk space, even if no entry has been applied since
+   * it was taken. That is the case if its files hold much data that the state machine has since deleted.
+   * Called periodically.
    */
   hasOutgrown(snapshot: SnapshotSource): boolean;
 

@@ -61,8 +61,9 @@ export class FrameReader {
   }
 
   /**
-   * Returns the frame size, including the header, that the frame header at `position` declares. Returns 0
-   * unless the header is valid and has the given sequence number.
+   * Returns how many bytes the append stored at offset `position` of a Raft log file takes, according to its
+   * header. The append itself may be incomplete. Returns 0 unless the header is valid and has the serial
+   * number `sequence`.
    */
   claimedBytes(position: number, sequence: number): number {
     const header = readFrameHeader(this.#view(position, FRAME_HEADER_BYTES), 0, this.#seed);
@@ -84,7 +85,8 @@ export class FrameReader {
       const found = findHeader(window, this.#seed, sequence);
       if (found >= 0) return at + found;
       if (window.byteLength <= FRAME_HEADER_BYTES) break;
-      // Overlap the next read with the end of this one, because a header may span the boundary.
+      // Move on to the next chunk of the log file. Overlap the chunks by the size of a record header, so that
+      // the search does not miss a header that spans two chunks.
       at += Math.max(ALIGNMENT, window.byteLength - (window.byteLength % ALIGNMENT) - FRAME_HEADER_BYTES);
     }
     return -1;
@@ -110,8 +112,8 @@ export class FrameReader {
    * Returns `length` bytes of the log file from offset `position`, or fewer at the end of the file. The
    * result is a view of the read buffer, not a copy.
    *
-   * With `some`, it may return just the part that is already in memory, to save a disk read. Such a part is
-   * always longer than `FRAME_HEADER_BYTES`.
+   * Set `some` if a shorter result will do. To save a disk read, it then returns just the bytes already in
+   * memory, provided that they are more than one record header.
    */
   #view(position: number, length: number, some = false): Buffer {
     const wanted = Math.min(length, this.#options.end - position);
@@ -139,8 +141,9 @@ export class FrameReader {
 }
 
 /**
- * Returns the offset in `window` of the first valid, 8-byte-aligned frame header with a sequence number above
- * `sequence`, or -1 if there is none.
+ * Searches `window`, a chunk of a Raft log file, for a stored append whose serial number is above `sequence`.
+ * Returns the offset of the first such append with a valid, 8-byte-aligned header, or -1. `seed` is the
+ * file's initial CRC-32 value.
  */
 function findHeader(window: Buffer, seed: number, sequence: number): number {
   let at = window.indexOf(FRAME_MAGIC);

@@ -37,8 +37,9 @@ export interface FrameHeader {
 }
 
 /**
- * Parses the frame header at `offset` in `bytes`. Returns `null` if there is no header whose checksum matches
- * under the segment's `seed`.
+ * Parses the header of a frame, the on-disk form of one Raft log append, at `offset` in `bytes`. Returns
+ * `null` if the header is missing or fails its checksum. `seed` is the initial CRC-32 value, which differs
+ * for each log file.
  */
 export function readFrameHeader(bytes: Buffer, offset: number, seed: number): FrameHeader | null {
   if (offset + FRAME_HEADER_BYTES > bytes.byteLength) return null;
@@ -52,7 +53,10 @@ export function readFrameHeader(bytes: Buffer, offset: number, seed: number): Fr
   };
 }
 
-/** Whether `body` matches the header's checksum. */
+/**
+ * Returns whether the body of an append read from the Raft log matches the CRC-32 in its header. `seed` is
+ * the initial CRC value, which differs for each log file.
+ */
 export function isBodyIntact(body: Buffer, header: FrameHeader, seed: number): boolean {
   return crc32(body, seed) === header.bodyCrc;
 }
@@ -113,8 +117,8 @@ export class FrameEncoder {
 }
 
 /**
- * Returns the CRC-32 of a frame's body: all of `parts`, except the frame header at the start of the first
- * part.
+ * Returns the CRC-32 of an encoded Raft log append, starting from the log file's initial value, `seed`. It
+ * covers all the buffers in `parts`, except the header at the start of the first.
  */
 function bodyCrc(parts: readonly Uint8Array[], seed: number): number {
   let crc = seed;

@@ -210,8 +210,9 @@ class Scan {
   }
 
   /**
-   * Throws `log_corrupt` unless the scan found every frame up to sequence number `proven`, which is known to
-   * have been completely written.
+   * Throws `log_corrupt` if the Raft log that was read at startup has lost its end. Appends are numbered
+   * consecutively, and all up to number `proven` are known to have been completely written, so they must be
+   * present.
    */
   checkEnd(proven: number): void {
     if (proven < this.nextSequence) return;
@@ -257,8 +258,8 @@ class Scan {
   }
 
   /**
-   * Replays a segment's frames up to the first invalid one, and leaves `segment.end` at that offset. Returns
-   * the size of the last valid frame.
+   * Rebuilds the Raft log's in-memory state from the appends stored in one file, `segment`. Stops at the
+   * first invalid append, and leaves its offset in `segment.end`. Returns the size of the last valid one.
    */
   #readFrames(segment: SegmentFile, reader: FrameReader): number {
     let lastFrameBytes = 0;
@@ -295,7 +296,10 @@ class Scan {
   }
 }
 
-/** The last valid frame of the newest segment, and the size of any incomplete write after it. */
+/**
+ * How the newest Raft log file ends at startup: where its last complete append is, and how many bytes an
+ * interrupted write left after that.
+ */
 interface Tail {
   /**
    * The file offset of the segment's last valid frame. `lastFrameBytes` is 0 if the segment has no frames.
@@ -307,12 +311,12 @@ interface Tail {
 }
 
 /**
- * Describes the end of a Raft log file after a crash: where the last complete append is, and how many bytes
- * an interrupted append left after it. `sequence` is the serial number that the interrupted append would
- * have.
+ * Finds the last complete append in a Raft log file after a crash, and measures what an interrupted append
+ * left after it.
  *
- * In a new, zero-filled file, those bytes end at the last non-zero byte. A reused file is full of old data,
- * so there the length is taken from the interrupted append's header.
+ * In a file that started out as zeros, the leftovers end at the last non-zero byte. A reused file is full of
+ * old data, so their length is read from the interrupted append's header. That header must have the next
+ * serial number, `sequence`.
  */
 function tailOf(segment: SegmentFile, reader: FrameReader, sequence: number, lastFrameBytes: number): Tail {
   const { end } = segment;

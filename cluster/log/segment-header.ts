@@ -61,7 +61,10 @@ export interface LogSegmentHeader {
    * stale data instead of zeros.
    */
   readonly recycled: boolean;
-  /** The sequence number of the segment's first frame, whether or not it has been written yet. */
+  /**
+   * The serial number that the first append in this Raft log file has, or will have. Appends are numbered
+   * consecutively across all of the log's files.
+   */
   readonly firstSequence: number;
   /** The log's last index when the segment was created. */
   readonly lastIndex: LogIndex;
@@ -115,7 +118,10 @@ function checksum(bytes: Buffer): number {
   return crc32(bytes.subarray(PREFIX_BYTES), crc32(bytes.subarray(0, 16)));
 }
 
-/** Returns the seed of a segment's frame checksums, given the segment's encoded header. */
+/**
+ * Returns the initial CRC-32 value for the appends in a Raft log file, given the file's encoded header. It
+ * changes when a file is reused, so that leftover data fails its checksums.
+ */
 export function seedOf(bytes: Buffer): number {
   return crc32(bytes.subarray(SEED_FROM, SEED_TO));
 }

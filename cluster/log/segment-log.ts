@@ -90,8 +90,8 @@ export class SegmentLog implements LogStore {
   readonly #loads = new Map<Promise<unknown>, SegmentFile>();
   #failure: Error | null = null;
   /**
-   * The file that records the last frame known to be on disk. It is `null` with "os" durability, where no
-   * frame is known to be on disk.
+   * A small file that records the last append to the Raft log that is known to be on disk. It is `null` if
+   * the log is configured not to sync its writes, because that is then never known.
    */
   #endMark: EndMark | null = null;
   #isMarkingEnd = false;
@@ -221,8 +221,8 @@ export class SegmentLog implements LogStore {
   }
 
   #noteDamage(segment: SegmentFile): void {
-    // Ignore a segment that was removed during the read. Its file may have been recycled, which looks like
-    // corruption.
+    // Report each corrupt log file only once, and only if it is still part of the Raft log. A file that was
+    // compacted away during a read may have been reused, which merely looks like corruption.
     if (this.#onDamage === null || this.#damaged.has(segment) || !this.#segments.includes(segment)) return;
     this.#damaged.add(segment);
     this.#onDamage();
@@ -399,7 +399,7 @@ export class SegmentLog implements LogStore {
     segment.indexMax = Math.max(segment.indexMax, this.#state.lastIndex);
   }
 
-  /** Starts a new segment that is large enough for a frame of `frameBytes`. */
+  /** Starts a new Raft log file with room for at least the next append, which takes `frameBytes` on disk. */
   async #roll(frameBytes: number): Promise<SegmentFile> {
     const { dir, group, durability } = this.#options;
     const { hardState, snapshot, lastIndex } = this.#state;

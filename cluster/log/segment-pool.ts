@@ -24,8 +24,8 @@ import type { SpareFile } from "./segment-file.js";
  */
 const SPARES_MAX = 3;
 /**
- * The size of a segment that is created on demand because no spare file is ready. Allocating 4 MiB takes a
- * few milliseconds.
+ * The size of a Raft log file that must be created while an append waits, because no preallocated file is
+ * ready. Allocating 4 MiB takes only a few milliseconds.
  */
 const EXTENT_BYTES = 4 * 1024 * 1024;
 /**
@@ -85,8 +85,8 @@ export class SegmentPool {
   }
 
   /**
-   * Adds the spare files left by a previous process to the pool. Deletes those that are incomplete, have the
-   * wrong size, or are not needed.
+   * Takes over the files that the node preallocated for its Raft log before it restarted. Deletes those that
+   * are incomplete, have the wrong size or are not needed.
    */
   async adopt(names: readonly string[]): Promise<void> {
     for (const name of names) {
@@ -134,8 +134,9 @@ export class SegmentPool {
   }
 
   /**
-   * Keeps an obsolete segment's file as a spare, or deletes it if the pool cannot use it. Resolves once the
-   * change is durable.
+   * Keeps a Raft log file that compaction has made obsolete, so that new entries can reuse it. Deletes it
+   * instead if its size, `capacity`, is not the standard one, or no further spare file is wanted. Resolves
+   * once the change is durable.
    */
   async recycle(path: string, capacity: number): Promise<void> {
     if (capacity === this.#segmentBytes && this.#wantsSpare()) {
@@ -201,8 +202,9 @@ export class SegmentPool {
       this.#isLate = false;
       this.#failures = 0;
     } catch {
-      // Preallocating a log file failed, so wait longer before trying again. The error is not reported here.
-      // If its cause persists, it is reported when the log needs the file and cannot create it.
+      // Count the failure to preallocate a Raft log file. Each one lengthens the wait before the next
+      // attempt. The error is ignored here: if its cause persists, it is reported when the log needs a file
+      // and cannot create it.
       this.#failures += 1;
       this.#backoffSegments = Math.min(
         BACKOFF_SEGMENTS_MAX,

@@ -306,8 +306,9 @@ export class FrameDecoder {
   }
 
   /**
-   * Returns the body buffer, grown to at least `needed` and at most `length` bytes. Memory is allocated as
-   * data arrives, not up front for the announced length.
+   * Returns the buffer that collects a partly received frame from a peer, grown to at least `needed` bytes.
+   * `length` is the full size that the peer announced. The buffer grows towards that size as data arrives,
+   * instead of being allocated up front.
    */
   #ensureCapacity(needed: number, length: number): Buffer {
     const body = this.#body;

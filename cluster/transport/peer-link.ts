@@ -145,8 +145,8 @@ export class PeerLink {
     } else if (!this.#isUp && now - this.#attemptMs >= timings.connectMs + timings.handshakeMs) {
       connection.fail(new Error("the handshake did not end in time"));
     } else if (this.#isUp && now - this.#wroteMs >= timings.pingMs + idleMs && connection.isIdle) {
-      // Ping only when no data is being sent. A ping would be delayed behind the data, and the peer responds
-      // to data with pongs anyway.
+      // Nothing has been sent to the peer for a while, so note the time and ping it. A busy connection is not
+      // pinged: the ping would wait behind the data, and the peer answers data with pongs anyway.
       this.#wroteMs = now;
       connection.write(PING);
     }
@@ -279,9 +279,9 @@ export class PeerLink {
     const { peer, lane, onWarning, nowMs, timings } = this.#options;
     const wasUp = this.#isUp;
     if (wasUp && nowMs() - this.#upMs >= timings.silenceMs) this.#failures = 0;
-    // Try plaintext next if the peer hung up during the TLS handshake, because it may be an older release
-    // without TLS. The test for `code` accepts socket errors, but excludes this node's own timeouts, which
-    // have no such property.
+    // Connect without TLS next time if the peer hung up during the TLS handshake, because it may run an older
+    // release without TLS. Only socket errors have a `code`, so the last test keeps this node's own timeout
+    // from counting as a hang-up.
     this.#triesPlain = this.#isTls && this.#isConnected && this.#handshake === null && "code" in reason;
     this.#connection = null;
     this.#handshake = null;

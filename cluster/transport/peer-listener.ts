@@ -57,8 +57,9 @@ export class PeerListener {
   /** The connections that have not completed the handshake, oldest first. */
   readonly #unauthenticated = new Set<AcceptedConnection>();
   /**
-   * The authenticated connections, keyed by peer and lane (traffic class). A new connection replaces the old
-   * one, because a peer redials only after losing it.
+   * The authenticated connections from peers. Each peer has up to three, for heartbeats, log entries and
+   * snapshots, and the key names both the peer and the kind. A new connection replaces the old one with the
+   * same key, because a peer reconnects only after losing it.
    */
   readonly #peers = new Map<string, AcceptedConnection>();
 

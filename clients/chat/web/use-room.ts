@@ -46,8 +46,8 @@ export function useRoom(room: string, name: string, permissions: string): Room {
     const onConnection = ({ state }: { readonly state: string }): void =>
       setTrouble(state === "open" ? null : "reconnecting");
     const listen = async (): Promise<void> => {
-      // Resubscribe in a loop. Deleting the topic closes the subscription, but the next message recreates the
-      // topic.
+      // Subscribe to the chat room's topic again whenever the subscription ends. It ends if someone deletes
+      // the topic, but the room lives on, because the next chat message recreates the topic.
       while (!signal.aborted) {
         const options = { last: LAST_MESSAGES.page, signal, onConnection };
         for await (const message of jangada.subscribe(saidTopic(room), options)) {

@@ -80,7 +80,9 @@ export class Consumers {
     yield* paged<FailedJob>(this.#send, { path: consumerPath(name, "/failing"), signal }, "jobs", JOB);
   }
 
-  /** Yields the dead letters that have not been redriven or discarded, oldest first. */
+  /**
+   * Yields a consumer's dead letters, oldest first. Those that have been requeued or discarded are left out.
+   */
   async *dead(name: string, { signal }: Cancellable = {}): AsyncGenerator<FailedJob, void, void> {
     yield* paged<FailedJob>(this.#send, { path: consumerPath(name, "/dead"), signal }, "jobs", JOB);
   }

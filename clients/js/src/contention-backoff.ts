@@ -24,8 +24,8 @@ const AFTER_WIN = 0.9;
 const HALF_LIFE_MS = 3_000;
 /**
  * After winning a contended compare-and-swap, a client pauses for a random time so that other writers get a
- * turn. The range of that pause is long enough for at least this many attempts. For example, if its own
- * attempt took 10 ms, the range is at least 0 to 40 ms.
+ * turn. The longest possible pause is at least this multiple of the time that the winning attempt took: 40 ms
+ * after an attempt of 10 ms.
  */
 const TRIES_IN_WINDOW_MIN = 4;
 /** How long a topic's backoff state is kept after its last conflict. */
@@ -60,8 +60,8 @@ export class ContentionBackoff {
   readonly #turns = new Map<string, Promise<void>>();
 
   /**
-   * Runs this client's updates of a topic one after another, because concurrent updates would only conflict
-   * with each other.
+   * Runs `call`, a compare-and-swap update of `topic`, after this client's earlier updates of that topic.
+   * Concurrent updates would only conflict with each other. After waiting `waitMsMax`, it runs `call` anyway.
    */
   async inTurn<Result>(
     topic: string,

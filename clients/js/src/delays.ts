@@ -142,9 +142,10 @@ export async function checkDelaySupport(cancel: (key: string) => Promise<unknown
 }
 
 /**
- * Throws `unsupported` if the cluster is too old for the publish options `event` and `end`. They were
- * released together with delayed messages, so this tests for those instead. `cancel` must send the test
- * request, which cancels the delayed message with the given key.
+ * Throws `unsupported` if the cluster is too old for the publish options `event` and `end`.
+ *
+ * The release that added these options also added delayed messages. So the test is whether the cluster
+ * understands a request to cancel a made-up delayed message. `cancel` sends that request.
  */
 export function checkEventSupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
   return checkDelaySupport(cancel).catch((failure: unknown) => {

@@ -43,7 +43,10 @@ export interface Extension {
   readonly pauseMsMax: number;
 }
 
-/** A worker's lease on a message, for one delivery attempt. */
+/**
+ * A message that a worker has pulled from a consumer's queue. The broker reserves it for that worker for a
+ * limited time, within which the worker must acknowledge it or ask for more time.
+ */
 export interface Lease {
   readonly record: MessageRecord;
   readonly receipt: string;
@@ -71,8 +74,8 @@ export interface Lease {
 interface Batch {
   readonly acks: Acks;
   /**
-   * Resolves once the node has processed this batch of job acknowledgements. The result lists the leases that
-   * had already ended, whose acknowledgements were therefore rejected.
+   * Resolves once the node has processed this batch of a worker's acknowledgements. The result holds the
+   * receipts of those that came too late, when the message was no longer reserved for this worker.
    */
   readonly stale: Promise<ReadonlySet<unknown>>;
   size: number;
@@ -112,7 +115,10 @@ export class Leases {
   #extendAtMs = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #extending: Promise<void> | undefined;
-  /** The batch that collects new acknowledgements while the previous batch is in flight. */
+  /**
+   * The job acknowledgements to send in the worker's next request. They collect here while the previous
+   * request is in flight.
+   */
   #filling: Batch | undefined;
   #sent: Promise<unknown> = Promise.resolve();
 
@@ -144,7 +150,7 @@ export class Leases {
     return this.#held.has(lease);
   }
 
-  /** Stops extending a lease, without acknowledging its job. */
+  /** Stops asking the broker to keep a job reserved for this worker. It does not acknowledge the job. */
   drop(lease: Lease): void {
     if (!this.#held.delete(lease) || this.#held.size > 0) return;
     clearTimeout(this.#timer);
@@ -175,8 +181,9 @@ export class Leases {
   }
 
   /**
-   * Runs `commit`, which must send a transaction that acknowledges the job, and then stops extending the
-   * job's lease. If `commit` throws, the worker keeps the lease.
+   * Completes a job by running `commit`, which must send a transaction that includes the job's
+   * acknowledgement. On success, the worker stops renewing `lease`, its reservation of the job. If `commit`
+   * throws, the job stays reserved.
    */
   async finish(lease: Lease, commit: () => Promise<unknown>): Promise<void> {
     lease.isFinishing = true;

@@ -55,8 +55,8 @@ export async function logIn(nodes: Nodes, caller: Caller, user: string, password
     body: JSON.stringify({ user, password }),
   };
   await ask(nodes, request, TIMEOUT_MS);
-  // The login succeeded on one node. Repeat it on every node's host name, because the browser keeps separate
-  // cookies for each. Ignore failures, so that one node being down does not fail the login.
+  // Group the nodes by host name, in order to repeat the login on each host: the browser keeps separate
+  // cookies for each. Failures are ignored, so that one node being down does not fail the login.
   const hosts = nodes.byHost();
   if (hosts.length > 1) await Promise.allSettled(hosts.map((host) => ask(host, request, 0)));
   announceLoginChange();

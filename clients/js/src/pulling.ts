@@ -50,15 +50,16 @@ export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
    */
   finish(commit: () => Promise<unknown>): Promise<void>;
   /**
-   * Stops extending the job's lease and aborts its `lost` signal. Called when a node reports that this worker
-   * no longer holds the lease.
+   * Called when a node reports that this job is no longer reserved for this worker, so another worker may get
+   * it. Stops renewing the reservation, and aborts the job's `lost` signal.
    */
   lose(): void;
   /**
-   * Marks this job as no longer running, without acknowledging it. The worker keeps the job's lease.
+   * Marks this job as no longer running, although it stays reserved for this worker. Call this when
+   * postponing its acknowledgement.
    *
-   * Call this when postponing the acknowledgement. Some jobs must run alone, and cannot start while this job
-   * counts as running.
+   * A job that may have crashed an earlier worker starts only when no other job is running. Without this
+   * call, it would have to wait for that acknowledgement.
    */
   setAside(): void;
 }

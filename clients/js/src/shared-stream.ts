@@ -224,10 +224,11 @@ export class SharedStream {
   }
 
   /**
-   * Returns whether a subscriber that has read up to the event `id` should leave its private SSE connection
-   * for the one that browser tabs share. It should in two cases:
-   * - This tab has not tried the shared connection yet. The private one was only for retained messages.
-   * - The shared connection's buffer can continue right after `id`, so the subscriber will miss nothing.
+   * Returns whether a subscriber that has read up to the event `id` on its own SSE connection should switch
+   * to the connection that browser tabs share.
+   *
+   * It should if the shared connection's buffered events continue right after `id`, so that none is missed.
+   * It also should if this tab has not tried sharing yet, because it first had to fetch retained messages.
    */
   #canJoinAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
@@ -281,9 +282,11 @@ export class SharedStream {
         await this.#leadFrom(this.#tail === undefined ? first.cursor : cursorAt(this.#tail.ends), signal);
         return;
       } catch (refusal) {
-        // Pass the shared SSE connection's fatal error on to this tab's subscribers. If the connection never
-        // opened (there is no `#tail` buffer), fail only `first`, the subscriber that chose the starting
-        // event id. That id may be what the node rejected, so the loop tries the next subscriber's.
+        // The SSE connection that browser tabs share has failed permanently, so pass the error to this tab's
+        // subscribers.
+        //
+        // If it never opened (`#tail` is unset), the node may just have rejected the starting event id, which
+        // the subscriber `first` chose. Then fail only that subscriber, and try again with the next one's id.
         this.#refuse(refusal, this.#tail === undefined ? [first] : [...this.#readers]);
       }
     }
@@ -337,9 +340,9 @@ export class SharedStream {
         this.#sendTail();
         break;
       case "content":
-        // Another browser tab has reported whether the shared SSE connection is up. Such reports are for
-        // newcomers, so ignore it if this tab already has both an event buffer (`#tail`) and a connection
-        // state.
+        // The browser tab that holds the shared SSE connection tells each new tab whether that connection is
+        // up. All tabs receive this broadcast, so use it only if this tab is new: it has no event buffer
+        // (`#tail`) or no connection state yet.
         if (message.state !== undefined && (this.#tail === undefined || this.#state === undefined))
           this.#show(message.state);
         if (this.#tail !== undefined) break;
@@ -397,9 +400,9 @@ export class SharedStream {
 }
 
 /**
- * Returns whether a subscription starts at an event id that a node supplied moments ago. Such a subscription
- * needs no SSE connection of its own to catch up. It can wait for the connection that browser tabs share to
- * reach that id.
+ * Returns whether a subscription starts at an event id that a node reported moments ago. Such an id is recent
+ * enough for the subscription to use the live SSE connection that browser tabs share. It need not open its
+ * own connection to fetch past messages.
  */
 function isFresh(cursor: Cursor): boolean {
   return typeof cursor === "object" && cursor.isFresh === true;

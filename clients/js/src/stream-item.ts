@@ -79,8 +79,8 @@ export function positionIn(id: string): number {
  * Where a subscription starts: at the next published message ("live"), at the oldest stored message
  * ("earliest"), or `after` an event id.
  *
- * `isFresh` says that a node supplied the id moments ago. The subscription can then share another browser
- * tab's connection, instead of opening its own to catch up.
+ * `isFresh` marks an id that a node reported moments ago. With so little to catch up on, the subscription can
+ * use another browser tab's live connection instead of opening its own.
  */
 export type Cursor = "live" | "earliest" | { readonly after: string; readonly isFresh?: true };
 

@@ -84,7 +84,8 @@ class Loop<Item> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const opened = new Promise<void>((resolve, reject) => {
       this.#onOpen = resolve;
-      // Skip the timer if the timeout exceeds the range of `setTimeout`, because it would fire immediately.
+      // Fail the subscription if it has not connected within `timeoutMs`. Treat a value too large for
+      // `setTimeout` as no limit, because the timer would fire immediately.
       if (timeoutMs < 2 ** 31) timer = setTimeout(() => reject(this.#giveUp()), timeoutMs);
     });
     try {
@@ -178,10 +179,10 @@ function asObservable<Item>(items: Subscription<Item>): object {
 
 /**
  * Turns the async generator function `source` into a subscription, which connects when first awaited or
- * iterated.
+ * iterated. `source` must not throw synchronously.
  *
- * `steps` is how many `next()` calls the generator may need before it is connected. `source` must not throw
- * synchronously.
+ * A generator runs only when it is read. So awaiting the subscription reads up to `steps` items ahead to make
+ * it connect, and keeps them for the application.
  */
 export function subscription<Item>(
   source: Source<Item>,
@@ -199,7 +200,9 @@ export function subscription<Item>(
     [Symbol.asyncDispose]: loop.close,
   };
   let opening: Promise<Subscription<Item>> | undefined;
-  // Resolve with an object that has no `then` method. Otherwise `await` would unwrap it forever.
+  // Connects once, and resolves with the result of `await subscribe()`. That result, `open`, is the
+  // subscription without its `then` method. With the method, `await` would treat the result as another
+  // promise and never finish.
   const opened = (): Promise<Subscription<Item>> => (opening ??= loop.open(steps).then(() => open));
   return {
     ...open,

@@ -95,9 +95,9 @@ export class Tail {
   }
 
   /**
-   * Returns the buffer's first index if the buffer reaches back to the event id `mark`, and otherwise
-   * `undefined`. A subscriber that resumes after `mark` can read from that index without missing anything,
-   * but must itself skip the events up to `mark`.
+   * Returns the index of the oldest buffered event, for a subscriber that wants to resume after the event id
+   * `mark`. The subscriber must itself skip the events up to `mark`. Returns `undefined` if the buffer does
+   * not reach back that far, so that events could be missed.
    */
   placeBefore(mark: Mark): number | undefined {
     return isAtOrBefore(this.#begins, mark) ? this.#first : undefined;
@@ -137,8 +137,8 @@ export class Tail {
   }
 
   /**
-   * Returns whether this buffer has caught up with the event id `mark`, so that no event up to that id is
-   * still to come. `mark` can also be "live", which asks whether the buffer has caught up with the present.
+   * Returns whether the SSE connection that fills this buffer has delivered every event up to the id `mark`.
+   * If `mark` is "live", returns whether the connection has finished replaying past messages.
    */
   isQuietAfter(mark: Mark): boolean {
     return mark === "live" ? this.#isPresent : positionIn(mark) <= positionIn(this.#quietUpTo);
@@ -160,8 +160,8 @@ export class Tail {
   }
 
   #restart(begins: Mark): void {
-    // Move the buffer's first index past every subscriber's read position, which can be as high as `end`.
-    // Each subscriber then finds its next event gone, and asks a node for the events that this buffer missed.
+    // This buffer has missed events and is starting over. Skip one index, so that even a subscriber waiting
+    // at `end` sees its next event as evicted. Every subscriber then fetches the missed events from a node.
     this.#first = this.end + 1;
     this.#items = [];
     this.#characters = 0;

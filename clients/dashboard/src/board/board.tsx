@@ -36,8 +36,8 @@ function useIsShared(route: Route, own: readonly string[]): boolean {
   const isSame = JSON.stringify(route.pins) === JSON.stringify(own);
   const isShared = route.pins.length > 0 && !isSame && history.state !== OWN;
   useLayoutEffect(() => {
-    // Do not rewrite the URL while the user is navigating elsewhere. At that moment, `location.hash` already
-    // has the new URL while the `route` prop still has the old one, so compare the two.
+    // Read the browser's current URL before writing the pinned charts into it. If it differs from `route`,
+    // the URL for which this page was rendered, the user is navigating away and it must not be overwritten.
     const now = routeOf(location.hash);
     if (isShared || hashOf(now.view, now) !== hashOf(route.view, route)) return;
     if (history.state !== OWN) history.replaceState(OWN, "");

@@ -46,9 +46,9 @@ interface ChartProps {
 
 export function Chart(props: ChartProps): VNode {
   const { subject, axis, opening } = props;
-  // All charts on the screen share one time range, `axis.range`. Cap it at this chart's own limit, `opening`.
-  // The shared range takes that limit into account only after this chart's first render, which could
-  // otherwise load far too much data.
+  // Use the time range that all charts on the screen share, but no more than this chart's default range
+  // (`opening`). On the chart's first render, the shared range has not been adjusted for it yet, and could
+  // make it load far too much data.
   const range = shorter(axis.range, opening ?? "all");
   return (
     <Charting

@@ -178,9 +178,9 @@ export class MessageList {
     const newest = await newestPage(this.#read, this.#count(POLL_MESSAGES));
     const isNew = ({ id }: Stored): boolean => positionOf(id) > positionOf(cursor);
     const fresh = newest.messages.filter(isNew);
-    // `fresh` holds only the newest unread messages. Get the oldest unread one too, to tell whether any were
-    // skipped and the list must show a gap. No extra request is needed if `fresh` is shorter than requested,
-    // because it then holds them all.
+    // Find the oldest unread message, to tell whether the list must show a gap before the newest unread ones
+    // (`fresh`). If `fresh` has fewer messages than were requested, it already starts with the oldest.
+    // Otherwise, read from where the last poll ended (`cursor`).
     const first =
       fresh.length < newest.asked
         ? fresh
@@ -200,9 +200,9 @@ export class MessageList {
 
   #prepend(page: Page, missing?: Line["missing"]): void {
     const end = page.next ?? page.position;
-    // Continue the next poll from the end of this page. If that would be a step backwards, as when a lagging
-    // node answered, keep the old cursor so that no message is listed twice. But always replace a cursor from
-    // which the node could not continue (`page.gap`).
+    // Make the next poll start at the end of this page of messages. Do not move backwards if a lagging node
+    // answered, or messages would be listed twice. The exception is `page.gap`: the node could not continue
+    // from the old starting point, so that must be replaced.
     if (this.#cursor === null || positionOf(end) > positionOf(this.#cursor) || page.gap) this.#cursor = end;
     if (page.messages.length === 0) return;
     this.#measure(page.messages);
@@ -232,8 +232,9 @@ export class MessageList {
     const lines = fitting(all.toReversed(), LINES.paging).toReversed();
     const isCut = lines.length < all.length;
     if (isCut) this.#cursor = lines[0]?.message.id ?? this.#cursor;
-    // Pause live updates, by setting `hasNewer`, if the list had to drop its newest rows. Also pause them on
-    // a very busy topic, where new messages would quickly push out the older ones that the user just loaded.
+    // Decide whether to pause the message list's live updates, now that the user has loaded older messages.
+    // Pause if the newest rows were dropped to make room (`isCut`). Also pause on a very busy topic
+    // (`isFlooded`), where new messages would quickly push out those just loaded.
     const hasNewer = this.#state.hasNewer || isCut || this.#state.isFlooded;
     this.#change({ lines, hasNewer, isFlooded: false });
   }

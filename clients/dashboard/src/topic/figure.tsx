@@ -88,9 +88,9 @@ function drawnLines(
   return lines.map((line, nth) => {
     const { points } = line;
     const { time = 0, last = 0 } = points.findLast(({ count }) => count > 0) ?? points[0] ?? {};
-    // Check that the newest message (`current`) was published before the end of the period that the chart's
-    // last point covers. It may not be: a device can take a reading at 10:00 and publish it at 12:00. The
-    // caption then shows the point's time, 10:00, instead of the publish time.
+    // Decide whether the chart's caption can show the publish time of the newest message (`current`). It
+    // cannot if that is after the interval of the chart's last point. For example, for a reading taken at
+    // 10:00 but published at 12:00, the caption shows the point's time, 10:00.
     const isOfLastStep = current !== undefined && current.atMs < time + stepMs;
     const newest = isOfLastStep ? current : { text: current?.text ?? formatValue(last), atMs: time };
     const dueMs = overdueAtMs(points, isOfLastStep ? current.atMs : time + stepMs, isState);
@@ -112,8 +112,8 @@ function Drawn({
   current,
 }: FigureProps & { readonly charted: ChartData }): VNode {
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
-  // `current`, the topic's newest message, is deliberately not a dependency. `drawnLines` expects the chart's
-  // data (`charted`) to include that message, but the message can arrive before the data is reloaded.
+  // Recompute the lines when the chart's data (`charted`) reloads, but not when a new message (`current`)
+  // arrives. Until the reload, the data does not include that message, and `drawnLines` assumes that it does.
   const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
   const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn);
   const unit = unitOf(subject);

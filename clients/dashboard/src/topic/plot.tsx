@@ -41,9 +41,11 @@ export interface PlotStyle {
 export const formatValue = (value: number): string => String(Number(value.toPrecision(12)));
 
 /**
- * Converts the vertices of a chart line (`given`) to the arrays that uPlot draws. The first array holds the
- * times. One more follows for each statistic named in `figures`, such as "mean". An empty point is added at
- * each end, so that the axis covers the whole time range even where there is no data.
+ * Converts the vertices of a chart line (`given`) to the arrays that uPlot draws: one of times, then one for
+ * each statistic in `figures`, such as "mean".
+ *
+ * `between` is the value to use where there is no data: 0 for bars, or `null` to break the line. It is also
+ * added at each end, so that the axis covers the whole time range.
  */
 function tableOf(
   given: readonly Vertex[],
