@@ -26,9 +26,8 @@ interface ClockReading {
    */
   readonly offsetMs: number;
   /**
-   * How far the voter's copy of the cluster's replicated clock is ahead of this node's monotonic clock.
-   * Unlike a timestamp, this difference stays valid as time passes. It is `null` if the voter reported only
-   * its wall clock.
+   * The voter's reading of the clock that timestamps Raft log entries, or `null` if it sent none. It is
+   * stored as an offset: add this node's monotonic time to estimate what that clock shows now.
    */
   readonly logOffsetMs: number | null;
   readonly ageMs: number;

@@ -62,7 +62,10 @@ export interface Disk {
   identity(path: string): Promise<string>;
   /** Sleeps for about `ms` milliseconds. Background jobs call it to leave disk bandwidth to other work. */
   idle(ms: number): Promise<void>;
-  /** Returns a salt for a new file: two random 32-bit numbers that no earlier file on this disk has used. */
+  /**
+   * Returns a salt for the checksums in a new Raft log file: two random 32-bit numbers that no earlier file
+   * on this disk has used.
+   */
   salt(): readonly [number, number];
 }
 
@@ -179,7 +182,10 @@ export function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
   });
 }
 
-/** The buffer that `zeroFill` writes repeatedly. This size measured best for preallocating segments. */
+/**
+ * The block of zeros that `zeroFill` writes repeatedly to preallocate a file. This size performed best in
+ * measurements.
+ */
 const ZERO_CHUNK = Buffer.alloc(1024 * 1024);
 
 /**

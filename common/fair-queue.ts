@@ -33,8 +33,8 @@ export class RoundRobin<Item> {
   }
 
   /**
-   * Removes and returns the oldest item of the first user that `mayGo` accepts, and moves that user to the
-   * end of the rotation. Returns `null` if there is no such item.
+   * Removes and returns the oldest item of the user whose turn it is. That user's next turn comes after all
+   * other users. Users for whom `mayGo` returns false are skipped. Returns `null` if no item is available.
    */
   take(mayGo?: (user: string) => boolean): Item | null {
     for (const [user, queue] of this.#queues) {

@@ -51,15 +51,16 @@ export interface ClockPoll extends TimeBounds {
    */
   readonly ageMs: number;
   /**
-   * The last Raft term in which this node was another leader's follower. If this node last synchronized its
-   * clock before that term, it must not rely on the clock, because that leader may have adjusted the
-   * cluster's time.
+   * The last Raft term in which this node was a follower. That term's leader may have adjusted the cluster's
+   * time, so this node's copy of the time is reliable only if it was synchronized in that term or later.
    */
   readonly term: number;
   /**
-   * The time on the cluster's replicated clock, according to the voters whose copies of that clock are still
-   * running. It is the lowest time that a majority of all voters are at or below. For example, if two of
-   * three voters report 10 and 12, it is 12. It is `null` unless a majority reported a time.
+   * The time on the cluster's replicated clock, according to the voters that stayed up and kept that clock
+   * running. It is `null` unless they are a majority.
+   *
+   * If they disagree, it is the lowest time that a majority does not exceed. With three voters, the times 10,
+   * 12 and 99 give 12.
    */
   readonly runningMs: number | null;
   /** Whether the node that asked for the voters' clocks is itself the only Raft voter. */

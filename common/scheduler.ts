@@ -35,11 +35,11 @@ export interface SchedulerClock {
 }
 
 /**
- * Says whom a queued task is for, so that the scheduler can share time fairly. It is either a category, such
+ * Says whom a queued task is for, so that the scheduler can share time fairly: a kind of internal work, such
  * as "maintenance", or a user.
  *
- * The categories take turns. All users together get the share of one category, and take turns within it. Many
- * users therefore cannot starve the node's own work, such as saving state or delivering messages.
+ * Each kind of internal work gets as many turns as all users together. Many users therefore cannot keep the
+ * node from saving its state or delivering messages.
  */
 export type WorkOwner = string | { readonly user: string };
 
@@ -55,9 +55,9 @@ interface Waiting {
 export class Scheduler {
   readonly #clock: SchedulerClock;
   /**
-   * The tasks waiting to run, grouped by category of work, such as "maintenance". The categories take turns,
-   * and all users' tasks together count as one category. An entry of `"user"` means "run the next task from
-   * `#ofUsers`".
+   * The tasks waiting to run, with one queue for each kind of work, such as "maintenance". The queues take
+   * turns. A task for a user is represented here by the placeholder "user". When a placeholder comes up,
+   * `#ofUsers` decides whose task runs.
    */
   readonly #waiting = new RoundRobin<Waiting | "user">();
   readonly #ofUsers = new RoundRobin<Waiting>();
@@ -81,8 +81,8 @@ export class Scheduler {
   }
 
   /**
-   * Returns whether this event loop turn's budget is spent, so that the caller should yield. It costs one
-   * clock read.
+   * Returns whether long-running work has used up its time in this event loop turn, and should yield so that
+   * clients can be served. It costs one clock read.
    */
   isDue(): boolean {
     const nowMs = this.#clock.monotonicMs();

@@ -44,7 +44,10 @@ export interface TcpTransportOptions {
   readonly hasTls?: boolean;
   /** Decides whether to accept an authenticated peer. Called for both inbound and outbound connections. */
   readonly admit: Admit;
-  /** Returns the recorded tag that identifies a member's data directory, or "" if it is unknown. */
+  /**
+   * Returns the random id of a member's data directory, as this node has it on record, or "" if it is
+   * unknown. A member whose disk was wiped comes back with a different id.
+   */
   readonly tagOf?: (member: NodeId) => string;
   /**
    * Called when an authenticated peer connects, but has a different data directory id on record for this

@@ -91,7 +91,10 @@ interface Run {
 interface Measured {
   /** The latency of each acknowledged publish, in milliseconds. */
   readonly times: readonly number[];
-  /** The number of acknowledged publishes in each third of the planned duration. */
+  /**
+   * The number of publishes acknowledged in each third of the benchmark's planned duration. The report
+   * compares them to show how steady the rate was.
+   */
   readonly thirds: readonly number[];
   readonly elapsedMs: number;
 }

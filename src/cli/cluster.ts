@@ -100,8 +100,8 @@ export function memberTable(
 const EDGE_COLUMNS = ["edge", "member", "clients", "lag", "version", "mqtt", "http", "since"];
 
 /**
- * Formats the edges as a table, preceded by an empty line. Returns "" if there are no edges or the node is
- * too old to list them.
+ * Formats a table of the edge nodes, which serve clients without taking part in Raft. An empty line precedes
+ * it. Returns "" if there are none, or if the responding node is too old to list them.
  */
 export function edgeTable({ edges = [] }: Partial<Wire.Cluster>): string {
   if (edges.length === 0) return "";

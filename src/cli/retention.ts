@@ -148,9 +148,8 @@ async function carryOut(
   change: (options: { readonly dryRun: boolean | undefined }) => Promise<RuleChange & { messages?: number }>,
 ): Promise<void> {
   if (mayAsk(given)) {
-    // Preview the retention change, and ask for confirmation if it removes more than half of the messages. An
-    // older node does not report the total (`messages`). It then defaults to 0, so that any removal needs
-    // confirmation.
+    // Do a dry run, so that the user can be asked to confirm a retention change that removes more than half
+    // of the `messages`. An older node does not report that total, and then any removal needs confirmation.
     const { removes, messages = 0 } = await change({ dryRun: true });
     if (2 * removes.messages > messages)
       await confirm(`This removes ${lostWords(removes)} for good. Go ahead?`);

@@ -55,9 +55,9 @@ export const HAS_DEADLINE = 0x01;
 export const FOLLOWS = 0x02;
 export const OUTLIVED_LEADER = 0x04;
 /**
- * A flag that the leader sets in a log entry's header when disk space is short. Applying an entry normally
- * also publishes any scheduled messages that have become due. This flag postpones them to a later entry, to
- * save space. It does not require `HAS_DEADLINE`.
+ * A flag that the leader sets in a Raft log entry's header when disk space is short. Applying an entry
+ * normally also publishes the scheduled messages that have become due, and this flag postpones them. It may
+ * be set whether or not the entry has a deadline.
  */
 export const LACKS_CAPACITY = 0x08;
 export const DEADLINE_AT = 30;

@@ -45,9 +45,11 @@ export interface LogClockOptions {
    */
   readonly hasCalendar: () => boolean;
   /**
-   * Returns how far the cluster's date and time were recently set back, or 0 if they were not. After a change
-   * from 12:00 to 11:00, this is one hour until it is 12:00 again. If a reboot undoes the change, this keeps
-   * that hour from being mistaken for downtime.
+   * Returns how far the cluster's wall-clock time was recently set back, or 0. After a change from 12:00 to
+   * 11:00, it returns one hour until it is 12:00 again.
+   *
+   * If a reboot undoes such a change, the clocks jump forward by that hour. The caller must not take the jump
+   * for an hour of downtime.
    */
   readonly setBackMs: () => number;
   /** Called when the wall clock jumps. `jumpMs` is positive for a jump forward. */
@@ -74,9 +76,9 @@ export interface ClockReport extends LogTime, TimeBounds {
  */
 interface ClusterOutage extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
   /**
-   * An upper bound on wall-clock time minus the cluster's replicated time, just before the outage. The
-   * replicated clock stops during an outage, so any growth of this difference is downtime that has not been
-   * counted yet.
+   * The most by which the wall clocks were ahead of the cluster's replicated clock before the cluster went
+   * down. The replicated clock stops during an outage. So if this is 5 s and they are 65 s ahead afterwards,
+   * 60 s of downtime have yet to be counted.
    */
   readonly offsetMs: number;
   readonly resumedMs: number;
@@ -133,17 +135,17 @@ export class LogClock implements Clock {
    */
   #suspendedMs = 0;
   /**
-   * The timestamp of the last Raft log entry that this node has applied. `#entrySeenMs` is the local
-   * monotonic time at which this clock first saw that timestamp.
+   * The timestamp of the last Raft log entry that this node has applied. The next field records when the node
+   * first saw it, on the local monotonic clock, so that the time elapsed since can be added.
    */
   #entryMs = 0;
   #entrySeenMs = 0;
   /**
-   * An upper bound on wall-clock time minus the cluster's replicated time, while that difference is
-   * uncertain. Otherwise `null`.
+   * The most by which the cluster's replicated clock may be behind the wall clocks, or `null` if the
+   * difference is not in doubt.
    *
-   * For example, the two are equal, and then the cluster is down for an estimated 60 to 70 s. The replicated
-   * clock is moved forward by 60 s, so it may still be 10 s behind.
+   * For example, the clocks agree until an outage that is measured as 60 to 70 s. The replicated clock is
+   * then moved forward by only 60 s, so this is 10 s.
    */
   #offsetMaxMs: number | null = null;
   /**
@@ -279,9 +281,9 @@ export class LogClock implements Clock {
     this.#isAlone = poll.isAlone;
     if (!this.#options.isReadyLeader()) return 0;
     if (!hasTime) this.resume(poll);
-    // A new leader's clock is slightly behind, because the old leader's time reached it with a network delay.
-    // Record the difference from the voters' wall clocks, so that the cluster's date can be corrected later.
-    // Otherwise these delays would add up over many elections.
+    // Record how far this leader's time (`#timeMs`) is behind the voters' wall clocks, so that it can be
+    // corrected later. Each new leader starts slightly behind, because it learned the time over the network.
+    // Uncorrected, those errors would add up over many elections.
     else if (this.#needsPoll) this.#offsetMaxMs ??= poll.earliestMs - this.#timeMs;
     this.#needsPoll = false;
     const lagMs = Math.min(this.#lagMs, poll.latestMs - this.#timeMs - this.#offsetMs);
@@ -304,9 +306,9 @@ export class LogClock implements Clock {
     const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
     const continuedMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
     const confirmedMs = Math.min(earliestMs - offsetMs, continuedMs ?? Number.POSITIVE_INFINITY);
-    // Do not mistake a wall clock correction for downtime. If the clocks were recently set back by an hour
-    // (`backMs`), a reboot that puts them right looks like an hour's outage. So the next lines ignore a
-    // measured downtime of about `backMs` or more.
+    // If no running clock has timed the outage (`continuedMs` is `null`), only the wall clocks show its
+    // length. Check whether they were recently set back, say by an hour. A reboot that undoes that change
+    // would look like an hour of downtime, which must not be counted.
     const backMs = continuedMs === null ? this.#options.setBackMs() : 0;
     const isCorrected = backMs > 0 && confirmedMs - leastMs >= UNDO_JUMP_RATIO * backMs - 2 * SLACK_MS;
     this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
@@ -318,8 +320,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * Returns a command that corrects the cluster's replicated date and time, if it has drifted too far from
-   * the voters' wall clocks. Those put the current time between `earliestMs` and `latestMs`.
+   * Returns a command that corrects the cluster's date and time, if that is too far outside the range that
+   * the voters' wall clocks report (`earliestMs` to `latestMs`). `ageMs` is how old their readings may be.
    *
    * Returns `null` if no correction is needed, this node is not the leader, or the cluster version is too old
    * for the command.

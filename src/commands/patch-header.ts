@@ -45,9 +45,9 @@ export function markOverdue(payload: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a copy of an encoded batch of commands, flagged as having waited through a Raft leader change. The
- * flag warns the state machine that times in the batch, such as when an MQTT CONNECT arrived, may not match
- * the new leader's clock. A batch without a deadline cannot carry the flag, and is returned unchanged.
+ * Returns a copy of an encoded batch of commands, with a flag that says that it was created under an earlier
+ * Raft leader. Times in the batch, such as when a CONNECT arrived, may then not match the new leader's clock.
+ * Only the header format with a deadline has this flag, so other batches are returned unchanged.
  */
 export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
   const flags = payload[format.FLAGS_AT] ?? 0;

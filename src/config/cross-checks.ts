@@ -75,8 +75,9 @@ function checkListeners(checker: Checker): void {
 function checkTls(checker: Checker): void {
   const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = checker.config;
   for (const key of ["tlsKey", "tlsClientCa", "mqttsPort", "httpsPort"] as const) {
-    // Reject a TLS setting without `--tls-cert`, unless its value is the default, 0 or "off". That exception
-    // lets a node without TLS use a configuration file that lists every setting with its default.
+    // Check whether this setting really asks for TLS, and so requires `--tls-cert`. Its default value, 0 and
+    // "off" do not. A node without TLS can thus use a configuration file that lists every setting with its
+    // default.
     const isAsked = ![SETTINGS[key].defaultValue, 0, "off"].includes(checker.config[key]);
     checker.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
   }
@@ -215,9 +216,9 @@ function checkPeers(checker: Checker): void {
 }
 
 /**
- * Returns the setting that exposes the Raft port to other machines, so that the error about a missing cluster
- * secret can name it. `reachable` is a non-loopback address from `--initial-cluster` or `--peer-advertise`.
- * If there is none, the cause is the listen address (`peerHost`).
+ * Returns which setting to name in the error for a Raft port that is open to other machines without a cluster
+ * secret. It is the setting that contains the non-loopback address `reachable`, or the listen address setting
+ * if `reachable` is undefined.
  */
 function openKey(checker: Checker, reachable: string | undefined): SettingKey {
   if (reachable === undefined) return "peerHost";

@@ -19,10 +19,11 @@ export interface UserLogouts {
   /** The user's most recent logouts, oldest first. */
   readonly recent: readonly Logout[];
   /**
-   * All of this user's session cookies that were issued before this version of the access rules are revoked.
+   * Revokes all of this user's login cookies with a lower revision number. A cookie carries the revision that
+   * the access rules had when it was issued.
    *
-   * Only a limited number of logouts are remembered. When the oldest is forgotten, this number is raised so
-   * that the logged-out cookie does not become valid again.
+   * Only the latest logouts are remembered individually. This cutoff keeps the cookies of earlier logouts
+   * from becoming valid again.
    */
   readonly endsBefore: number;
   /**

@@ -198,9 +198,9 @@ export class AccessRules {
 
   #compile(subjects: readonly string[], identity: Identity, clientId: string): Permissions {
     if (subjects.length === 0) return NO_PERMISSIONS;
-    // Cache the computed permissions by user name and groups (`subjects`), so that a user's clients share one
-    // entry. If a granted filter contains `%c`, the placeholder for the client id, each client gets its own
-    // entry.
+    // Build the cache key for this client's permissions from what determines them: its user and groups
+    // (`subjects`), and any `grants` from a login service. The client id is appended below only if a
+    // permission depends on it through `%c`, so a user's clients normally share one entry.
     const key = JSON.stringify(identity.grants === undefined ? subjects : [subjects, identity.grants]);
     const known = this.#compiled.get(key) ?? this.#compiled.get(`${key}:${clientId}`);
     if (known !== undefined) return known;

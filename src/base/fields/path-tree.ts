@@ -193,9 +193,9 @@ export class Elements {
   }
 
   /**
-   * Returns the trie nodes of the field paths that select a JSON array element by its contents. For example,
-   * `a[n=temp]` selects an element whose field `n` is "temp". `fields` holds the values that were read from
-   * the element, here that of `n`.
+   * Finds the requested JSON paths that select an array element, given some of the element's `fields`. For
+   * example, if its field `n` is "temp", the path `a[n=temp].v` selects it. Each returned node says what to
+   * read from the element, here `v`.
    */
   selectedBy(fields: ReadonlyMap<FieldPath, FieldValue>): PathNode[] {
     const selected: PathNode[] = [];

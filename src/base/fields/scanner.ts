@@ -185,11 +185,11 @@ class Scan {
   }
 
   /**
-   * Decides whether to read the value of the JSON key that the scan has just reached. `node` lists the fields
-   * wanted from that value, if any. Returns `node` to read the value, or `undefined` to skip it.
+   * Decides whether to read the JSON value that the scan has just reached. `node` lists the fields wanted
+   * from it. Returns `node` to read the value, or `undefined` to skip it.
    *
-   * For a duplicate key, `Scan.first` keeps the first value. `Scan.whole` keeps the last, as `JSON.parse`
-   * does.
+   * If an object has the same key twice, a scan of the whole payload uses the last value, like `JSON.parse`.
+   * A scan that may stop early uses the first.
    */
   #enter(node: PathNode | undefined): PathNode | undefined {
     if (node === undefined) return undefined;

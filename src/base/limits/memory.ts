@@ -103,7 +103,7 @@ export function memoryBounds(totalBytes: number) {
      * at once.
      */
     seriesResponseBytes: part(24, 100),
-    /** The size of a group of messages that are compressed together. */
+    /** The maximum bytes of stored messages that are compressed together as one group on disk. */
     compressionGroupBytes: part(12, 64),
   };
 }
@@ -171,9 +171,9 @@ const CLIENT_COSTS = Object.freeze({
    */
   otherSocket: 6 * KIB,
   /**
-   * The extra bytes that a TLS connection counts towards the node's memory limit. It really uses 3 KiB of
-   * heap and 20 KiB outside the heap. Only 40% of the latter (8 KiB) is counted, because the limit itself is
-   * at most 40% of the node's memory (`TOTAL_RATIO`).
+   * The extra bytes that a TLS connection counts towards the node's memory limit: its 3 KiB of heap, plus 40%
+   * of the 20 KiB that it uses outside the heap. The limit is at most 40% of the real memory (`TOTAL_RATIO`),
+   * so counting 8 KiB sets aside a real 20 KiB.
    */
   tls: 11 * KIB,
 });
@@ -289,9 +289,9 @@ function copiedBytesOf({ outsideBytes, reservedBytes = 0 }: StateSize): number {
 }
 
 /**
- * Returns how many bytes one user's data counts towards the node's memory limit, including the temporary
- * copies needed to save it to disk. `held` is the size of that user's data, and `all` is the size of the
- * whole replicated state.
+ * Returns how many bytes one user's data (`held`) counts towards the node's memory limit. Saving data to disk
+ * needs extra memory for copies, and the user is charged a proportional share of what the whole state (`all`)
+ * needs for that.
  *
  * `held.memoryBytes` must already include the overhead per topic (`ACTIVE_TOPIC_BYTES`).
  */
@@ -361,16 +361,16 @@ export function bodyHeapBytes({ objects, values, characters }: JsonSize): number
 }
 
 /**
- * How many values a JSON request body may contain for each object that it is allowed. For example, a body
- * limited to 1,000 objects is also limited to 6,000 values. Six is enough for `PUT /access`, where each user
- * or permission is an object with four to six values.
+ * Derives a JSON request body's limit on values from its limit on objects: a body that may have 1,000 objects
+ * may have 6,000 values. That is enough for `PUT /access`, where each user or permission is an object with
+ * four to six values.
  */
 export const VALUES_PER_ENTRY = 6;
 
 /**
- * Returns how many entries, such as users and permissions, one upload of access rules may contain without
- * exhausting the heap. An entry needs far more memory than its JSON text. Parsing, validation, audit logging,
- * the Raft log and the state each keep a copy until the upload is applied.
+ * Returns how many users, permissions and other entries one upload of access rules may contain without
+ * exhausting the heap, of which `spareHeapBytes` are free. An entry needs far more memory than its JSON text,
+ * because parsing, validation, audit logging, the Raft log and the state each keep a copy.
  */
 export function documentEntriesMax({ heapBytes }: GivenMemory, spareHeapBytes = heapBytes): number {
   return Math.floor(Math.min(heapBytes / (2 * KIB), spareHeapBytes / KIB));

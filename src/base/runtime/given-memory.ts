@@ -31,8 +31,10 @@ let budget: Memory = { heapBytes: Number.POSITIVE_INFINITY, totalBytes: Number.P
 
 /**
  * Sets how much memory a broker node may use when it runs in a worker thread of another application.
- * `hostFlags` are that application's Node flags. Heap size flags among them override the limits that the
- * thread was created with (nodejs/node issue 43991), so the node may get less heap than `heapBytes`.
+ *
+ * The node may get less heap than `heapBytes`, because a flag such as `--max-old-space-size` on that
+ * application also applies to its threads (nodejs/node issue 43991). Pass the application's Node.js flags as
+ * `hostFlags`.
  */
 export function limitMemory({ heapBytes, totalBytes }: Memory, hostFlags: string): void {
   const { maxOldGenerationSizeMb: old = 0, maxYoungGenerationSizeMb: young = 0 } = resourceLimits;
@@ -70,11 +72,11 @@ export function containerBytes(): number {
 }
 
 /**
- * Returns the process's memory limit according to Node, or `Infinity` if there is none. It works outside
- * Linux too, where there are no cgroup files to read.
+ * Returns the process's memory limit as Node.js reports it, or `Infinity` if there is none. A soft limit
+ * counts as none, because the process may exceed it.
  *
- * On Linux, Node overlooks the limits of ancestor cgroups. Node may also report a cgroup's soft limit, which
- * this function ignores because the process is allowed to exceed it.
+ * This works outside Linux too. On Linux it is not enough by itself, because Node.js overlooks limits set on
+ * parent cgroups.
  */
 function limitKnownToNode(): number {
   // Without a limit, Node returns 0, `undefined` or 2^64, depending on its version.
@@ -83,9 +85,9 @@ function limitKnownToNode(): number {
 }
 
 /**
- * Estimates the capacity of V8's old generation, the part of the heap that holds long-lived data. It starts
- * from `heapLimitBytes`, the limit of the whole heap. If the Node `flags` set the young generation's size,
- * that is subtracted. If they set the old generation's size, that caps the result.
+ * Estimates how much of the JavaScript heap can hold long-lived data (V8's old generation). `heapLimitBytes`
+ * is the size of the whole heap. `flags` are the Node.js flags, such as `--max-old-space-size`, that decide
+ * how it is divided.
  */
 export function oldSpaceBytes(heapLimitBytes: number, flags: string): number {
   const bytesOf = (space: string): number => {

@@ -138,9 +138,8 @@ export class StallSensor {
     const ms = 1_000 * seconds;
     if (ms < STALL_MS_MIN || this.#meter === undefined) return;
     const nowMs = this.#clock.monotonicMs();
-    // A log write also looks slow if a blocked event loop delayed its callback. So blame the disk only if the
-    // loop was responsive during the second half of the write. A periodic timer that is long overdue
-    // (`#dueMs`) shows that the loop was blocked until just now.
+    // A Raft log write took `ms`, but the cause may be a blocked event loop instead of a slow disk. Assume so
+    // if the periodic timer that should have fired at `#dueMs` is overdue by more than half of that time.
     const isLoopLate = nowMs - this.#dueMs > ms / 2;
     if (!isLoopLate && this.#stalledUntilMs < nowMs - ms / 2) this.#report("disk", ms, {});
   }
@@ -175,8 +174,9 @@ export class StallSensor {
     const collectingMs = meter.collectingMs() - last.collectingMs;
     this.#stalledUntilMs = this.#clock.monotonicMs();
     const ms = this.#stalledUntilMs - this.#dueMs;
-    // Node's garbage collection time includes time in which the thread waited for a CPU. That wait is already
-    // counted in `waitingMs`, so cap the collection time to avoid counting it twice.
+    // Work out how much of the stall (`ms`) was garbage collection. Node's figure, `collectingMs`, can
+    // include time spent waiting for a CPU. That wait is reported separately as `waitingMs`, so cap the
+    // figure to avoid counting it twice.
     const collectedMs = Math.min(collectingMs, Math.max(runningMs, ms - waitingMs));
     const parts: [Cause, number][] = [
       ["work", runningMs - collectedMs],

@@ -219,12 +219,10 @@ export function filterMatches(filter: string, name: string): boolean {
 }
 
 /**
- * Returns the name prefixes under which to search for topics that match `filters`. Each is a filter's text
- * before its first wildcard: `a/b/+` gives `a/b/`. The filter `a/#` gives `a`, because it also matches the
- * topic `a`.
+ * Returns the name prefixes to scan in order to find all topics that match one of `filters` and start with
+ * `prefix`. The result is sorted, and no topic falls under two of its entries.
  *
- * The `prefix` argument narrows the search: every returned string starts with it. The result is sorted, and
- * none of its strings starts with another.
+ * For example, `a/b/+` gives `a/b/`. The filter `a/#` gives `a`, because it also matches the topic `a`.
  */
 export function stemsOf(filters: readonly string[], prefix: string): readonly string[] {
   const all = filters

@@ -210,8 +210,8 @@ function splitAt<Value>(branch: Branch<Value>, length: number): Branch<Value> {
 }
 
 /**
- * Creates a trie branch to take the place of `leaf`, so that a second topic filter can be added beside it.
- * The leaf's filter moves into the new branch. `at` is the character index at which the two filters diverge.
+ * Turns a trie leaf, which holds one topic filter, into a branch that can also hold a second filter. `at` is
+ * the character index of the first level in which the two differ: 2 for `a/b/+` and `a/c/+`.
  */
 function forkAt<Value>(leaf: Leaf<Value>, at: number): Branch<Value> {
   const { filter, held } = leaf;

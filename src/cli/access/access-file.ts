@@ -111,12 +111,11 @@ function typedText(key: string, text: string): unknown {
 }
 
 /**
- * Returns a deep copy of `root`, a parsed YAML file of access rules, with its numeric and boolean fields
- * converted from strings.
+ * Converts the numeric and boolean fields of a parsed YAML file of access rules (`root`) from strings, and
+ * returns the result as a copy.
  *
- * - `refuse` is called if the copy gets too large, for example with more than `valuesMax` values. YAML
- *   aliases can make even a small file expand that much.
- * - `curly` receives the first entry that has a value in typographic quotes, so that the caller can warn.
+ * YAML aliases can make a small file expand hugely, so it calls `refuse` beyond `valuesMax` values. It also
+ * adds the first entry with “curly quotes” to `curly`, so that the caller can warn about it.
  */
 function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[]): object {
   let values = 0;

@@ -239,7 +239,11 @@ async function within(
   return names.filter((name) => !takesFlags || !name.startsWith("-"));
 }
 
-/** Returns the literal (lower-case) choices of a placeholder, such as `earliest` for `earliest|ID`. */
+/**
+ * Returns the words that tab completion can offer for an argument, given its description in the usage text.
+ * For `earliest|ID` that is only `earliest`, because a word in capitals stands for a value that the user
+ * supplies.
+ */
 function choicesOf(placeholder: string): readonly string[] {
   return placeholder.split("|").filter((word) => /^[a-z,]+$/.test(word));
 }

@@ -20,8 +20,8 @@ export const headerSettings = {
 };
 
 /**
- * Returns the headers from `--header` and `--header-file`, if any. Throws `ConfigError` for a malformed line
- * or a duplicate name. The node validates the names and values.
+ * Returns the HTTP headers to send with a webhook's requests, from `--header` and `--header-file`. Throws
+ * `ConfigError` for a malformed line or a duplicate name. The node validates the names and values.
  */
 export async function headersOf(
   given: Given<typeof headerSettings>,

@@ -146,9 +146,9 @@ export async function publishLines(
   let wasRetained = false;
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of askedSkip === undefined ? unlessIndentedJson(batches, kind) : batches) {
-      // Record how many input lines a rejected request would contain. If it is just one, the error message
-      // can tell the user which line to skip. With `--records` it is always one, because that mode retries
-      // with smaller batches until only the invalid line is left.
+      // Note how many input lines could be at fault if this batch is rejected. If it is only one, the error
+      // message can name the line to skip. With `--records` it is always one, because a rejected batch is
+      // split until the bad line is found.
       underWay = kind === RECORDS ? 1 : batch.lines;
       yield batch;
       underWay = 0;

@@ -27,8 +27,8 @@ const CONFLICT = "idempotency_conflict";
  */
 const CONTENT_ERRORS = [CONFLICT, "invalid_request", "payload_too_large", "retained_full", "http_413"];
 /**
- * Error codes that mean the batch route is unavailable, because the node is too old or a proxy blocks unknown
- * paths.
+ * The error codes that mean that the HTTP endpoint for publishing many messages at once is unavailable,
+ * because the node is too old or a proxy blocks unknown paths.
  */
 const ROUTE_ERRORS = ["not_found", "http_403", "http_404", "http_405"];
 const LINE_FEED = 0x0a;
@@ -48,9 +48,11 @@ export class RecordRequests {
   readonly #nextKey: () => string;
   readonly #waiting: Line[] = [];
   /**
-   * How many of the next messages to try publishing one at a time, because the node would probably reject a
-   * batch. This is `Infinity` if the node does not support batches. It is also set when repeating an earlier
-   * run that sent the messages one at a time, because a reused idempotency key requires an identical request.
+   * How many of the next messages to try sending one per request, instead of in batches. It is `Infinity` if
+   * the node does not support batches.
+   *
+   * It is also used when the user reruns a `jangada pub` that sent them one per request. The node recognizes
+   * a repeated request only if it is identical.
    */
   #singles = 0;
 
@@ -72,9 +74,9 @@ export class RecordRequests {
         while (this.#waiting[0] !== undefined) yield await this.#step(this.#waiting[0]);
       } catch (failure) {
         if (!(failure instanceof ClientFailure && failure.code === CONFLICT) || this.#isFull()) throw failure;
-        // The node rejected the request because an earlier run used its idempotency key for a different body.
-        // That run may have sent a longer batch, say 8 lines where this run has read only 4. Postpone the
-        // error and read more input, so that this run can send the identical batch.
+        // The user is rerunning `jangada pub`, and the node recognizes a repeated request only if it is
+        // identical. The first run may have sent 8 lines in this request, where this run has read only 4 so
+        // far. So read more input and try again before reporting the conflict.
         conflict = failure;
       }
     }
@@ -113,9 +115,9 @@ export class RecordRequests {
       try {
         if (size > 1) return await this.#postMany(size);
         const response = await this.#publisher.post(first, this.#nextKey());
-        // A batch failed with an idempotency key conflict, but its first message alone was accepted. So an
-        // earlier run of this command sent that message alone. It probably did the same with the waiting
-        // messages, so try those one at a time too.
+        // The node rejected a batch because its idempotency key was already used, but accepted the first
+        // message alone under that key. So this is a rerun of a `jangada pub` that sent one message per
+        // request. Try the remaining messages that way too.
         if (refusal?.code === CONFLICT) this.#singles = this.#waiting.length;
         return [response];
       } catch (failure) {

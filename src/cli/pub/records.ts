@@ -24,7 +24,10 @@ export function recordsOf(base: URL, topic: string): AsyncIterable<Wire.Envelope
   return rowsOf<Wire.Envelope>(base, { path: topicPath(topic, "/messages"), ...list }, { id: "string" });
 }
 
-/** A record from the user's input, whose fields may have any type. */
+/**
+ * One message from the JSON input of `jangada pub --records`. It has not been validated, so its fields may
+ * have any type.
+ */
 type InputRecord = { readonly [Name in keyof Wire.Envelope]?: unknown };
 
 /** Matches the control characters (DEL and C1) that `JSON.stringify` does not escape. */
@@ -86,8 +89,9 @@ export function withOwnTime(line: Uint8Array): Uint8Array {
 }
 
 /**
- * Builds the request that republishes a record with its content type and properties. Throws `ClientFailure`
- * with the code `input_failed` for an invalid record.
+ * Converts one JSON line from `jangada topics export` into the HTTP request that publishes that message
+ * again, with its content type and properties. Throws `ClientFailure` with the code `input_failed` if the
+ * line is invalid.
  */
 export function postOf(line: Uint8Array): Post | Unpublishable {
   if (!isUtf8Text(line)) throw notOne("it is not UTF-8; save the input as UTF-8");

@@ -94,7 +94,10 @@ function contentOf(value: object): Pick<Request, "headers" | "body"> {
 interface List {
   readonly path: string;
   readonly query?: Query;
-  /** The response field that contains the rows. The default is the value of `path`. */
+  /**
+   * The field of the JSON response that holds the list's items. By default it is named after the URL path,
+   * such as `topics` for `GET /topics`.
+   */
   readonly field?: string;
   readonly cursorName?: string;
   readonly limit?: number;
@@ -102,8 +105,8 @@ interface List {
 }
 
 /**
- * Yields all rows of a paginated list, by default with the largest page size. Stops after a page without a
- * cursor. Throws `JangadaError` on failure.
+ * Yields all items of a list in the node's HTTP API, fetching it page by page, by default with the largest
+ * page size. `shape` names the fields that each item must have. Throws `JangadaError` on failure.
  */
 export function rowsOf<Row extends object>(
   base: URL,

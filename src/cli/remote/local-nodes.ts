@@ -63,12 +63,12 @@ export function localNodes(directory: string): readonly LocalSecret[] {
 }
 
 /**
- * Returns the addresses and administrator secret of a running local node, as recorded in the data directory
- * `directory`. Returns `undefined` if none is listening. Addresses of other machines are ignored, so that a
- * forged file cannot make the CLI send credentials there.
+ * Finds a running node from the addresses recorded in the data directory `directory`, and returns them with
+ * its administrator secret. Addresses of other machines are ignored, so that a forged file cannot make the
+ * CLI send credentials there.
  *
- * A node at the caller's default address, `usualAddress`, is preferred. If no other address is recorded,
- * there is nothing to choose, and the result is `undefined` too.
+ * `usualAddress` is the caller's default, and is tried first. Returns `undefined` if no node is listening, or
+ * if the directory records only that default.
  */
 export async function runningNode(directory: string, usualAddress: string): Promise<LocalSecret | undefined> {
   const nodes = localNodes(directory);

@@ -38,8 +38,9 @@ export interface Target {
 }
 
 /**
- * Sets the credentials and TLS options for all later requests, and returns the node's HTTP URL. Throws
- * `ConfigError` for invalid flags, and `ClientFailure` if no node is found.
+ * Sets the credentials and TLS options for all later requests, and returns the node's HTTP URL. `mayAsk`
+ * allows prompting for a password. Throws `ConfigError` for invalid flags, and `ClientFailure` if no node is
+ * found.
  */
 export async function selectNode(given: NodeOptions, mayAsk = true): Promise<URL> {
   const { base, identity } = await resolveNodeTarget(given, mayAsk);
@@ -49,8 +50,9 @@ export async function selectNode(given: NodeOptions, mayAsk = true): Promise<URL
 }
 
 /**
- * Determines the node's addresses and the credentials to use. Without `--url` or `JANGADA_URL`, the addresses
- * come from the data directory.
+ * Determines which node a CLI command connects to, and with which credentials. Without `--url` or
+ * `JANGADA_URL`, it uses the addresses that a running node has written to its data directory. `mayAsk` allows
+ * prompting for a password.
  */
 export async function resolveNodeTarget(given: NodeOptions, mayAsk = true): Promise<Target> {
   const named = await namedDirectory(given["data-dir"], given.config);

@@ -167,9 +167,9 @@ export class JobCommand {
     job.lost.addEventListener("abort", onLost);
     const ending = await ended;
     if (mayBeSignalled(ending) && !stopping.aborted) await sleep(SIGNAL_LAG_MS);
-    // If the `--exec` command was interrupted by a shutdown or the loss of the job's lease, wait until its
-    // child processes have exited too. A child can outlive a killed script. If the job were returned to the
-    // queue now, another worker could run it while that child is still working on it.
+    // Check whether this worker's shutdown, or its loss of the job, interrupted the `--exec` command. The
+    // command's child processes may then still be running, so wait for them below. Otherwise another worker
+    // could be given the job while they are still working on it.
     const isCutShort = (stopping.aborted || job.lost.aborted) && !("status" in ending && ending.status === 0);
     while (isCutShort && hasProcesses(session)) await sleep(POLL_MS);
     job.lost.removeEventListener("abort", onLost);

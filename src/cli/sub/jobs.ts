@@ -1,6 +1,7 @@
 /**
- * Pulls and acknowledges a consumer's jobs, using the pull loop of `@jangada/client` with the CLI's HTTP
- * transport.
+ * Fetches messages (jobs) from a work queue on the broker and acknowledges them, for
+ * `jangada sub --consumer`. It uses the `@jangada/client` library, with the CLI's own code for sending HTTP
+ * requests.
  */
 
 import type { JangadaError } from "../../../clients/js/src/errors.js";

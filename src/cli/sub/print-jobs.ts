@@ -1,6 +1,6 @@
 /**
- * `jangada sub --consumer`: prints each job, and acknowledges it once its line has been written to standard
- * output.
+ * `jangada sub --consumer`: prints the messages of a work queue on the broker. Each is acknowledged only
+ * after it has been written to standard output.
  */
 import { RELEASE } from "../../../clients/js/src/leases.js";
 import { deferOutputErrors, printThrough } from "../base/output.js";

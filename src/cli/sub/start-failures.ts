@@ -52,9 +52,9 @@ export class StartFailures<Job> {
   }
 
   /**
-   * Returns whether to report the job `id` as failed, after the `--exec` command did not start for it. That
-   * is so for the first few such jobs since the command last worked. If more fail, or the command has never
-   * worked, the command itself may be broken. The caller then passes the job to `keep()`, to decide later.
+   * Returns whether the job `id` is probably the reason why the `--exec` command did not start, and so should
+   * be reported as failed. Returns false if the command itself may be broken, because it has never worked or
+   * has failed for several jobs in a row. The caller then passes the job to `keep()`, to decide later.
    */
   blames(id: string): boolean {
     if (this.#blamed !== undefined && this.#blamed.size < BLAMED_MAX) this.#blamed.add(id);

@@ -125,7 +125,8 @@ async function update(run: ImportRun, bridge: PlannedBridge, present: Consumer):
       );
     return false;
   }
-  // Always update a bridge that has secrets, because the node masks them and they cannot be compared.
+  // Skip the update if none of the bridge's `fields` differ and it has no password or key. The node never
+  // reveals those secrets, so there is no way to tell whether they have changed.
   if (fields.length === 0 && !SECRETS.some((field) => field in body)) return false;
   if (!run.isDry) await run.consumers.set(name, body);
   await run.did(`${run.isDry ? "would give" : "gave"} the bridge ${name} mosquitto's settings`);
@@ -160,9 +161,9 @@ async function reportLink(run: ImportRun, name: string, isFresh: boolean): Promi
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
-    // An error with an unchanged timestamp (`at`) may stem from the bridge's old settings, so keep waiting.
-    // Treat it as new on the loop's last iteration, though. If the new settings fail in the same way, the
-    // timestamp does not change either.
+    // Ignore a connection error that the bridge already had before its settings were updated, until the wait
+    // is over. If it is still there then, report it: an error that simply repeats keeps its old timestamp
+    // (`at`).
     const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
     if (lastError && isNew)
       return noteWarning(

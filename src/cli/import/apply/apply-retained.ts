@@ -14,7 +14,10 @@ import type { Retained } from "./read-retained.js";
 import { abbreviateNames, type ImportRun } from "./run.js";
 import { sortRetained, writeRetained } from "./write-retained.js";
 
-/** Returns warnings if the retained messages read from mosquitto as `user` may be incomplete. */
+/**
+ * Returns warnings if the import may have missed some of mosquitto's retained messages. mosquitto's ACL may
+ * hide topics from `user`, as whom they were read, or mosquitto may have dropped messages while sending them.
+ */
 export function missingRetainedWarnings(
   { auth, rules }: Plan,
   user: string | undefined,
@@ -65,11 +68,11 @@ export async function applyRetained(
 }
 
 /**
- * Returns the MQTT bridges in `names` whose queues should be emptied after the retained `messages` are
- * imported. mosquitto has already forwarded those messages, so a bridge would send duplicates.
+ * Returns the MQTT bridges in `names` that can safely skip the imported retained `messages`, which mosquitto
+ * has already forwarded.
  *
- * A bridge qualifies only if it was never started and has nothing else queued. For the others, this prints a
- * warning about the duplicates.
+ * Skipping empties a bridge's whole queue, so it is safe only if the bridge was never started and has nothing
+ * queued. For the others, this warns that they will send duplicates.
  */
 async function idleBridges(
   run: ImportRun,

@@ -83,9 +83,9 @@ export async function writeRetained(
   for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
     if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
     const present = await presentOf(base, unsure);
-    // Remember how many QoS 0 messages were unconfirmed before this check, because the loop ends when a check
-    // confirms none. The first check may come before the node has committed anything, so the + 1 keeps it
-    // from ending the loop.
+    // The loop repeats while the list of messages not yet found on the node (`unsure`) keeps shrinking, so
+    // remember its length. Add 1 the first time to force a second check, because the node may not have
+    // committed anything yet.
     before = Number.isFinite(before) ? unsure.length : unsure.length + 1;
     unsure = unsure.filter(({ topic }) => present.get(topic) !== true);
   }

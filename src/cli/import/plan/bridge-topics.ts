@@ -29,7 +29,8 @@ type Drops = Readonly<Record<Way, boolean>>;
 const SHARED_SUBSCRIPTION_PREFIX = /^\$share\/[^/]+\//;
 
 /**
- * Converts a bridge's `topic` lines to mappings. Returns `undefined` if none of the lines can be imported.
+ * Converts a mosquitto bridge's `topic` lines to Jangada's rules for which topics to forward in which
+ * direction. Returns `undefined` if none of the lines can be imported.
  */
 export function planTopics(conf: Conf, section: Section): Topics | undefined {
   const lines = section.all("topic").flatMap((line) => {
@@ -66,9 +67,9 @@ function cleanWaysOf(section: Section): Drops {
 /**
  * Converts one `topic` line of a mosquitto bridge to Jangada's forwarding rules.
  *
- * `drops` says, for each direction, whether this line's messages are discarded instead of queued while the
- * bridge is disconnected. `isClean` is the bridge's default for that choice. A two-way line becomes two rules
- * if its directions differ.
+ * `drops` says, for each direction, whether to discard messages while the bridge is disconnected. If the
+ * directions differ, each gets its own rule. `isClean` is true if the bridge uses a clean session, and so
+ * discards them by default.
  */
 function mappingsOf(
   { pattern, direction, localPrefix, prefix }: Written,

@@ -54,8 +54,9 @@ export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
 }
 
 /**
- * Returns whether a mosquitto.conf line that precedes any `listener` line, such as `port 1883`, makes
- * mosquitto open its implicit default listener as well as the declared ones.
+ * Returns whether this mosquitto.conf line makes mosquitto open an extra listener. Options that come before
+ * the first `listener` line belong to an implicit default listener, and some of them, such as `port 1883`,
+ * turn it on.
  */
 function opensDefault({ option, word, isTrue }: ConfLine): boolean {
   if (/^(require_certificate|use_\w+)$/.test(option)) return isTrue;

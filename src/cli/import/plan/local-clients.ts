@@ -20,8 +20,9 @@ export function planLocalClients(conf: Conf, taken: readonly Listener[], auth: A
     const needsCredentials = !auth.isAnonymous && allowsAnonymous(conf, section);
     if (!needsCredentials && !isSocket) continue;
     const { address, before } = relayTargetOf(conf, line, taken, draft);
-    // Remove the import report's earlier advice for this mosquitto listener, such as "use another port". That
-    // would not help clients that use a Unix socket or have no credentials. Advice for those is added below.
+    // Clear the notes (`verdicts`) that the import report has for this `listener` line so far. Advice such as
+    // "use another port" would not help clients that use a Unix socket or have no credentials, so it is
+    // replaced below.
     line.verdicts.length = 0;
     line.addVerdict(
       "dropped",
@@ -39,10 +40,9 @@ function allowsAnonymous(conf: Conf, section: Section): boolean {
 }
 
 /**
- * Works out where a proxy such as socat should forward to, when the import report suggests one in place of an
- * unsupported mosquitto listener (`line`). Returns:
- * - `address`: the node's unencrypted MQTT address.
- * - `before`: instructions for any node settings that the user must change first.
+ * Helps the import report suggest a proxy, such as socat, in place of a mosquitto listener (`line`) that
+ * Jangada cannot provide. Returns the node's unencrypted MQTT `address`, to which the proxy should forward.
+ * `before` is text that tells the user which settings to change first, if any.
  */
 function relayTargetOf(
   conf: Conf,

@@ -54,11 +54,11 @@ export function passwordLines({ passwords }: AuthPlan): ReadonlyMap<string, stri
 const ALL_PERMISSIONS = "pattern readwrite #\npattern read $SYS/#\n";
 
 /**
- * Builds the body of `POST /access/import` from mosquitto's password file `lines` and its ACL file.
+ * Builds the body of `POST /access/import` from the `lines` of mosquitto's password file, and from its ACL
+ * file.
  *
- * Without an ACL file, the users get all permissions, as in mosquitto. They get none instead if access is
- * meant to be restricted: the cluster already has access rules (`hasGrants`), or a mosquitto plugin enforced
- * permissions.
+ * Without an ACL file, users normally get all permissions, as in mosquitto. They get none if that would
+ * bypass restrictions: those that the cluster already has (`hasGrants`), or those of a mosquitto plugin.
  */
 export function filesOf(auth: AuthPlan, lines: readonly string[], hasGrants: boolean): MosquittoFiles {
   const { acl, hasUnknownRules, isAnonymous } = auth;
