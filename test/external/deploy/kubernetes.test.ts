@@ -1,6 +1,6 @@
 /**
  * The commands of the recipe for Kubernetes, as they are written, in a namespace of their own of the cluster that `kubectl` speaks to: three
- * machines with room for two CPUs each, disks for whoever claims one, and the image `jangada:1.0.0`.
+ * machines with room for two CPUs each, disks for whoever claims one, and the image `jangada:1.1.0`.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -439,7 +439,7 @@ describe("a machine with the .deb of 1.0.0", () => {
     cpSync(await releasedDeb(), join(machine.root, "root/old.deb"));
     await type("dpkg --install old.deb && jangada pub a before");
     const commands = section("upgrades", "Rolling back the .deb").map((command) =>
-      command.replace("jangada_NEW_amd64", "new").replace("jangada_1.0.0_amd64", "old"),
+      command.replace(`jangada_${version}_amd64`, "new").replace("jangada_1.0.0_amd64", "old"),
     );
     const rollback = commands.findIndex((command) => command.includes("new.deb")) + 1;
     await typeAll(commands.slice(0, rollback));
