@@ -187,8 +187,8 @@ export function builds<Ends>(
   return [ours, { ...ours, name: OLD + variant, version, start: (group) => start(group, { program: old }) }];
 }
 
-interface Setup {
-  /** To the server's core, which is the default. */
+export interface Setup {
+  /** Whether the server is pinned to one core, which is the default. */
   readonly pinned?: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** NATS JetStream: a stream of three replicas in files, with every write synced. */
+/** NATS with JetStream, which stores its streams in files and syncs every write. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import {
@@ -11,10 +11,20 @@ import {
   type StreamInfo,
 } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
+import { connectMqtt } from "../../lib/mqtt-socket.js";
 import { findProgram } from "../../lib/paths.js";
 import type { Address } from "../../lib/server.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
+import {
+  type Broker,
+  type Contestant,
+  freePorts,
+  type Group,
+  HOST,
+  installed,
+  SERVER_CPU,
+  type Setup,
+} from "../contestants.js";
 import {
   at,
   type Buckets,
@@ -43,7 +53,8 @@ interface NodeOptions {
   readonly directory: string;
 }
 
-function configOf({ name, port, routePort, advertised, routes, directory }: NodeOptions): string {
+/** Returns the configuration lines that a single server and a cluster member have in common. */
+function commonConfig(name: string, port: number, directory: string): string[] {
   return [
     `server_name: ${name}`,
     `listen: "${HOST}:${port}"`,
@@ -52,6 +63,12 @@ function configOf({ name, port, routePort, advertised, routes, directory }: Node
     `  max_file_store: ${64 * GIB}`,
     "  sync_interval: always",
     "}",
+  ];
+}
+
+function configOf({ name, port, routePort, advertised, routes, directory }: NodeOptions): string {
+  return [
+    ...commonConfig(name, port, directory),
     "cluster {",
     "  name: bench",
     `  listen: "${HOST}:${routePort}"`,
@@ -116,14 +133,41 @@ async function startThree(group: Group, { launcher, link }: Site): Promise<reado
   return nodes;
 }
 
+function natsContestant<Ends>(start: Contestant<Ends>["start"]): Contestant<Ends> {
+  const program = installed("nats-server");
+  const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
+  return { key: "nats", name: "NATS, sync always", ...program, ...tooOld, start };
+}
+
+/** Returns a contestant of three nodes. */
 function contestantOf<Ends>(
   endsOf: (nodes: readonly Address[]) => Ends,
   siteOf: (group: Group) => Site = () => DIRECT,
 ): Contestant<Ends> {
-  const program = installed("nats-server");
-  const start = async (group: Group): Promise<Ends> => endsOf(await startThree(group, siteOf(group)));
-  const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
-  return { key: "nats", name: "NATS, sync always", ...program, ...tooOld, start };
+  return natsContestant(async (group) => endsOf(await startThree(group, siteOf(group))));
+}
+
+/**
+ * A single server with its MQTT listener. It stores sessions, and the QoS 1 messages that have a QoS 1
+ * subscriber. It does not store QoS 0 messages.
+ */
+export function natsMqtt({ pinned = true }: Setup = {}): Contestant<Broker> {
+  return natsContestant(async (group) => {
+    const directory = group.directory(0);
+    const file = join(directory, "nats.conf");
+    const ports = await freePorts(2);
+    const mqtt = { host: HOST, port: at(ports, 1) };
+    const listener = `mqtt { listen: "${HOST}:${mqtt.port}" }`;
+    writeFileSync(file, [...commonConfig("single", at(ports, 0), directory), listener, ""].join("\n"));
+    await group.listen(mqtt.port, "nats-server", ["-c", file], { cpu: pinned ? SERVER_CPU : undefined });
+    // NATS creates its MQTT streams when the first client connects, which must not be measured.
+    await group.until(async () => {
+      const { socket } = await connectMqtt({ ...mqtt, clientId: "first", onClose: () => undefined });
+      socket.destroy();
+      return true;
+    });
+    return { mqtt };
+  });
 }
 
 function named(nodes: readonly Address[], name: string): Address {
