@@ -34,6 +34,8 @@ const FIGURES = {
   ready: [formatSeconds, -1],
   entry: [formatSeconds, -1],
   entryCpu: [formatSeconds, -1],
+  outage: [formatMs, -1],
+  network: [unit(" KiB/s"), -1],
   serverCpu: [formatPercent, 0],
   loadCpu: [formatPercent, 0],
 } as const;
@@ -51,6 +53,8 @@ export interface Sample extends Figures {
   readonly proof: string;
   /** The parts of one run that stand for rounds. */
   readonly stretches?: readonly Figures[];
+  /** Figures that were sampled during the run, for a chart over time. */
+  readonly timeline?: readonly (Figures & { readonly second: number })[];
 }
 
 export interface Row {
@@ -58,6 +62,8 @@ export interface Row {
   readonly name: string;
   /** Program and version of a peer. */
   readonly version?: string | undefined;
+  /** Whether the server syncs a message to disk before it acknowledges or delivers it. */
+  readonly syncs?: boolean | undefined;
   readonly samples: Sample[];
   /** The reason for missing samples. */
   failure?: string | undefined;

@@ -1,9 +1,10 @@
 /** The driver of every benchmark: contestants take turns, round after round, so that a noisy minute hits all of them. */
 import { Loader } from "../lib/loader.js";
 import type { Options } from "../lib/options.js";
+import type { Panel } from "./chart.js";
 import type { Timing } from "./clients/meter.js";
 import { type Contestant, Group } from "./contestants.js";
-import { type Columns, describeSample, type Row, type Sample } from "./report.js";
+import { type Columns, describeSample, type Figure, type Row, type Sample } from "./report.js";
 
 export interface Settings {
   readonly rounds: number;
@@ -20,7 +21,27 @@ export interface Settings {
   readonly given: Pick<Options, "has" | "number" | "numbers">;
 }
 
-/** One table of the results. */
+/** A figure in the summary table of the results page. */
+export interface Headline {
+  readonly figure: Figure;
+  /** The name of the work. The default is the part's last work. */
+  readonly work?: string;
+}
+
+/** How a part appears on the results page. */
+export interface Section {
+  readonly title: string;
+  /** A few sentences of Markdown that describe the workload. */
+  readonly text: string;
+  readonly columns: Columns;
+  readonly headlines: readonly Headline[];
+  /** The contestants to measure. The default is all. */
+  readonly keys?: Settings["keys"];
+  /** Replaces the default chart, which has bars for the first two columns of each work. */
+  readonly chart?: { readonly caption: string; panels(rows: readonly Row[]): Panel[] };
+}
+
+/** A benchmark, which produces one table. */
 export interface Part {
   readonly title: string;
   readonly columns: Columns;
@@ -30,6 +51,7 @@ export interface Part {
   readonly hasOwnTime?: boolean;
   /** The load, and the meaning of its proof. */
   readonly note: string;
+  readonly page?: Section;
   run(settings: Settings): Promise<Row[]>;
 }
 
@@ -122,7 +144,14 @@ export async function contest<Ends>(
 ): Promise<Row[]> {
   const chosen = plan.contestants.filter(({ key }) => keys.length === 0 || keys.includes(key));
   const rows = [...new Set(plan.works.map(([work]) => work))].flatMap((work) =>
-    chosen.map(({ name, version, missing }): Row => ({ work, name, version, samples: [], failure: missing })),
+    chosen.map(
+      ({ key: _key, start: _start, missing, ...server }): Row => ({
+        work,
+        ...server,
+        samples: [],
+        failure: missing,
+      }),
+    ),
   );
   const present = chosen.filter(({ missing }) => missing === undefined);
   for (let round = 0; round < rounds; round++) {

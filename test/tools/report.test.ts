@@ -107,7 +107,7 @@ it("a fleet's table has a ratio beside each figure of a peer, and compares the o
 it("the chart draws to scale from zero, and its words stay text", () => {
   const panel = (slope: number): Panel => ({
     title: "",
-    timeUnit: "s",
+    xUnit: "s",
     curves: [{ name: "", pen: "ours", points: [30, 60].map((second) => [second, slope * second]) }],
   });
   const svg = svgOf("", "a < b", [panel(1), panel(0)]);

@@ -23,7 +23,7 @@ export function hourChartOf(run: Run): string {
   const { samples, plan } = run;
   const panel = (title: string, figures: Record<string, Read>): Panel => ({
     title,
-    timeUnit: "min",
+    xUnit: "min",
     curves: Object.entries(figures).map(([name, read], at) => ({
       name,
       pen: PENS[at] ?? "third",
