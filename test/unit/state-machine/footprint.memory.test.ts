@@ -5,6 +5,7 @@ import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
 import { TopicTable } from "../../../src/store/messages/topic-table.js";
 import { heapBytes } from "../../support/garbage.js";
@@ -29,6 +30,7 @@ const close = (n: number): Command => ({
 
 const NONE = new Machine();
 const ALL_WRONG = { filter: "#", where: [], when: "!= 1", until: "", forMs: 0 };
+const LATE = withUserProperty(new Uint8Array(0), TIME_PROPERTY, "2000-01-01");
 
 const LOADS: Record<string, (n: number) => Command[]> = {
   topics: (n) => [publish(name(n))],
@@ -75,11 +77,12 @@ const LOADS: Record<string, (n: number) => Command[]> = {
     n === 0
       ? ["a", "b", "c", "d"].map((it) => put(NONE, it, { order: it < "c" ? "none" : "topic" }))
       : [publish(`jobs/${n % 100}`)],
-  "raised alarms": (n) => [
+  "raised alarms with late readings": (n) => [
     ...(n === 0 ? ["a", "b"] : []).map(
       (rule): Command => ({ kind: "set-alarm", name: rule, settings: ALL_WRONG }),
     ),
-    publishOf(name(n), "a wrong value"),
+    publishOf(name(n), `a wrong value ${n}`.padEnd(64, "!")),
+    publish(name(n), { payload: Buffer.from("1"), properties: LATE }),
   ],
   presences: (n) => [holdOf(name(n), n + 1)],
   "holders of one presence": (n) => [holdOf("one", n + 1)],
