@@ -5,7 +5,7 @@
  *     w/0        0 turn uptime                  while there is a rule
  *     w/NUMBER   1 name settings revision isComplete setMs mutedUntilMs
  *                2 rule topic user phase sinceMs heardMs turn value isUnreadable
- *                  and in version 9: isUnconfirmed
+ *                  and in version 9: hasLateReading [lateReadingMs]
  *                  hasOrder [newestMs hasTimestamps isLate [deviceMs storedMs]]
  *                  hasField [score gapMessages gapSinceMs isGapLong hasPlaceholder]
  *                3 topic user count [payload]...
@@ -92,7 +92,7 @@ export function readAlarmRule(number: number, reader: ByteReader): AlarmRule {
   return rule;
 }
 
-export interface WatchRecord extends Omit<Watch, "rule" | "previous" | "next"> {
+export interface WatchRecord extends Omit<Watch, "rule" | "previous" | "next" | "isUnconfirmed"> {
   readonly rule: number;
 }
 
@@ -108,7 +108,7 @@ export function readWatch(number: number, reader: ByteReader, isExtended: boolea
     turn: reader.varint(),
     value: reader.text(),
     isUnreadable: reader.flag(),
-    isUnconfirmed: isExtended && reader.flag(),
+    lateReadingMs: isExtended && reader.flag() ? reader.varint() : null,
     order: isExtended && reader.flag() ? readOrder(reader) : null,
     field: isExtended && reader.flag() ? readField(reader) : null,
   };
@@ -123,8 +123,9 @@ export function readUnsent(number: number, reader: ByteReader): UnsentAlarms {
   };
 }
 
-function writeExtension(writer: ByteWriter, { isUnconfirmed, order, field }: Watch): void {
-  writer.byte(Number(isUnconfirmed));
+function writeExtension(writer: ByteWriter, { lateReadingMs, order, field }: Watch): void {
+  writer.byte(Number(lateReadingMs !== null));
+  if (lateReadingMs !== null) writer.varint(lateReadingMs);
   writer.byte(Number(order !== null));
   if (order !== null) writeOrder(writer, order);
   writer.byte(Number(field !== null));

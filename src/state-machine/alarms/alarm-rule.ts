@@ -49,10 +49,10 @@ export class Watch {
   /** Detects late readings. It is `null` until the rule evaluates a value at cluster version 9 or later. */
   order: ReadingOrder | null = null;
   /**
-   * Whether the alarm timer was started by a reading with an out-of-date timestamp. That reading may be from
-   * a device's backlog, so the next reading cancels the timer.
+   * The timestamp of the newest late reading that met the condition, if the timer is running or the alarm is
+   * raised only because of late readings. Otherwise it is `null`.
    */
-  isUnconfirmed = false;
+  lateReadingMs: number | null = null;
   /** Detects a missing field. It is `null` until the field has had a value at cluster version 9 or later. */
   field: FieldHistory | null = null;
   previous: Watch | null = null;
@@ -63,6 +63,14 @@ export class Watch {
     this.number = number;
     this.rule = rule;
     this.topic = topic;
+  }
+
+  /**
+   * Whether the alarm timer was started by a reading with an out-of-date timestamp. That reading may be from
+   * a device's backlog, so the next reading cancels the timer.
+   */
+  get isUnconfirmed(): boolean {
+    return this.phase === "waiting" && this.lateReadingMs !== null;
   }
 }
 
@@ -165,7 +173,7 @@ export class AlarmRule {
       watch.phase = phase;
     }
     if (watch.field !== null) this.indexMissing(watch);
-    watch.isUnconfirmed &&= phase === "waiting";
+    if (phase === "normal") watch.lateReadingMs = null;
     if (phase !== "waiting") return;
     const next = this.#successorOf(watch);
     this.#join(next === null ? this.#last : next.previous, watch);

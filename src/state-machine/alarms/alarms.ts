@@ -382,7 +382,8 @@ export class Alarms {
 
   /**
    * Returns whether to evaluate a reading now, which is false if it is late. A late reading that meets the
-   * condition starts a timer that is longer by `UNCONFIRMED_MS`, and that the next reading stops.
+   * condition starts a timer that is longer by `UNCONFIRMED_MS`, and that the next reading stops. If that
+   * timer raises the alarm, any newer reading can clear it, even a late one.
    */
   #accept(watch: Watch, reading: AlarmReading, times: ReadingTimes): boolean {
     const timeliness = orderReading(watch, reading, times, this.#storage);
@@ -391,12 +392,17 @@ export class Alarms {
       // If the clock was set back, the reading that started the timer was not late after all.
       if (timeliness === "set-back") this.#begin(watch);
     }
+    if (timeliness === "current" || timeliness === "set-back") watch.lateReadingMs = null;
     if (timeliness !== "late") return true;
+    if (watch.lateReadingMs !== null && times.deviceMs !== null && times.deviceMs > watch.lateReadingMs) {
+      if (reading.verdict === "holds") watch.lateReadingMs = times.deviceMs;
+      return reading.verdict === "ends";
+    }
     if (reading.verdict === "holds" && watch.phase === "normal" && !this.#flapping.has(watch)) {
       watch.value = this.#keep(reading.value);
       watch.sinceMs = this.#host.timeMs;
       watch.heardMs = this.#uptime.nowMs + UNCONFIRMED_MS;
-      watch.isUnconfirmed = true;
+      watch.lateReadingMs = times.deviceMs;
       this.#move(watch, "waiting");
     }
     return false;
@@ -405,6 +411,7 @@ export class Alarms {
   #take(watch: Watch, { verdict, value }: AlarmReading, historical?: LastReading): void {
     // A will message that meets the condition does not wait for the longer timer of a late reading.
     if (watch.isUnconfirmed && verdict === "holds") this.#move(watch, "normal");
+    if (verdict === "holds") watch.lateReadingMs = null;
     const { rule } = watch;
     const isSilence = rule.criteria.when === null;
     const isUnreadable = verdict === "unreadable";

@@ -103,6 +103,41 @@ describe.each([false, true])("with a restart before each reading: %s", (restarts
     },
   );
 
+  describe("an alarm that a late reading raised", () => {
+    const LEAK_MS = START_MS - YEAR;
+    const will = willOf("d/1", { payload: Buffer.from('{"t":9}') });
+
+    function leaking(): Cluster {
+      const cluster = new Cluster(UPGRADE, HOT, open("c", { will }), taken(1, START_MS), taken(9, LEAK_MS));
+      expect(cluster.pass(6 * MINUTE).news()).toEqual(RAISED);
+      return cluster;
+    }
+
+    it("is cleared by a newer late reading, and the rest of the backlog is still ignored", () => {
+      const cluster = leaking();
+      expect(send(cluster, reports("no value"))).toEqual([]);
+      expect(send(cluster, taken(1, LEAK_MS + HOUR))).toEqual(CLEARED);
+      expect(send(cluster, taken(9, LEAK_MS + 2 * HOUR))).toEqual([]);
+    });
+
+    it("is not cleared by a reading that is older than one that met the condition", () => {
+      const cluster = leaking();
+      expect(send(cluster, taken(1, LEAK_MS - HOUR))).toEqual([]);
+      expect(send(cluster, taken(9, LEAK_MS + 2 * HOUR))).toEqual([]);
+      expect(send(cluster, taken(1, LEAK_MS + HOUR))).toEqual([]);
+      expect(send(cluster, taken(1, LEAK_MS + 3 * HOUR))).toEqual(CLEARED);
+    });
+
+    it.each([
+      ["a current reading", reports(9)],
+      ["a will message", close(1, 1, { withWill: true })],
+    ])("is not cleared by a late reading after %s has confirmed it", (_, confirmation) => {
+      const cluster = leaking();
+      expect(send(cluster, confirmation)).toEqual([]);
+      expect(send(cluster, taken(1, LEAK_MS + HOUR))).toEqual([]);
+    });
+  });
+
   it("a brief leak after a clock is set back is reported when it ends", () => {
     const cluster = new Cluster(UPGRADE, HOT, taken(1, START_MS), taken(9, START_MS - HOUR)).pass(2 * MINUTE);
     expect(send(cluster, taken(1, cluster.timeMs - HOUR))).toEqual([...RAISED, ...CLEARED]);
