@@ -35,11 +35,13 @@ export const KEYS = [
   "influxdb",
 ] as const;
 
-/** `Ends` tells a load how to reach the running servers. */
+/** A server or cluster to measure. `Ends` holds the addresses and functions that a workload uses on it. */
 export interface Contestant<Ends> {
   readonly key: (typeof KEYS)[number];
   readonly name: string;
   readonly version?: string;
+  /** Whether the server syncs a message to disk before it acknowledges it. */
+  readonly syncs?: boolean;
   /** The reason why it cannot be measured here. */
   readonly missing?: string;
   start(group: Group): Promise<Ends>;
@@ -49,11 +51,14 @@ export type Broker = Pick<Server, "mqtt">;
 export type Node = Pick<Server, "mqtt" | "http">;
 export type Build = Pick<ServerOptions, "program">;
 
-/** The processes and directories of one contestant's turn. */
+/** The processes and directories of one run of a contestant. */
 export class Group {
   readonly children: Child[] = [];
+  /** Load generators that end with the servers. They do not count towards CPU usage or memory. */
+  readonly clients: Child[] = [];
   readonly #proofs: (() => Promise<string>)[] = [];
   readonly #base = temporaryDirectory("bench");
+  #parent = this.#base;
   #undo: UndoList | undefined;
 
   /** The commands, such as `umount`, to run once the processes have ended. */
@@ -62,8 +67,13 @@ export class Group {
     return this.#undo;
   }
 
+  /** Puts the data directories under `parent`, which the caller removes. Call it before a server starts. */
+  storeIn(parent: string): void {
+    this.#parent = parent;
+  }
+
   directory(node: number): string {
-    const directory = join(this.#base, String(node + 1));
+    const directory = join(this.#parent, String(node + 1));
     mkdirSync(directory, { recursive: true });
     return directory;
   }
@@ -105,7 +115,7 @@ export class Group {
     return server;
   }
 
-  /** A node by itself, with its store at a limit of `storeMib` if there is one. */
+  /** Starts a single node. With `storeMib`, its store is already filled to that retention limit. */
   async serveAlone(
     { storeMib }: Pick<Settings, "storeMib">,
     options: Omit<ServerOptions, "dataDir">,
@@ -120,19 +130,19 @@ export class Group {
     return server;
   }
 
-  /** "ok", or the way in which the servers were not as they should be. */
+  /** Checks that nodes with a filled store ran at their retention limit. Returns "ok" or the failure. */
   async prove(): Promise<string> {
     const proofs = await Promise.all(this.#proofs.map((prove) => prove()));
     return proofs.find((proof) => proof !== "ok") ?? "ok";
   }
 
-  /** Ends a process without failing the turn. */
+  /** Kills a process with SIGKILL, without failing the run. */
   async kill(child: Child): Promise<void> {
     await child.stop("SIGKILL");
     this.children.splice(this.children.indexOf(child), 1);
   }
 
-  /** Starts a program of load/, by default on the server's core; resolves with the fields of its ready line. */
+  /** Starts a program of load/bench, by default on the server's core, and returns its parsed ready line. */
   async script(
     file: string,
     env: Record<string, string> = {},
@@ -145,7 +155,7 @@ export class Group {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.children.map((child) => child.stop("SIGKILL", 20_000)));
+    await Promise.all([...this.clients, ...this.children].map((child) => child.stop("SIGKILL", 20_000)));
     await this.#undo?.run();
     removeDirectory(this.#base);
   }
@@ -158,7 +168,7 @@ export async function freePorts(count: number): Promise<number[]> {
 
 export type Installed = Pick<Contestant<unknown>, "version" | "missing">;
 
-/** `describe` gives a text whose first dotted number is the program's version. */
+/** Looks up a program and its version, which is the first dotted number in the result of `describe`. */
 export function installed(
   program: string,
   describe = (path: string): string => output(path, ["--version"]),
@@ -168,7 +178,7 @@ export function installed(
   return { version: `${program} ${/\d+\.\d+\.\d+/.exec(describe(path))?.[0] ?? "of unknown version"}` };
 }
 
-/** This build and, with `--old`, the other one, started alike. `variant` ends their names. */
+/** Returns contestants for this build and for that of `--old`, with `variant` appended to their names. */
 export function builds<Ends>(
   { old }: Settings,
   variant: string,
@@ -177,6 +187,7 @@ export function builds<Ends>(
   const ours: Contestant<Ends> = {
     key: "jangada",
     name: OURS + variant,
+    syncs: true,
     start: (group) => start(group, {}),
   };
   if (old === undefined) return [ours];
@@ -218,8 +229,9 @@ function packageVersion(name: string): string {
 export const floor: Contestant<Broker> = {
   key: "floor",
   name: "floor",
+  syncs: true,
   async start(group) {
-    // Written beforehand, so that a write changes no metadata.
+    // Preallocate the log, so that a write changes no metadata.
     const log = join(group.directory(0), "log");
     writeFileSync(log, Buffer.alloc(FLOOR_LOG_BYTES), { flush: true });
     return { mqtt: parseAddress((await group.script("peers/floor.js", { FLOOR_LOG: log }, {}))["mqtt"]) };
@@ -232,42 +244,54 @@ export const aedes: Contestant<Broker> = {
   start: async (group) => ({ mqtt: parseAddress((await group.script("peers/aedes.js"))["mqtt"]) }),
 };
 
-/** No persistence, no limits on queues: mosquitto at its fastest. */
-function mosquittoConfig(port: number, noDelay: boolean): string {
+interface MosquittoSetup extends Setup {
+  /** Turns Nagle's algorithm off, which suits a load that measures latency. */
+  readonly noDelay?: boolean;
+  /**
+   * Uses the settings of Debian's package, which saves the state every 30 minutes. Otherwise mosquitto runs
+   * at its fastest, without persistence or queue limits.
+   */
+  readonly isPackaged?: boolean;
+}
+
+function mosquittoConfig(
+  port: number,
+  directory: string,
+  { noDelay = false, isPackaged }: MosquittoSetup,
+): string {
+  // Without `user`, a mosquitto that root starts changes to an account that cannot write to the directory.
+  const storage = isPackaged
+    ? ["persistence true", `persistence_location ${directory}/`, "user root"]
+    : ["persistence false", "max_queued_messages 0", "max_inflight_messages 0"];
   return [
     `listener ${port} 127.0.0.1`,
     "allow_anonymous true",
-    "persistence false",
-    "max_queued_messages 0",
-    "max_inflight_messages 0",
+    ...storage,
     `set_tcp_nodelay ${noDelay}`,
     "log_dest none",
     "",
   ].join("\n");
 }
 
-/** `noDelay` turns Nagle's algorithm off, which suits a load that measures latency. */
-export function mosquitto({
-  pinned = true,
-  noDelay = false,
-}: Setup & { readonly noDelay?: boolean } = {}): Contestant<Broker> {
+export function mosquitto({ pinned = true, ...setup }: MosquittoSetup = {}): Contestant<Broker> {
   return {
     key: "mosquitto",
     name: "mosquitto",
     ...installed("mosquitto", (path) => output(path, ["-h"])),
     async start(group) {
-      const [file, port] = [join(group.directory(0), "mosquitto.conf"), await freePort()];
-      writeFileSync(file, mosquittoConfig(port, noDelay));
+      const file = join(group.directory(0), "mosquitto.conf");
+      const port = await freePort();
+      writeFileSync(file, mosquittoConfig(port, group.directory(0), setup));
       await group.listen(port, "mosquitto", ["-c", file], { cpu: pinned ? SERVER_CPU : undefined });
       return { mqtt: { host: HOST, port } };
     },
   };
 }
 
-/** A program from `go install` does not know its version, which Go reads from the file. */
+/** Reads the version from a Go binary, because a program built by `go install` may not report it. */
 const goVersion = (path: string): string => output("go", ["version", "-m", path]).split("\tmod\t")[1] ?? "";
 
-/** The command of mochi-mqtt/server. */
+/** The standalone broker of mochi-mqtt/server. */
 export function mochi({ pinned = true }: Setup = {}): Contestant<Broker> {
   return {
     key: "mochi",
@@ -282,18 +306,19 @@ export function mochi({ pinned = true }: Setup = {}): Contestant<Broker> {
   };
 }
 
-/** Bytes that may wait for one stream. At the default of 1 MiB, Centrifugo drops the streams of a fan-out at full speed. */
+/** Centrifugo's queue limit for one stream. At the default of 1 MiB, a fast fan-out disconnects streams. */
 const CENTRIFUGO_QUEUE_BYTES = 256 * 1024 * 1024;
 
 /**
- * With event streams that can resume from a history in memory. It sends no usage statistics. With a certificate, the streams have
- * TLS and the API has a plain port of its own.
+ * Starts Centrifugo with event streams that can resume from a history in memory, and without usage
+ * statistics. With a certificate, the streams use TLS and the API gets a separate plain port.
  */
 export async function startCentrifugo(
   group: Group,
   { certificate, cpu }: { readonly certificate?: Certificate; readonly cpu?: number } = {},
 ): Promise<Record<"api" | "streams", Address>> {
-  const [file, port] = [join(group.directory(0), "centrifugo.json"), await freePort(2)];
+  const file = join(group.directory(0), "centrifugo.json");
+  const port = await freePort(2);
   const apiPort = certificate === undefined ? port : port + 1;
   const secure = certificate && {
     tls: { enabled: true, cert_pem: certificate.cert, key_pem: certificate.key },

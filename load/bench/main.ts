@@ -1,4 +1,4 @@
-/** `npm run bench`: the programs that measure speed and size. docs/measuring.md has their peers and options. */
+/** `npm run bench`: lists and starts the benchmarks. docs/measuring.md describes their peers and options. */
 import { launch, type Program } from "../lib/launcher.js";
 
 function comparison(parts: string, summary: string): Program {
@@ -14,9 +14,12 @@ await launch("bench", {
     "http,mqtt-fanout,mqtt-qos1,grants,logins",
     "one node beside its peers, or beside --old BUILT_CHECKOUT",
   ),
+  house: comparison("house", "disk writes, CPU and memory for 50 devices, beside NATS and mosquitto"),
+  subscribers: comparison("subscribers", "CPU, memory and network with 0 to 1,000 mosquitto_sub processes"),
   fleet: comparison("pairs,share,broadcast,streams", "up to 18,000 clients that each send little"),
   resources: comparison("writes,heap,burst", "bytes written to disk, held in memory and allocated"),
   cluster: comparison("cluster", "three nodes beside NATS JetStream, where installed"),
+  failover: comparison("failover", "the pause in writes when the leader is killed, beside NATS JetStream"),
   deployed: comparison(
     "deployed",
     "three nodes with a real network's and disk's delays, beside NATS JetStream",

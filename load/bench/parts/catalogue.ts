@@ -9,29 +9,33 @@ import { cluster } from "./cluster.js";
 import { conditional } from "./conditional.js";
 import { pulling } from "./consumers.js";
 import { deployed } from "./deployed.js";
+import { failover } from "./failover.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
 import { history } from "./history.js";
+import { house } from "./house.js";
 import { http } from "./http.js";
 import { http2, http2Rates } from "./http2.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
 import { burst, heap, writes } from "./resources.js";
 import { series } from "./series.js";
-import { steady } from "./steady.js";
+import { subscribers } from "./subscribers.js";
 
 export const PARTS = {
+  house,
+  subscribers,
   pairs,
   share,
   broadcast,
+  "mqtt-fanout": fanout,
   streams,
   http,
   http2,
   "http2-rates": http2Rates,
   "live-app": liveApp,
-  steady,
-  "mqtt-fanout": fanout,
   "mqtt-qos1": qos1,
   cluster,
+  failover,
   deployed,
   conditional,
   "mqtt-qos2": qos2,
@@ -47,7 +51,7 @@ export const PARTS = {
 export type PartName = keyof typeof PARTS;
 export const PART_NAMES = Object.keys(PARTS) as PartName[];
 
-/** Measurements in a round of the largest part, and the seconds around each of them. */
+/** Bounds for a part's timeout: the measurements in one round, and the setup time of each. */
 const MEASUREMENTS_MAX = 50;
 const OVERHEAD_SECONDS_MAX = 120;
 

@@ -3,10 +3,11 @@ import { statSync } from "node:fs";
 import { join } from "node:path";
 import { output, peakResidentMib } from "../../lib/machine.js";
 import { builtFile } from "../../lib/paths.js";
-import { type Server, startServer } from "../../lib/server.js";
+import type { Server } from "../../lib/server.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
-import { type Build, builds, type Group } from "../contestants.js";
+import { coreMeter } from "../clients/meter.js";
+import { type Broker, type Build, builds, type Contestant } from "../contestants.js";
 import { fill } from "../history/fill.js";
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
 import { MEASURING, type Plan } from "../loaders/fleet/plan.js";
@@ -18,7 +19,7 @@ import { contest, MARGIN_MS, type Measure, type Part, type Settings, withLoader 
 const DAY_SECONDS = 86_400;
 const WARM_UP_SECONDS = 10;
 
-const pairsOf = (pairs: number, rate: number): Plan => ({
+export const pairsOf = (pairs: number, rate: number): Plan => ({
   shape: "pairs",
   publishers: pairs,
   subscribers: pairs,
@@ -32,7 +33,7 @@ function turnsOf({ given, keys }: Settings): Pick<Settings, "rounds" | "keys"> {
 
 /** Runs a load, and calls `read` after its warm-up and at its end, while the clients are still connected. */
 function readAround<Reading>(
-  { mqtt }: Server,
+  { mqtt }: Broker,
   plan: Plan,
   seconds: number,
   read: () => Promise<Reading>,
@@ -62,8 +63,7 @@ interface WriteLoad {
   readonly wantsAcked?: boolean;
 }
 
-interface CountedNode {
-  readonly server: Server;
+interface CountedBroker extends Broker {
   readonly count: DiskCounter;
 }
 
@@ -72,44 +72,72 @@ const WRITE_LOADS: readonly WriteLoad[] = [
   { name: "50/s, QoS 1", plan: pairsOf(50, 50) },
   { name: "one every 3 s, QoS 0", plan: { ...pairsOf(1, 1 / 3), isQos0: true } },
 ];
-const RESERVE_BYTES = 48 * 1024 * 1024;
+/** The size of the file `reserve`, which a new node writes once to set disk space aside. */
+export const RESERVE_BYTES = 48 * 1024 * 1024;
 const RESERVE_MS_MAX = 60_000;
 
 function hasAcked({ program = builtFile("jangada.js") }: Build): boolean {
   return /--durability \S*acked/.test(output(process.execPath, [program, "serve", "--help"]));
 }
 
-/** Starts a node on its own disk, and waits for the files that it fills only once: the log and the reserve. */
-async function startCounted(group: Group, build: Build, { wantsAcked }: WriteLoad): Promise<CountedNode> {
-  const { directory, count } = await mountCountedDisk(group.undo);
-  const dataDir = join(directory, "data");
-  const flags = wantsAcked && hasAcked(build) ? ["--durability", "acked"] : [];
-  const server = await startServer({ ...build, dataDir, flags });
-  group.children.push(server.child);
-  await fill(server.mqtt, 50, 1_000);
-  const reserve = join(dataDir, "reserve");
-  const isFilled = (): boolean => (statSync(reserve, { throwIfNoEntry: false })?.size ?? 0) >= RESERVE_BYTES;
-  if (!(await waitUntil(isFilled, RESERVE_MS_MAX, 1_000))) throw new Error("the reserve was not filled");
-  return { server, count };
+/** Returns nodes whose start includes filling the files that grow only once: the log and the reserve. */
+export function preallocatedNodes(
+  settings: Settings,
+  variant: string,
+  wantsAcked = false,
+): Contestant<Broker>[] {
+  return builds(settings, variant, async (group, build) => {
+    const flags = wantsAcked && hasAcked(build) ? ["--durability", "acked"] : [];
+    const server = await group.serve({ ...build, flags });
+    await fill(server.mqtt, 50, 1_000);
+    const reserve = join(group.directory(0), "reserve");
+    const isFilled = (): boolean =>
+      (statSync(reserve, { throwIfNoEntry: false })?.size ?? 0) >= RESERVE_BYTES;
+    if (!(await waitUntil(isFilled, RESERVE_MS_MAX, 1_000))) throw new Error("the reserve was not filled");
+    return server;
+  });
 }
 
-function countWrites(settings: Settings, load: WriteLoad): Promise<Row[]> {
-  const seconds = settings.given.number("duration", 120);
-  const measure: Measure<CountedNode> = async ({ server, count }) => {
-    const { before, after, messages, proof } = await readAround(server, load.plan, seconds, count);
+/** Gives a contestant its own disk, whose writes are counted. */
+export function onCountedDisk(contestant: Contestant<Broker>): Contestant<CountedBroker> {
+  const missing = loopDeviceUnavailable();
+  return {
+    ...contestant,
+    ...(missing === null ? {} : { missing }),
+    async start(group) {
+      const { directory, count } = await mountCountedDisk(group.undo);
+      group.storeIn(directory);
+      return { mqtt: (await contestant.start(group)).mqtt, count };
+    },
+  };
+}
+
+/** Measures a server's disk writes, CPU usage and memory under the load of `plan`. */
+export function measureWrites(plan: Plan, seconds: number): Measure<CountedBroker> {
+  return async (broker, group) => {
+    const core = coreMeter(group.pids);
+    const { before, after, messages, proof } = await readAround(broker, plan, seconds, async () => ({
+      core: core(),
+      memory: group.memory,
+      ...(await broker.count()),
+    }));
     const bytes = after.bytes - before.bytes;
     return {
       dailyGb: (bytes / seconds / 1e9) * DAY_SECONDS,
       flushes: (after.flushes - before.flushes) / seconds,
       writtenEach: bytes / messages / 1024,
+      core: after.core,
+      memory: after.memory,
       proof,
     };
   };
-  const missing = loopDeviceUnavailable();
-  const contestants = builds(settings, "", (group, build) => startCounted(group, build, load));
+}
+
+function countWrites(settings: Settings, { name, plan, wantsAcked }: WriteLoad): Promise<Row[]> {
+  const seconds = settings.given.number("duration", 120);
   return contest(turnsOf(settings), {
-    contestants: missing === null ? contestants : contestants.map((one) => ({ ...one, missing })),
-    works: [[`${load.name}, ${seconds} s`, measure]],
+    contestants: preallocatedNodes(settings, "", wantsAcked).map(onCountedDisk),
+    works: [[`${name}, ${seconds} s`, measureWrites(plan, seconds)]],
     together: true,
   });
 }
@@ -118,8 +146,6 @@ export const writes: Part = {
   title: "Disk writes",
   note: "Readings of 64 bytes with one subscriber each, counted at the block device under ext4. QoS 1 uses persistent sessions. A build without --durability acked runs with its default.",
   columns: { dailyGb: "written a day", flushes: "flushes a second", writtenEach: "for a message" },
-  hasAllRatios: true,
-  hasOwnTime: true,
   // The loads are light and each node has its own device, so all run at once.
   run: async (settings) => (await Promise.all(WRITE_LOADS.map((load) => countWrites(settings, load)))).flat(),
 };
@@ -136,8 +162,6 @@ export const heap: Part = {
   title: "Heap",
   note: "Pairs with persistent sessions at QoS 1. The live heap is measured after a full garbage collection, less that of the empty node.",
   columns: { liveEach: "live for a client", allocatedEach: "allocated for a message" },
-  hasAllRatios: true,
-  hasOwnTime: true,
   run(settings) {
     const pairs = Math.ceil(settings.given.number("clients", 8_000) / 2);
     const seconds = settings.given.number("duration", 20);
@@ -163,10 +187,8 @@ const READINGS_PER_DEVICE = 1_000;
 
 export const burst: Part = {
   title: "Memory after a burst",
-  note: "One client publishes readings at full speed, and the node is then idle. Proof: every publish is acknowledged.",
+  note: "One client publishes readings at full speed, and the node is then idle. Check: every publish is acknowledged.",
   columns: { memory: "resident", peakMemory: "peak" },
-  hasAllRatios: true,
-  hasOwnTime: true,
   run(settings) {
     const devices = settings.given.number("devices", 2_000);
     const seconds = settings.given.number("duration", 100);

@@ -3,20 +3,19 @@ import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Child } from "../../lib/children.js";
-import { askOnce, metricOf } from "../../lib/http-client.js";
+import { askOnce, HttpConnection, metricOf, type Request } from "../../lib/http-client.js";
 import { output } from "../../lib/machine.js";
 import { NO_PROPERTIES } from "../../lib/mqtt-packets.js";
 import { openBatchPublisher } from "../../lib/mqtt-socket.js";
 import { bodyOf } from "../../lib/retained-api.js";
 import type { Address } from "../../lib/server.js";
-import { median, sum } from "../../lib/statistics.js";
-import { freePort } from "../../lib/support.js";
+import { sum } from "../../lib/statistics.js";
+import { freePort, waitUntil } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
 import { type Build, builds, type Contestant, type Group, HOST, installed } from "../contestants.js";
 import { type Reading, readingsOf } from "../history/fill.js";
 import { KEEP_ALL, settle } from "../history/reader.js";
-import type { Sample } from "../report.js";
-import { contest, type Part } from "../rounds.js";
+import { contest, type Measure, type Part } from "../rounds.js";
 
 const DAYS = 1_827;
 const DAY_SECONDS = 86_400;
@@ -27,11 +26,13 @@ const RSSI_MIN = -68;
 const LINES_PER_WRITE = 5_000;
 const PUBLISHES_PER_WRITE = 1_000;
 const AUTOMATIC_STEPS_MAX = 500;
-/** InfluxDB keeps no time of storage, so it gets a second copy of the readings, at the pace of a fast upload. */
+/** The spacing of a second copy of the readings, which stands in for storage times that InfluxDB lacks. */
 const STORED_INTERVAL_MICROSECONDS = 16;
 /** Summaries that have not grown for this long, which is over two maintenance rounds, are complete. */
 const SUMMARY_PAUSE_MS = 25_000;
-const REPEATS = 3;
+const QUERY_TIMEOUT_MS = 120_000;
+/** How long InfluxDB may take to move the readings from its write-ahead log to its data files. */
+const FLUSH_TIMEOUT_MS = 120_000;
 
 /** Seconds since 1970. */
 interface Range {
@@ -57,19 +58,32 @@ interface Question {
   readonly hasCondition?: boolean;
 }
 
+const PLAIN = "all readings";
+const FILTERED = "filtered by another field";
+
+const PAGE_QUESTIONS: Readonly<Record<string, Question>> = {
+  [PLAIN]: { stepSeconds: WEEK_SECONDS, isAutomatic: true },
+  [FILTERED]: { stepSeconds: WEEK_SECONDS, hasCondition: true },
+};
+
 const QUESTIONS: Readonly<Record<string, Question>> = {
-  "in at most 500 steps": { stepSeconds: WEEK_SECONDS, isAutomatic: true },
+  ...PAGE_QUESTIONS,
   "by the time of storage": { stepSeconds: 0.1, isAutomatic: true, isByStorage: true },
   "by day in Kathmandu": {
     stepSeconds: DAY_SECONDS,
     zone: { name: "Asia/Kathmandu", offsetSeconds: 20_700 },
   },
-  "by week, with a condition": { stepSeconds: WEEK_SECONDS, hasCondition: true },
 };
 
 interface Database {
   restart(): Promise<void>;
   chart(question: Question): Promise<Point[]>;
+}
+
+/** Sends a query, which may be slow, and returns its parsed response. */
+async function runQuery<Body>(address: Address, ...request: Request): Promise<Body> {
+  const connection = new HttpConnection(address, QUERY_TIMEOUT_MS);
+  return bodyOf<Body>(await connection.ask(...request).finally(() => connection.close()), 200);
 }
 
 /** One reading for each minute of the range, the same in each call. */
@@ -126,13 +140,16 @@ async function startJangada(group: Group, build: Build, range: Range): Promise<D
       if (isByStorage) query.set("time", "(stored)");
       if (zone) query.set("zone", zone.name);
       if (hasCondition) query.set("where", `rssi>${RSSI_MIN}`);
-      return bodyOf<{ points: Point[] }>(await askOnce(node.http, "GET", `/topics/room/series?${query}`), 200)
-        .points;
+      return (await runQuery<{ points: Point[] }>(node.http, "GET", `/topics/room/series?${query}`)).points;
     },
   };
 }
 
-/** Debian's build and the maker's have opposite names for the switch of the usage reports. */
+/**
+ * Returns InfluxDB's configuration. It flushes an idle shard after seconds instead of ten minutes, so that
+ * queries read data files, as they would for old readings. Usage reports are turned off under both names of
+ * that setting, Debian's and upstream's.
+ */
 function influxConfig(directory: string, port: number): string {
   const path = (name: string): string => JSON.stringify(join(directory, name));
   return `reporting-enabled = false
@@ -143,14 +160,16 @@ dir = ${path("meta")}
 [data]
 dir = ${path("data")}
 wal-dir = ${path("wal")}
+cache-snapshot-write-cold-duration = "5s"
 [http]
 bind-address = "${HOST}:${port}"
 log-enabled = false
 `;
 }
 
-async function startInflux(group: Group, range: Range): Promise<Database> {
-  const [file, http] = [join(group.directory(0), "influxdb.conf"), { host: HOST, port: await freePort(2) }];
+async function startInflux(group: Group, range: Range, needsStorageTimes: boolean): Promise<Database> {
+  const file = join(group.directory(0), "influxdb.conf");
+  const http = { host: HOST, port: await freePort(2) };
   writeFileSync(file, influxConfig(group.directory(0), http.port));
   const start = async (): Promise<Child> => {
     const child = await group.spawn("influxd", ["-config", file]);
@@ -158,18 +177,21 @@ async function startInflux(group: Group, range: Range): Promise<Database> {
     return child;
   };
   const query = async (text: string): Promise<{ results: [{ series: [{ values: number[][] }] }] }> =>
-    bodyOf(await askOnce(http, "POST", `/query?db=bench&q=${encodeURIComponent(text)}`), 200);
+    runQuery(http, "POST", `/query?db=bench&q=${encodeURIComponent(text)}`);
   let server = await start();
   await query("CREATE DATABASE bench");
   const lines: string[] = [];
   let storedMicroseconds = 0;
   for (const { time, ...fields } of readingsIn(range)) {
     const values = Object.entries(fields).map(([name, value]) => `${name}=${value}`);
-    lines.push(`room ${values.join()} ${1e6 * time}`, `stored ${values.join()} ${storedMicroseconds}`);
+    lines.push(`room ${values.join()} ${1e6 * time}`);
+    if (needsStorageTimes) lines.push(`stored ${values.join()} ${storedMicroseconds}`);
     storedMicroseconds += STORED_INTERVAL_MICROSECONDS;
     if (lines.length === LINES_PER_WRITE || time === range.to - INTERVAL_SECONDS)
       bodyOf(await askOnce(http, "POST", "/write?db=bench&precision=u", lines.splice(0).join("\n")), 204);
   }
+  const isFlushed = (): boolean => bytesOfFiles(join(group.directory(0), "wal", "bench"), /\.wal$/) === 0;
+  if (!(await waitUntil(isFlushed, FLUSH_TIMEOUT_MS, 1_000))) throw new Error("the log was not flushed");
   const figures = ["count", "min", "max", "mean", "last"].map((name) => `${name}(temperature)`);
   return {
     async restart() {
@@ -234,42 +256,64 @@ function isSame(points: readonly Point[], expected: readonly Point[]): boolean {
   );
 }
 
+/** Restarts the server, and times the same chart twice. */
+function measureChart(range: Range, question: Question): Measure<Database> {
+  // The expected points take seconds to compute, so they are kept while the responses match them.
+  let expected: Point[] | undefined;
+  const isCorrect = (points: readonly Point[]): boolean => {
+    if (expected !== undefined && isSame(points, expected)) return true;
+    expected = question.isAutomatic ? expectedForCounts(range, points) : expectedPoints(range, question);
+    return isSame(points, expected);
+  };
+  return async (database, group) => {
+    await database.restart();
+    const times = { first: 0, again: 0 };
+    const charts: Point[][] = [];
+    for (const request of ["first", "again"] as const) {
+      const startMs = performance.now();
+      charts.push(await database.chart(question));
+      times[request] = performance.now() - startMs;
+    }
+    return { ...times, memory: group.memory, proof: charts.every(isCorrect) ? "ok" : "WRONG POINTS" };
+  };
+}
+
+const TITLE = "A chart of five years";
+const COLUMNS = { first: "first request", again: "repeated request", memory: "memory" };
+
 export const series: Part = {
-  title: "A chart of five years",
-  columns: { first: "first time", again: "again", memory: "memory" },
-  hasAllRatios: true,
-  hasOwnTime: true,
-  note: `One device's readings, one a minute, each with four numbers and a jangada-time. InfluxDB holds them twice, the second time as if just stored. The chart has the count, min, max, mean and last of one number. The condition is on another number, and makes a node read every message. Each server has all cores, and is killed and started again before the first request, with its files in the page cache. "Again" is the median of ${REPEATS} more requests, with no new readings. Proof: every point has the correct values.`,
+  title: TITLE,
+  columns: COLUMNS,
+  note: "One device's readings, one a minute, each with four numbers and a jangada-time. The chart has the count, min, max, mean and last of one number. The filter makes a node read every message. Each server is loaded once and has all cores. It is killed and started again before each first request, with its files in the page cache. Check: every point has the correct values.",
+  page: {
+    title: TITLE,
+    text: "A chart of one field over 2.6 million readings, one a minute, in at most 500 points. Each figure times a single request, not 20 s of load. A run restarts the server, with its files in the page cache, and requests the chart twice. The filter (`where`) makes Jangada read every message instead of its summaries.",
+    columns: COLUMNS,
+    headlines: [
+      { figure: "first", work: PLAIN },
+      { figure: "first", work: FILTERED },
+    ],
+  },
   run(settings) {
+    const questions = Object.entries(settings.isPage ? PAGE_QUESTIONS : QUESTIONS);
+    const needsStorageTimes = questions.some(([, { isByStorage }]) => isByStorage);
     const to = Math.floor(Date.now() / 1000 / WEEK_SECONDS) * WEEK_SECONDS;
     const range = { from: to - Math.ceil(settings.given.number("days", DAYS)) * DAY_SECONDS, to };
     const influx: Contestant<Database> = {
       key: "influxdb",
       name: "InfluxDB",
+      syncs: true,
       ...installed("influxd", (path) => output(path, ["version"])),
-      start: (group) => startInflux(group, range),
+      start: (group) => startInflux(group, range, needsStorageTimes),
     };
-    const draw = async (question: Question, database: Database, group: Group): Promise<Sample> => {
-      let expected: Point[] | undefined;
-      await database.restart();
-      const times: number[] = [];
-      while (times.length <= REPEATS) {
-        const startMs = performance.now();
-        const points = await database.chart(question);
-        times.push(performance.now() - startMs);
-        expected ??= question.isAutomatic
-          ? expectedForCounts(range, points)
-          : expectedPoints(range, question);
-        if (!isSame(points, expected)) return { proof: "WRONG POINTS" };
-      }
-      return { first: times[0] ?? 0, again: median(times.slice(1)), memory: group.memory, proof: "ok" };
-    };
-    return contest(settings, {
-      contestants: [...builds(settings, "", (group, build) => startJangada(group, build, range)), influx],
-      works: Object.entries(QUESTIONS).map(([name, question]) => [
-        `${formatNumber((range.to - range.from) / INTERVAL_SECONDS)} readings ${name}`,
-        (database: Database, group: Group) => draw(question, database, group),
-      ]),
-    });
+    const round = questions.map(([name, question]) => [name, measureChart(range, question)] as const);
+    // Loading takes minutes, so all rounds use the same data directory.
+    return contest(
+      { ...settings, rounds: 1 },
+      {
+        contestants: [...builds(settings, "", (group, build) => startJangada(group, build, range)), influx],
+        works: Array.from({ length: settings.rounds }, () => round).flat(),
+      },
+    );
   },
 };

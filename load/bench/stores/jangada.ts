@@ -1,4 +1,4 @@
-/** The cluster under test with its default configuration: every commit is fsynced on a quorum before it is acknowledged. */
+/** A Jangada cluster with its defaults: a majority syncs every write before it is acknowledged. */
 import { type ConsumerView, JSON_BODY } from "../../lib/consumer-api.js";
 import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.js";
 import { IDLE_TRANSACTION } from "../../lib/retained-api.js";
@@ -17,12 +17,13 @@ import {
   NODES,
   numbered,
   type Queue,
+  type Replicas,
   type Site,
   type Store,
 } from "./store.js";
 
 const LEADER_MS = 20_000;
-/** Up to here the whole history is read, on every node; above it, the topic's own count is taken. */
+/** The most messages that a check reads back from every node. Longer topics are only counted. */
 const READ_WHOLE_MAX = 5_000;
 
 interface TopicView {
@@ -52,7 +53,7 @@ export async function leaderOf(servers: readonly Server[]): Promise<number> {
   return Number(leader) - 1;
 }
 
-/** What a node's own copy of a topic is missing, or null: offsets without gaps, payloads in the order they were sent. */
+/** Checks that a node has a topic's messages in order and without gaps. Returns the first error, or null. */
 async function readWhole(http: Address, topic: string): Promise<string | null> {
   const connection = new HttpConnection(http);
   let next = 0;
@@ -82,7 +83,7 @@ async function prove(servers: readonly Server[], topic: string, acknowledged: nu
   return found.find((wrong) => wrong !== null) ?? "ok";
 }
 
-/** Every node has counted that many messages in these topics together, under the leader that the load began with. */
+/** Checks that every node has `expected` messages in these topics, and that the leader has not changed. */
 async function proveTopics(
   servers: readonly Server[],
   leader: number,
@@ -119,7 +120,7 @@ export async function startThree(
       flags.push("--peer-port", String(port), "--peer-advertise", `${HOST}:${dialled[index]}`);
     return group.serve({ ...build, launcher, flags }, index);
   });
-  // All are waited for, so that none is left running when another does not come up.
+  // Wait for all nodes, so that none is left running when another does not come up.
   await Promise.allSettled(starting);
   return Promise.all(starting);
 }
@@ -137,7 +138,7 @@ export function jangadaStore(settings: Settings): Contestant<Store>[] {
       },
       async prove(channel, acknowledged) {
         const proof = await prove(servers, channel, acknowledged);
-        // The figures would be those of a follower.
+        // After a change of leader, the publisher was measured on a follower.
         return proof === "ok" && (await leaderOf(servers)) !== leader ? "THE LEADER CHANGED" : proof;
       },
     };
@@ -167,7 +168,7 @@ export function jangadaMembers(settings: Settings, siteOf: (group: Group) => Sit
 export function jangadaBuckets(settings: Settings, protocol: "mqtt" | "http"): Contestant<Buckets>[] {
   return builds(settings, `, ${protocol.toUpperCase()}`, async (group, build) => {
     const servers = await startThree(group, build);
-    // A new cluster refuses conditions until it has heard that all members know them.
+    // A new cluster rejects conditional writes until it knows that all members support them.
     for (const { http } of servers)
       await group.until(async () => (await askOnce(http, ...IDLE_TRANSACTION)).status === 201);
     let leader = 0;
@@ -204,6 +205,39 @@ export function jangadaQueue(settings: Settings): Contestant<Queue>[] {
           return view?.lag === 0 ? view.done : 0;
         };
         return (await leaderOf(servers)) === leader ? judgeStored(servers, done, jobs) : "THE LEADER CHANGED";
+      },
+    };
+  });
+}
+
+/** Three nodes, with an HTTP publisher on a follower. */
+export function jangadaReplicas(settings: Settings): Contestant<Replicas>[] {
+  return builds<Replicas>(settings, "", async (group, build) => {
+    const servers = await startThree(group, build);
+    return {
+      async connect(topic) {
+        const follower = at(leaderFirst(servers, await leaderOf(servers)), 1);
+        const reader = new HttpConnection(follower.http);
+        return {
+          async leader() {
+            const leader = at(servers, await leaderOf(servers));
+            if (leader === follower) throw new Error("the client's node became the leader");
+            return leader.child;
+          },
+          async publish(key, payload, timeoutMs) {
+            const connection = new HttpConnection(follower.http, timeoutMs);
+            const { status, body } = await connection
+              .ask("POST", `${topicPath(topic)}/messages`, payload, { ...JSON_BODY, "idempotency-key": key })
+              .finally(() => connection.close());
+            if (status !== 200 && status !== 201) throw new Error(`${status} ${body}`);
+          },
+          async readAll() {
+            const payloads: string[] = [];
+            await readHistory(reader, topic, ({ payload = "" }) => payloads.push(payload));
+            return payloads;
+          },
+          close: async () => reader.close(),
+        };
       },
     };
   });

@@ -5,6 +5,7 @@ import {
   AckPolicy,
   DiscardPolicy,
   type JetStreamManager,
+  jetstream,
   jetstreamManager,
   StorageType,
   type StreamConfig,
@@ -35,6 +36,7 @@ import {
   NODES,
   numbered,
   type Queue,
+  type Replicas,
   type Site,
   type Store,
 } from "./store.js";
@@ -79,7 +81,7 @@ function configOf({ name, port, routePort, advertised, routes, directory }: Node
   ].join("\n");
 }
 
-/** Asks the stream's leader, through any node. */
+/** Sends a JetStream API request on a new connection to a node. */
 async function ask<Answer>(
   { host, port }: Address,
   request: (manager: JetStreamManager) => Promise<Answer>,
@@ -92,7 +94,7 @@ async function ask<Answer>(
   }
 }
 
-/** Resolves with the name of the stream's leader. */
+/** Creates a stream of three replicas, and returns the name of the stream's leader. */
 async function createStream(node: Address, name: string, more: Partial<StreamConfig> = {}): Promise<string> {
   const config = { name, subjects: [name], storage: StorageType.File, num_replicas: NODES, ...more };
   const { cluster } = await ask(node, ({ streams }) => streams.add(config));
@@ -128,7 +130,7 @@ async function startThree(group: Group, { launcher, link }: Site): Promise<reado
     await group.spawn(at(command, 0), command.slice(1));
   }
   const nodes = clients.map((port) => ({ host: HOST, port }));
-  // JetStream takes streams once its own group has a leader, and leaves earlier requests unanswered.
+  // JetStream does not respond to this request until its metadata group has a leader.
   await group.until(() => Promise.race([createStream(at(nodes, 0), "first"), delay(1_000)]).then(Boolean));
   return nodes;
 }
@@ -136,7 +138,7 @@ async function startThree(group: Group, { launcher, link }: Site): Promise<reado
 function natsContestant<Ends>(start: Contestant<Ends>["start"]): Contestant<Ends> {
   const program = installed("nats-server");
   const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
-  return { key: "nats", name: "NATS, sync always", ...program, ...tooOld, start };
+  return { key: "nats", name: "NATS, sync always", syncs: true, ...program, ...tooOld, start };
 }
 
 /** Returns a contestant of three nodes. */
@@ -182,7 +184,7 @@ export function nats(): Contestant<Store> {
   }));
 }
 
-/** The channels are the subjects of one stream. */
+/** Three nodes, whose channels are the subjects of one stream. */
 export function natsMembers(siteOf: (group: Group) => Site): Contestant<Members> {
   return contestantOf<Members>((nodes) => {
     let leader = "";
@@ -204,8 +206,8 @@ export function natsMembers(siteOf: (group: Group) => Site): Contestant<Members>
 }
 
 /**
- * A key-value bucket is a stream with these settings. By default it removes a key's old value at each write, which Jangada does not
- * have to do, so `keepsAll` measures it without that work too.
+ * Three nodes with a key-value bucket. By default a bucket removes a key's old value at each write, which
+ * Jangada does not have to do, so `keepsAll` measures it without that work.
  */
 export function natsBuckets(keepsAll: boolean): Contestant<Buckets> {
   const configOfBucket = (bucket: string): Partial<StreamConfig> => ({
@@ -225,7 +227,7 @@ export function natsBuckets(keepsAll: boolean): Contestant<Buckets> {
   return { ...contestant, name: `${contestant.name}, ${keepsAll ? "all values kept" : "key-value"}` };
 }
 
-/** The defaults of its consumers are those of Jangada's: 1,000 open messages, for 30 seconds each. */
+/** Three nodes with a consumer. Its defaults match Jangada's: 1,000 messages in flight, for 30 s each. */
 export function natsQueue(): Contestant<Queue> {
   return contestantOf((nodes) => ({
     protocol: "nats",
@@ -242,4 +244,43 @@ export function natsQueue(): Contestant<Queue> {
       return judgeStored([at(nodes, 0)], done, jobs);
     },
   }));
+}
+
+/** Three nodes, with a JetStream publisher on a follower of its stream. */
+export function natsReplicas(): Contestant<Replicas> {
+  return natsContestant<Replicas>(async (group) => {
+    const nodes = await startThree(group, DIRECT);
+    const indexOf = (name: string): number => nodes.indexOf(named(nodes, name));
+    return {
+      async connect(stream) {
+        const follower = at(leaderFirst(nodes, indexOf(await createStream(at(nodes, 0), stream))), 1);
+        const client = await connect({ servers: `${follower.host}:${follower.port}`, reconnect: false });
+        const { streams } = await jetstreamManager(client, { checkAPI: false, timeout: REQUEST_MS });
+        const publisher = jetstream(client);
+        return {
+          async leader() {
+            const name = (await streams.info(stream)).cluster?.leader;
+            if (name === undefined) throw new Error("the stream has no leader");
+            if (named(nodes, name) === follower) throw new Error("the client's node became the leader");
+            return at(group.children, indexOf(name));
+          },
+          async publish(msgID, payload, timeout) {
+            await publisher.publish(stream, payload, { msgID, timeout });
+          },
+          async readAll() {
+            // The killed node may also have led the metadata group, whose election the API waits for.
+            await group.until(() => streams.getMessage(stream, { seq: 1 }).then(() => true));
+            const { state } = await streams.info(stream);
+            const payloads: string[] = [];
+            for (let seq = 1; seq <= state.last_seq; seq++) {
+              const message = await streams.getMessage(stream, { seq });
+              if (message !== null) payloads.push(message.string());
+            }
+            return payloads;
+          },
+          close: () => client.close(),
+        };
+      },
+    };
+  });
 }

@@ -1,18 +1,19 @@
-/** A server, or three, that stores publishes and can count them afterwards. */
+/** The interfaces through which the benchmarks use a cluster, and check what it has stored. */
+import type { Child } from "../../lib/children.js";
 import type { Address } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
 import type { Protocol } from "../clients/publisher.js";
 import type { PublishReport } from "../loaders/publish.js";
 
 export const NODES = 3;
-/** Replicas apply a little later than they acknowledge. */
+/** How long to wait for replicas, which apply a write a little later than they acknowledge it. */
 const APPLIED_MS = 10_000;
 
 export interface Store {
   readonly protocol: Protocol;
-  /** Makes the channel where that is needed, and gives the node to publish to. */
+  /** Creates the topic or stream if necessary, and returns the node to publish to. */
   route(channel: string): Promise<Address>;
-  /** "ok" when exactly that many publishes are stored, or the fault. */
+  /** Returns "ok" if exactly `acknowledged` messages are stored, and otherwise the failure. */
   prove(channel: string, acknowledged: number): Promise<string>;
 }
 
@@ -20,38 +21,54 @@ export interface Store {
 export interface Queue {
   readonly protocol: "http" | "nats";
   route: Store["route"];
-  /** Makes a consumer of the channel's name, from its first message, and gives the node that leads it. */
+  /** Creates a consumer that is named after the channel and reads all of it. Returns its leader. */
   addConsumer(channel: string): Promise<Address>;
-  /** "ok" when the consumer counts exactly that many jobs as acknowledged and has none left, or the fault. */
+  /** Returns "ok" if exactly `jobs` jobs are acknowledged and none is left, and otherwise the failure. */
   prove(channel: string, jobs: number): Promise<string>;
 }
 
 /** Servers that keep a version with each value. */
 export interface Buckets {
   readonly protocol: Protocol | "http";
-  /** Makes the bucket where that is needed, and gives the node that leads it. */
+  /** Creates the bucket if necessary, and returns its leader. */
   route: Store["route"];
-  /** "ok" when the bucket's keys, which are numbered from 0, have taken exactly that many writes together, or the fault. */
+  /** Returns "ok" if the keys, numbered from 0, have `writes` writes in total, and otherwise the failure. */
   prove(bucket: string, keys: number, writes: number): Promise<string>;
 }
 
 /** Servers whose clients connect to any node. */
 export interface Members {
   readonly protocol: Protocol;
-  /** Makes so many channels below the name. The node that leads them comes first. */
+  /** Creates `count` channels with the prefix `name`. Their leader is the first of `nodes`. */
   route(
     name: string,
     count: number,
   ): Promise<{ readonly channels: readonly string[]; readonly nodes: readonly Address[] }>;
-  /** "ok" when these channels together store exactly that many publishes, or the fault. */
+  /** Returns "ok" if the channels store `acknowledged` messages in total, and otherwise the failure. */
   prove(name: string, count: number, acknowledged: number): Promise<string>;
 }
 
-/** What lies between the nodes, and between each node and its disk. */
+/** A client that is connected to a follower, and publishes to one topic or stream. */
+export interface FollowerClient {
+  /** Returns the process of the current leader. Throws if the client's own node has become the leader. */
+  leader(): Promise<Child>;
+  /** Tries once to publish, and rejects unless it is acknowledged. The server deduplicates by `key`. */
+  publish(key: string, payload: string, timeoutMs: number): Promise<void>;
+  /** Returns the payloads of all stored messages. */
+  readAll(): Promise<string[]>;
+  close(): Promise<void>;
+}
+
+/** Three nodes whose leader will be killed. */
+export interface Replicas {
+  connect(channel: string): Promise<FollowerClient>;
+}
+
+/** The environment of a cluster, which can add network and disk latency. */
 export interface Site {
   /** A program that runs a node, with its arguments. */
   readonly launcher: readonly string[];
-  /** Gives the ports that a node's peers dial to reach these. */
+  /** Returns the ports that a node's peers must dial to reach `ports`. */
   link(ports: readonly number[]): Promise<readonly number[]>;
 }
 
@@ -73,10 +90,10 @@ export function at<T>(list: readonly T[], index: number): T {
 
 export function judgeAnswers({ failure, published, acknowledged }: Omit<PublishReport, "figures">): string {
   if (failure !== null) return `FAILED: ${failure}`;
-  return acknowledged === published ? "ok" : `${published - acknowledged} UNACKNOWLEDGED`;
+  return acknowledged === published ? "ok" : `overloaded: ${published - acknowledged} unacknowledged`;
 }
 
-/** Waits until every node counts `expected`; otherwise gives each difference. */
+/** Waits until every node counts `expected`. Returns "ok", or the differences after the timeout. */
 export async function judgeStored<Node>(
   nodes: readonly Node[],
   count: (node: Node) => Promise<number>,
