@@ -1,10 +1,10 @@
-/** Publishing on a schedule that does not wait for answers. */
+/** Publishing on a schedule that does not wait for acknowledgements. */
 
 /** Milliseconds of the machine's monotonic clock, which all its processes share. */
 export const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
 export interface Schedule {
-  /** By `machineMs`. */
+  /** When the first message is due, on the clock of `machineMs`. */
   readonly startMs: number;
   /** Messages a second. */
   readonly rate: number;
@@ -21,7 +21,7 @@ export function follow(schedule: Schedule, publish: (message: number) => void): 
     const tick = (): void => {
       for (const nowMs = machineMs(); next < schedule.messages && dueMs(schedule, next) <= nowMs; )
         publish(next++);
-      if (next < schedule.messages) setTimeout(tick, dueMs(schedule, next) - machineMs());
+      if (next < schedule.messages) setTimeout(tick, Math.max(0, dueMs(schedule, next) - machineMs()));
       else resolve();
     };
     tick();

@@ -124,7 +124,8 @@ export function measureWrites(plan: Plan, seconds: number): Measure<CountedBroke
     const bytes = after.bytes - before.bytes;
     return {
       dailyGb: (bytes / seconds / 1e9) * DAY_SECONDS,
-      flushes: (after.flushes - before.flushes) / seconds,
+      // Reading the counters causes one flush itself.
+      flushes: Math.max(0, after.flushes - before.flushes - 1) / seconds,
       writtenEach: bytes / messages / 1024,
       core: after.core,
       memory: after.memory,

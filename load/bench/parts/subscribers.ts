@@ -42,7 +42,7 @@ async function watch({ mqtt }: Broker, group: Group, seconds: number): Promise<U
   const timeline: Usage[] = [];
   let before = await readBytes();
   for (let second = 1; second <= seconds; second++) {
-    await delay(startMs + 1000 * second - performance.now());
+    await delay(Math.max(0, startMs + 1000 * second - performance.now()));
     const usage = { second, core: core(), memory: group.memory };
     const bytes = await readBytes();
     timeline.push({ ...usage, network: (bytes - before) / 1024 });

@@ -159,7 +159,8 @@ export function natsMqtt({ pinned = true }: Setup = {}): Contestant<Broker> {
     const file = join(directory, "nats.conf");
     const ports = await freePorts(2);
     const mqtt = { host: HOST, port: at(ports, 1) };
-    const listener = `mqtt { listen: "${HOST}:${mqtt.port}" }`;
+    // Each subscription takes several syncs, so a burst of them exceeds the default timeout of 5 s.
+    const listener = `mqtt { listen: "${HOST}:${mqtt.port}", js_api_timeout: "60s" }`;
     writeFileSync(file, [...commonConfig("single", at(ports, 0), directory), listener, ""].join("\n"));
     await group.listen(mqtt.port, "nats-server", ["-c", file], { cpu: pinned ? SERVER_CPU : undefined });
     // NATS creates its MQTT streams when the first client connects, which must not be measured.
