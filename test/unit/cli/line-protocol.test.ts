@@ -45,6 +45,20 @@ it("skips comments, DDL and blank lines, and accepts CRLF", async () => {
   expect(await parse(text)).toEqual([[4, "m", {}, { v: 1 }]]);
 });
 
+it.each([
+  ["# DML\r", 2],
+  ["# DML\r", 100_000],
+  ["", 2],
+])("names CR-only line endings as the cause, with the header %j and %i points", async (header, count) => {
+  expect(await parse(header + "m v=1 1\r".repeat(count), 65_536)).toEqual([
+    [1, expect.stringContaining("save the file with LF or CRLF")],
+  ]);
+});
+
+it("keeps a carriage return in a string", async () => {
+  expect(await parse('m v="a\rb" 1')).toEqual([[1, "m", {}, { v: "a\rb" }]]);
+});
+
 it("keeps line breaks in strings wherever a chunk ends (influxdb 27589)", async () => {
   const v = "é\n# DML\nm v=1 1\n".repeat(100);
   expect(await parse(`m v="${v}" 1\n`.repeat(600), 4_099)).toEqual(

@@ -32,11 +32,14 @@ const COMMENT = /[ \t]*(#[^\n]*|CREATE (?:DATABASE|RETENTION POLICY) [^\n]*|\r?)
 const SERIES = /[ \t]*(?![ \t])((?:[^ \n]|(?<=\\) )+)(?<!\\) +/y;
 const FIELD = /((?:[^ ,=\n]|(?<=\\)[ ,=])+)(?<!\\)=(?:"((?:[^"\\]|\\.)*)"|([^ ,\r\n]*))(,?)/sy;
 const TIMESTAMP = /(?: +(-?\d+))?[ \t\r]*\n/y;
+/** Matches a comment or a point that is separated from the next one by a carriage return alone. */
+const CR_LINE = /[^\r\n]*\r[ \t\r]*\S/y;
 const INTEGER = /^(?:-?\d+i|\d+u)$/;
 const FLOAT = /^-?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const BOOLEAN = /^(?:t|true|f|false)$/i;
 const SYNTAX =
   "expected MEASUREMENT,TAG=VALUE FIELD=VALUE TIMESTAMP, with a backslash before a space in a name";
+const CR_ONLY = "the line ends with CR alone; save the file with LF or CRLF line endings";
 
 /** Parses UTF-8 line protocol. After an invalid point, it continues with the next line. */
 export async function parseLineProtocol(chunks: AsyncIterable<Buffer>, handler: LineHandler): Promise<void> {
@@ -89,7 +92,8 @@ class Parser {
     const start = this.#at;
     const comment = this.#match(COMMENT)?.[1];
     if (comment !== undefined) {
-      this.#handler.comment(copyOf(comment.trim()));
+      if (this.#endsWithCr(start)) this.#handler.invalid(this.#line, CR_ONLY);
+      else this.#handler.comment(copyOf(comment.trim()));
       return;
     }
     const point = this.#point();
@@ -102,9 +106,15 @@ class Parser {
       typeof point === "string" && !isTooLong
         ? point
         : `the point has more than ${POINT_LENGTH_MAX} characters`;
-    this.#handler.invalid(this.#line, cause);
+    this.#handler.invalid(this.#line, this.#endsWithCr(start) ? CR_ONLY : cause);
     this.#at = start;
     this.#isSkipping = true;
+  }
+
+  /** Returns whether the line that begins at `start` ends with a carriage return and no line feed. */
+  #endsWithCr(start: number): boolean {
+    CR_LINE.lastIndex = start;
+    return CR_LINE.test(this.#text);
   }
 
   /** Returns the next point, or the reason why it is invalid. */
