@@ -46,6 +46,8 @@ export class ClientFailure extends JangadaError {
   }
 
   get asksToWait(): boolean {
-    return TOO_EARLY.has(this.code);
+    // A starting node has not read the request. Other causes of `not_ready`, such as corruption, can last.
+    const isStarting = this.code === "not_ready" && this.message.startsWith("the node is starting:");
+    return isStarting || TOO_EARLY.has(this.code);
   }
 }

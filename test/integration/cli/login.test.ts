@@ -134,6 +134,19 @@ it.each([
   expect(seen).toHaveLength(1);
 });
 
+it.each([
+  ["the node is starting: it is catching up", 2],
+  ["a file is damaged", 1],
+])("user add that gets not_ready with %j makes %i attempts", async (detail, attempts) => {
+  const { url, seen } = await node((_, response, number) =>
+    number === 1
+      ? problem(response, 503, "not_ready", detail, { "retry-after": "0" })
+      : problem(response, 409, "user_exists", "exists"),
+  );
+  await expect(jangada("user add alice", { JANGADA_URL: url })).rejects.toThrow();
+  expect(seen).toHaveLength(attempts);
+});
+
 it("waits after a 429", async () => {
   const { url } = await node((_, response, number) =>
     number === 1

@@ -39,7 +39,8 @@ it("says so until the others are there", async () => {
     expect([path, refused.status, refused.headers.get("retry-after")]).toEqual([path, 503, "1"]);
     expect(await refused.json()).toMatchObject({
       code: "not_ready",
-      detail: expect.stringContaining("majority"),
+      // The CLI retries a request whose error begins with these words.
+      detail: expect.stringMatching(/^the node is starting: .*majority/),
     });
   }
 
