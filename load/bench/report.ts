@@ -1,5 +1,5 @@
-/** Samples become tables: medians beside the peers, and this build over an older one. */
-import { median, spread } from "../lib/statistics.js";
+/** Summarises samples as medians and ranges, and compares Jangada with other servers or with an older build. */
+import { median } from "../lib/statistics.js";
 import { formatMs, formatNumber, formatPercent, type Table } from "../lib/table.js";
 
 const unit =
@@ -34,14 +34,14 @@ const FIGURES = {
   ready: [formatSeconds, -1],
   entry: [formatSeconds, -1],
   entryCpu: [formatSeconds, -1],
-  outage: [formatMs, -1],
+  outage: [(ms: number): string => formatSeconds(ms / 1000), -1],
   network: [unit(" KiB/s"), -1],
   serverCpu: [formatPercent, 0],
   loadCpu: [formatPercent, 0],
 } as const;
 
 export type Figure = keyof typeof FIGURES;
-/** Headings by figure. Ratio and spread are those of the first. */
+/** The column headings of a table, by figure. */
 export type Columns = Partial<Record<Figure, string>>;
 export const LATENCY: Columns = { p50: "p50", p99: "p99", p999: "p99.9" };
 export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
@@ -49,7 +49,7 @@ export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
 export type Figures = Partial<Record<Figure, number>>;
 
 export interface Sample extends Figures {
-  /** "ok", or the fault. */
+  /** The result of the correctness check: "ok", the text of `overloaded`, or a description of the failure. */
   readonly proof: string;
   /** The parts of one run that stand for rounds. */
   readonly stretches?: readonly Figures[];
@@ -72,39 +72,84 @@ export interface Row {
 /** The names of this build's rows begin with `OURS`, those of the other build with `OLD`. */
 export const OURS = "jangada";
 export const OLD = "old build";
+/** The name of the minimal broker that shows the cost of Node and the disk. It is not a real alternative. */
+export const BASELINE = "floor (baseline)";
+export const NO_DIFFERENCE = "no clear difference";
 
-const figuresOf = (columns: object): Figure[] => Object.keys(columns) as Figure[];
-const valuesOf = (row: Row | undefined, figure: Figure): number[] =>
-  (row?.samples ?? []).map((sample) => sample[figure] ?? Number.NaN);
+export const isOurs = ({ name }: Row): boolean => name.startsWith(OURS);
+export const figuresOf = (columns: object): Figure[] => Object.keys(columns) as Figure[];
+export const isOverloaded = (proof: string): boolean => proof.startsWith("overloaded");
 
-/** The figure over all rounds: their median, except for `worstP99`, since a median hides a stall in one round. */
-function overRounds(row: Row | undefined, figure: Figure): number {
-  return figure === "worstP99" ? Math.max(...valuesOf(row, "p99")) : median(valuesOf(row, figure));
+/** Describes a server that fell behind or disconnected clients. Returns "ok" if no count is above zero. */
+export function overloaded(counts: Readonly<Record<string, number>>): string {
+  const signs = Object.entries(counts).flatMap(([sign, count]) =>
+    count > 0 ? [`${formatNumber(count)} ${sign}`] : [],
+  );
+  return signs.length === 0 ? "ok" : `overloaded: ${signs.join(", ")}`;
 }
 
-const hasRounds = (rows: readonly Row[]): boolean => rows.some(({ samples }) => samples.length > 1);
-
-/** NaN for one round, which says nothing about noise. */
-function spreadOf(row: Row, figure: Figure): number {
-  return row.samples.length < 2 ? Number.NaN : spread(valuesOf(row, figure));
+/**
+ * Returns the median of a figure's runs as `value`, which is NaN if it was not measured. For `worstP99` it is
+ * the highest p99, because a median hides a stall in one run.
+ */
+export function rangeOf({ samples }: Row, figure: Figure): Record<"value" | "min" | "max", number> {
+  const values = samples
+    .map((sample) => sample[figure === "worstP99" ? "p99" : figure] ?? Number.NaN)
+    .filter(Number.isFinite);
+  const max = Math.max(...values);
+  return { value: figure === "worstP99" ? max : median(values), min: Math.min(...values), max };
 }
 
 function formatFigure(figure: Figure, value: number): string {
   return Number.isFinite(value) ? FIGURES[figure][0](value) : "-";
 }
 
-function formatRatio(ratio: number): string {
-  return Number.isFinite(ratio) ? `${ratio.toFixed(ratio < 10 ? 2 : 1)}x` : "-";
+export function formatMedian(row: Row, figure: Figure): string {
+  return formatFigure(figure, rangeOf(row, figure).value);
 }
 
-/** The worst of all rounds. */
+/** Formats a figure like "3.48 ms (3.10–4.02)". A single run has no range. */
+export function formatWithRange(row: Row, figure: Figure): string {
+  const { value, min, max } = rangeOf(row, figure);
+  if (row.samples.length < 2 || !Number.isFinite(value)) return formatFigure(figure, value);
+  const ends = [min, max].map((end) => formatFigure(figure, end).replace(/\D+$/, ""));
+  return `${formatFigure(figure, value)} (${ends.join("–")})`;
+}
+
+/** Returns the worst result of the runs' checks. A failure is worse than an overload. */
 export function proofOf({ samples, failure }: Row): string {
-  return samples.find(({ proof }) => proof !== "ok")?.proof ?? failure ?? "ok";
+  const faults = samples.map(({ proof }) => proof).filter((proof) => proof !== "ok");
+  return faults.find((proof) => !isOverloaded(proof)) ?? failure ?? faults[0] ?? "ok";
 }
 
-/** Whether every row of this build has its proof. */
+/** Whether every row of this build passed its check. An overloaded Jangada does not pass. */
 export function isProved(rows: readonly Row[]): boolean {
-  return rows.every((row) => !row.name.startsWith(OURS) || proofOf(row) === "ok");
+  return rows.every((row) => !isOurs(row) || proofOf(row) === "ok");
+}
+
+function isComparable(row: Row | undefined, figure: Figure): row is Row {
+  return row !== undefined && proofOf(row) === "ok" && Number.isFinite(rangeOf(row, figure).value);
+}
+
+/** Returns the row with the best median among those that passed their check. */
+export function bestOf(rows: readonly Row[], figure: Figure): Row | undefined {
+  const score = (row: Row): number => rangeOf(row, figure).value * FIGURES[figure][1];
+  return rows.filter((row) => isComparable(row, figure)).sort((one, other) => score(other) - score(one))[0];
+}
+
+/** Says how `ours` compares with `theirs`, such as "2.1x better". Overlapping ranges have no winner. */
+export function verdictOf(ours: Row | undefined, theirs: Row | undefined, figure: Figure): string {
+  const direction = FIGURES[figure][1];
+  if (direction === 0 || !isComparable(ours, figure) || !isComparable(theirs, figure)) return "-";
+  const our = rangeOf(ours, figure);
+  const their = rangeOf(theirs, figure);
+  if (our.min <= their.max && their.min <= our.max) return NO_DIFFERENCE;
+  const word = (our.value - their.value) * direction > 0 ? "better" : "worse";
+  const smaller = Math.min(our.value, their.value);
+  if (smaller <= 0) return word;
+  const factor = Math.max(our.value, their.value) / smaller;
+  if (factor < 1.01) return NO_DIFFERENCE;
+  return `${factor < 10 ? factor.toFixed(factor < 1.1 ? 2 : 1) : formatNumber(Math.round(factor))}x ${word}`;
 }
 
 export function describeSample(sample: Sample): string {
@@ -116,97 +161,51 @@ interface Layout {
   readonly title: string;
   readonly columns: Columns;
   readonly note: string;
-  readonly hasAllRatios?: boolean;
 }
 
-/** A peer's figures are compared with this build's first row, those of the old build with the row that was started alike. */
-function cellsWithRatios(columns: Columns, rows: readonly Row[], row: Row): string[] {
-  const isRival = (name: string): boolean =>
-    row.name.startsWith(OLD) ? name === row.name.replace(OLD, OURS) : name.startsWith(OURS);
-  const ours = rows.find(({ work, name }) => work === row.work && isRival(name));
-  const cellOf = (figure: Figure): string => {
-    const value = overRounds(row, figure);
-    const ratio = overRounds(ours, figure) / value;
-    const hasRatio =
-      !row.name.startsWith(OURS) &&
-      FIGURES[figure][1] !== 0 &&
-      Number.isFinite(ratio) &&
-      Number.isFinite(value);
-    return formatFigure(figure, value) + (hasRatio ? ` (${formatRatio(ratio)})` : "");
-  };
-  return [row.work, row.name, ...figuresOf(columns).map(cellOf), proofOf(row)];
+const hasRanges = (rows: readonly Row[]): boolean => rows.some(({ samples }) => samples.length > 1);
+
+function noiseNotes(rows: readonly Row[]): string[] {
+  return hasRanges(rows) ? [] : ["Each row is a single run, so a difference may be noise."];
 }
 
-export function tableOf({ title, columns: all, note, hasAllRatios }: Layout, rows: readonly Row[]): Table {
-  const { worstP99: _ofRounds, ...ofOneRound } = all;
-  const columns = hasRounds(rows) ? all : ofOneRound;
-  if (hasAllRatios) {
-    const cells = rows.map((row) => cellsWithRatios(columns, rows, row));
-    return {
-      title,
-      columns: ["work", "server", ...Object.values(columns), "proof"],
-      rows: cells,
-      notes: [note],
-    };
-  }
-  const [first = "rate", ...others] = figuresOf(columns);
-  const [heading = "", ...headings] = Object.values(columns);
-  const cellsOf = (row: Row): string[] => {
-    const ours = rows.find(({ work, name }) => work === row.work && name.startsWith(OURS));
-    const cell = (figure: Figure): string => formatFigure(figure, overRounds(row, figure));
-    const ratio = row === ours ? "" : formatRatio(overRounds(ours, first) / overRounds(row, first));
-    return [
-      row.work,
-      row.name,
-      cell(first),
-      ratio,
-      ...(hasRounds(rows) ? [formatPercent(spreadOf(row, first))] : []),
-      ...others.map(cell),
-      proofOf(row),
-    ];
+/** The table for the terminal. A line below each other server compares this build's first row with it. */
+export function tableOf({ title, columns, note }: Layout, rows: readonly Row[]): Table {
+  const figures = figuresOf(columns).filter((figure) => figure !== "worstP99" || hasRanges(rows));
+  const linesOf = (row: Row): string[][] => {
+    const cells = figures.map((figure, at) => (at === 0 ? formatWithRange : formatMedian)(row, figure));
+    const line = [row.work, row.name, ...cells, proofOf(row)];
+    const ours = rows.find((one) => one.work === row.work && isOurs(one));
+    if (ours === undefined || ours === row || row.name.startsWith(OLD) || proofOf(row) !== "ok")
+      return [line];
+    return [line, ["", `${ours.name} is`, ...figures.map((figure) => verdictOf(ours, row, figure)), ""]];
   };
   return {
     title,
-    columns: [
-      "work",
-      "server",
-      heading,
-      "jangada is",
-      ...(hasRounds(rows) ? ["spread"] : []),
-      ...headings,
-      "proof",
-    ],
-    rows: rows.map(cellsOf),
-    notes: [note],
+    columns: ["work", "server", ...figures.map((figure) => columns[figure] ?? ""), "proof"],
+    rows: rows.flatMap(linesOf),
+    notes: [note, ...noiseNotes(rows)],
   };
 }
 
-function compare(row: Row, old: Row, figure: Figure): string[] {
-  const [ours, theirs] = [overRounds(row, figure), overRounds(old, figure)];
-  const spreads = [spreadOf(row, figure), spreadOf(old, figure)];
-  const gain = (ours / theirs - 1) * FIGURES[figure][1];
-  const beyond = Math.abs(gain) - Math.max(...spreads);
-  const verdict = beyond <= 0 ? "within the spread" : gain > 0 ? "better" : "WORSE";
-  const medians = [ours, theirs].map((value) => formatFigure(figure, value));
-  return [
-    ...medians,
-    formatRatio(ours / theirs),
-    spreads.map(formatPercent).join(" / "),
-    Number.isNaN(beyond) ? "-" : verdict,
-  ];
-}
-
+/** Compares each row of this build with the row of the old build that has the same setup. */
 export function newOverOld(columns: Columns, rows: readonly Row[]): Table {
   const figures = figuresOf(columns).filter((figure) => FIGURES[figure][1] !== 0 && figure !== "worstP99");
   const linesOf = (row: Row): string[][] => {
     const old = rows.find(({ work, name }) => work === row.work && name === row.name.replace(OURS, OLD));
     if (old === undefined || old === row) return [];
-    const work = row.name.replace(OURS, row.work);
-    return figures.map((figure) => [work, columns[figure] ?? "", ...compare(row, old, figure)]);
+    return figures.map((figure) => [
+      row.name.replace(OURS, row.work),
+      columns[figure] ?? "",
+      formatWithRange(row, figure),
+      formatWithRange(old, figure),
+      verdictOf(row, old, figure),
+    ]);
   };
   return {
-    title: "New over old",
-    columns: ["work", "figure", "new", "old", "new / old", "spread", "new is"],
+    title: "This build compared with the old one",
+    columns: ["work", "figure", "new", "old", "new is"],
     rows: rows.flatMap(linesOf),
+    notes: noiseNotes(rows),
   };
 }

@@ -1,59 +1,84 @@
-/** `npm run results`: measures the parts that this commit lacks, and writes the results page. See docs/measuring.md. */
-import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { loadavg } from "node:os";
+/** `npm run results`: measures the workloads of the results page, and draws it. See docs/measuring.md. */
+import { mkdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { describeCommit, describeMachine } from "../lib/machine.js";
 import { Options } from "../lib/options.js";
-import { repositoryRoot } from "../lib/paths.js";
+import { builtFile, findProgram, repositoryRoot } from "../lib/paths.js";
 import { runMain } from "../lib/support.js";
 import { STORE_MIB } from "./full-store.js";
-import { keptHourSection } from "./hour/page.js";
-import { type Kept, PAGE_PARTS, pageOf, settingsOf } from "./page.js";
-import { type PartName, runPart } from "./parts/catalogue.js";
-import { isProved, OURS, type Row } from "./report.js";
-import type { Settings } from "./rounds.js";
+import { PART_NAMES, PARTS, type PartName, runPart } from "./parts/catalogue.js";
+import { isProved, OURS, proofOf, type Row } from "./report.js";
+import { PAGE_FILE, pageFiles } from "./results/page.js";
+import { type Conditions, isCurrent, readMeasurements, saveMeasurement } from "./results/samples.js";
 
-/** A part that fails as a whole says so in its table, and the others go on. */
-function measure(name: PartName, settings: Settings): Promise<Row[]> {
-  return runPart(name, settings).catch((error: Error): Row[] => {
+const ROUNDS = 3;
+const SECONDS = 20;
+const WORKLOADS = PART_NAMES.filter((name) => PARTS[name].page !== undefined);
+/** The options that make a workload smaller, for a trial. */
+const SIZES = ["duration", "clients", "connections", "subs", "days", "devices"];
+const PROGRAMS = [
+  "wrk",
+  "mosquitto",
+  "mosquitto_sub",
+  "nats-server",
+  "centrifugo",
+  "redis-server",
+  "influxd",
+];
+
+/** Turns an error into a failed row, so that the remaining workloads are still measured. */
+function measure(name: PartName, conditions: Conditions, given: Options): Promise<Row[]> {
+  const keys = PARTS[name].page?.keys ?? [];
+  return runPart(name, { ...conditions, old: undefined, isPage: true, keys, given }).catch((error: Error) => {
     console.error(`${name}: ${error.message}`);
-    return [{ work: "all", name: OURS, samples: [], failure: `FAILED: ${error.message.split("\n")[0]}` }];
+    const failure = `FAILED: ${error.message.split("\n")[0]}`;
+    return [{ work: "all", name: OURS, syncs: true, samples: [], failure }];
   });
 }
 
-function write(file: string, text: string): void {
-  mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, text);
+async function measureAll(root: string, given: Options): Promise<void> {
+  if (process.env["NODE_OPTIONS"])
+    throw new Error("the page measures Jangada without options for Node: unset NODE_OPTIONS");
+  const absent = PROGRAMS.filter((program) => findProgram(program) === null);
+  if (absent.length > 0) console.error(`warning: not installed: ${absent.join(", ")}`);
+  const conditions: Conditions = {
+    commit: describeCommit(),
+    machine: describeMachine(),
+    rounds: given.number("rounds", ROUNDS),
+    seconds: given.number("seconds", SECONDS),
+    storeMib: given.number("store", STORE_MIB, 0),
+  };
+  const isDue = (name: PartName): boolean => {
+    const saved = readMeasurements(root)[name];
+    return saved === undefined || !isCurrent(saved, conditions) || !isProved(saved.rows);
+  };
+  const buildTime = (): number => statSync(builtFile("jangada.js")).mtimeMs;
+  const builtAt = buildTime();
+  for (const name of given.has("only") ? given.words("only", WORKLOADS) : WORKLOADS.filter(isDue)) {
+    const startedAt = performance.now();
+    const rows = await measure(name, conditions, given);
+    if (buildTime() !== builtAt && describeCommit() !== conditions.commit)
+      throw new Error(`other code was built during ${name}: do not build while measuring`);
+    saveMeasurement(root, name, { ...conditions, date: new Date().toISOString().slice(0, 10), rows });
+    console.log(`${name} took ${Math.round((performance.now() - startedAt) / 1000)} s`);
+  }
 }
 
 runMain(async () => {
-  const given = new Options(["only", "rounds", "seconds", "duration", "clients", "store", "out"]);
-  if (process.env["NODE_OPTIONS"])
-    throw new Error("the page measures Jangada without options for Node: unset NODE_OPTIONS");
-  const storeMib = given.number("store", STORE_MIB, 0);
-  const [root, commit] = [resolve(given.text("out", repositoryRoot())), describeCommit()];
-  const machine = createHash("sha256").update(describeMachine()).digest("hex").slice(0, 6);
-  const fileOf = (name: PartName): string =>
-    join(root, "test-output", "results", `${commit}-${machine}`, `${name}.json`);
-  const read = (name: PartName): Kept => JSON.parse(readFileSync(fileOf(name), "utf8"));
-  const isKept = (name: PartName): boolean => existsSync(fileOf(name));
-  const isDue = (name: PartName): boolean => !isKept(name) || !isProved(read(name).rows);
-  const run = { storeMib, day: new Date().toISOString().slice(0, 10), loadAverage: loadavg()[0] ?? 0 };
-  for (const name of given.has("only") ? given.words("only", PAGE_PARTS) : PAGE_PARTS.filter(isDue)) {
-    const [settings, startedAt] = [settingsOf(name, given, storeMib), performance.now()];
-    const { rounds, seconds } = settings;
-    const part: Kept = { rows: await measure(name, settings), rounds, seconds, ...run };
-    if (describeCommit() !== commit)
-      throw new Error(`the code changed during ${name}: measure in a checkout that stays at ${commit}`);
-    write(fileOf(name), JSON.stringify(part));
-    console.log(`${name} took ${Math.round((performance.now() - startedAt) / 1000)} s`);
+  const given = new Options(["only", "rounds", "seconds", "store", "out", ...SIZES], ["redraw"]);
+  const root = resolve(given.text("out", repositoryRoot()));
+  if (!given.has("redraw")) await measureAll(root, given);
+  const measurements = readMeasurements(root);
+  if (Object.keys(measurements).length === 0)
+    throw new Error("there are no samples to draw: run without --redraw first");
+  for (const [file, text] of pageFiles(PARTS, measurements)) {
+    mkdirSync(dirname(join(root, file)), { recursive: true });
+    writeFileSync(join(root, file), text);
   }
-  const kept = new Map(PAGE_PARTS.filter(isKept).map((name) => [name, read(name)]));
-  const page = join(root, "load", "RESULTS.md");
-  write(page, pageOf(kept, commit, keptHourSection(root)));
-  console.log(`written: ${page}`);
-  const failed = [...kept].filter(([, part]) => !isProved(part.rows)).map(([name]) => name);
-  if (failed.length > 0) console.error(`without proof: ${failed.join(", ")}`);
-  return failed.length > 0 ? 1 : 0;
+  console.log(`written: ${join(root, PAGE_FILE)}`);
+  for (const [name, { rows }] of Object.entries(measurements)) {
+    for (const row of rows.filter((one) => proofOf(one) !== "ok"))
+      console.error(`${name}, ${row.work}, ${row.name}: ${proofOf(row)}`);
+  }
+  return Object.values(measurements).every(({ rows }) => isProved(rows)) ? 0 : 1;
 });

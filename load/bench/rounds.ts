@@ -1,4 +1,5 @@
-/** The driver of every benchmark: contestants take turns, round after round, so that a noisy minute hits all of them. */
+/** Runs a benchmark. The servers take turns in each round, so that noise on the machine affects all of them. */
+import { readlinkSync } from "node:fs";
 import { Loader } from "../lib/loader.js";
 import type { Options } from "../lib/options.js";
 import type { Panel } from "./chart.js";
@@ -11,9 +12,9 @@ export interface Settings {
   readonly seconds: number;
   /** The program of another build, measured beside this one. */
   readonly old: string | undefined;
-  /** For the results page, which has only the rows that decide something. */
+  /** Selects the sizes that the results page shows. */
   readonly isPage?: boolean;
-  /** The limit of retention up to which the store of a single node is filled; 0 or left out for an empty store. */
+  /** The retention limit to which a single node's store is filled. By default the store is empty. */
   readonly storeMib?: number;
   /** The contestants to measure; empty for all. */
   readonly keys: readonly string[];
@@ -49,7 +50,7 @@ export interface Part {
   readonly hasAllRatios?: boolean;
   /** `--seconds` does not set its time, which its rows or its note name. */
   readonly hasOwnTime?: boolean;
-  /** The load, and the meaning of its proof. */
+  /** Describes the load and the correctness check, below the table in the terminal. */
   readonly note: string;
   readonly page?: Section;
   run(settings: Settings): Promise<Row[]>;
@@ -59,7 +60,7 @@ export type Measure<Ends> = (ends: Ends, group: Group) => Promise<Sample>;
 
 export interface Contest<Ends> {
   readonly contestants: readonly Contestant<Ends>[];
-  /** By name. All run on the same servers, which start afresh in each round. */
+  /** The named loads. They all run on the same servers, which restart for each round. */
   readonly works: readonly (readonly [string, Measure<Ends>])[];
   readonly warmUp?: (ends: Ends, group: Group) => Promise<unknown>;
   /** The contestants run each work at the same time. */
@@ -75,6 +76,15 @@ const WARM_UP_SECONDS = 8;
 
 /** A short trial gets a short warm-up. */
 export const warmUpMsOf = (seconds: number): number => 1000 * Math.min(2 * seconds, WARM_UP_SECONDS);
+
+/** Servers that are compiled ahead of time only have to grow their buffers, while the load generator warms up. */
+const NATIVE_WARM_UP_MS = 3_000;
+
+/** Returns `ms` for servers that run on Node, and a shorter warm-up for the others. */
+export function warmUpFor({ pids }: Group, ms: number): number {
+  const runsOnNode = pids.some((pid) => readlinkSync(`/proc/${pid}/exe`) === process.execPath);
+  return runsOnNode ? ms : Math.min(ms, NATIVE_WARM_UP_MS);
+}
 
 export function timing(
   { seconds }: Settings,

@@ -19,12 +19,6 @@ export function percentile(values: readonly number[], share: number): number {
   return below + (above - below) * (at - Math.floor(at));
 }
 
-/** How far the values lie apart: (largest - smallest) / median; 0 for one value. */
-export function spread(values: readonly number[]): number {
-  if (values.length < 2) return 0;
-  return (Math.max(...values) - Math.min(...values)) / median(values);
-}
-
 const STEPS_PER_OCTAVE = 32;
 const OCTAVES = 32;
 

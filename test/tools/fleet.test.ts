@@ -14,30 +14,39 @@ import { needsLinux } from "../support/linux.js";
 
 const planOf = (shape: Shape): Plan => ({ shape, publishers: 2, subscribers: 2, rate: 200 });
 
-it.each<[Shape, string, string]>([
-  ["pairs", "0:0 1:1", "ok"],
-  ["pairs", "0:0", "1 MISSING"],
-  ["pairs", "0:0 1:1 1:1", "1 DOUBLED"],
-  ["streams", "0:0 0:1", "1 MISSING, 1 ASTRAY"],
-  ["pairs", "0:0 1:1 0:2", "1 ASTRAY"],
-  ["share", "1:0 1:1", "ok"],
-  ["share", "0:0 1:0", "1 MISSING, 1 DOUBLED"],
-  ["broadcast", "0:0 1:0 0:1 1:1", "ok"],
-  ["broadcast", "0:0 0:0 0:1 1:1", "1 MISSING, 1 DOUBLED"],
-])("%s with the deliveries (subscriber:message) %s is %s", (shape, deliveries, proof) => {
+it.each<[Shape, string, string, boolean]>([
+  ["pairs", "0:0 1:1", "ok", true],
+  ["pairs", "0:0", "overloaded: 1 undelivered", false],
+  ["pairs", "1:1", "overloaded: 1 undelivered", false],
+  ["pairs", "0:0 1:1 1:1", "1 DOUBLED", true],
+  ["streams", "0:0 0:1", "1 ASTRAY", false],
+  ["pairs", "0:0 1:1 0:2", "1 ASTRAY", true],
+  ["share", "1:0 1:1", "ok", true],
+  ["share", "0:0 1:0", "1 DOUBLED", false],
+  ["broadcast", "0:0 1:0 0:1 1:1", "ok", true],
+  ["broadcast", "0:0 0:0 0:1 1:1", "1 DOUBLED", false],
+])("%s with the deliveries (subscriber:message) %s is %s", (shape, deliveries, proof, isOver) => {
   const tally = new FleetTally(planOf(shape), 2);
   tally.acknowledge();
   tally.acknowledge();
   for (const one of deliveries.split(" ")) tally.deliver(Number(one[0]), Number(one[2]));
-  expect([tally.proof, tally.isOver]).toEqual([proof, !proof.includes("MISSING")]);
+  expect([tally.proof, tally.isOver]).toEqual([proof, isOver]);
+});
+
+it.each<Shape>(["pairs", "broadcast"])("a gap in %s is a failure, even under overload", (shape) => {
+  const tally = new FleetTally(planOf(shape), 4);
+  tally.fail("a connection was closed");
+  expect(tally.proof).toMatch(/^overloaded: .* 1 disconnected$/);
+  tally.deliver(0, 2);
+  expect(tally.proof).toBe("1 MISSING");
 });
 
 it("a missing acknowledgement is awaited, and a failure ends the wait", () => {
   const tally = new FleetTally(planOf("pairs"), 1);
   tally.deliver(0, 0);
-  expect([tally.proof, tally.isOver]).toEqual(["1 UNACKNOWLEDGED", false]);
-  tally.fail("closed");
-  expect([tally.proof, tally.isOver]).toEqual(["FAILED: closed, 1 UNACKNOWLEDGED", true]);
+  expect([tally.proof, tally.isOver]).toEqual(["overloaded: 1 unacknowledged", false]);
+  tally.fail("refused");
+  expect([tally.proof, tally.isOver]).toEqual(["FAILED: refused", true]);
 });
 
 it("a stream's numbers are found once, however its text is split", () => {

@@ -1,6 +1,6 @@
 /** The steady hour finds what is planted: a loss, a leak, a store below its limit; and it blames a peak only on what covers it. */
 
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { nextStep } from "../../load/bench/hour/fill.js";
@@ -8,7 +8,7 @@ import { explain, faultsOf } from "../../load/bench/hour/judge.js";
 import { Flow } from "../../load/bench/hour/load/flow.js";
 import { Watch } from "../../load/bench/hour/load/watch.js";
 import { stallIn } from "../../load/bench/hour/node.js";
-import { hourChartOf, hourSectionOf, keptHourSection, readRun } from "../../load/bench/hour/page.js";
+import { hourChartOf, hourSectionOf, readRun } from "../../load/bench/hour/page.js";
 import { byKind, KIND_NAMES, type Plan, type Run, type Sample } from "../../load/bench/hour/run.js";
 import { Child } from "../../load/lib/children.js";
 import { builtFile } from "../../load/lib/paths.js";
@@ -203,16 +203,9 @@ it.each([
   expect(nextStep({ ...hour().first, storeMib, packedMib }, PLAN)).toBe(step);
 });
 
-it("the results page gets the section of a kept run, and the chart has every sample", () => {
-  const root = temporaryDirectory("hour-page");
-  expect(keptHourSection(root)).toEqual([]);
-  mkdirSync(join(root, "load"));
-  writeFileSync(join(root, "load", "RESULTS.md"), "# Results\n\n## Steady for an hour\n\nEarlier.\n");
-  expect(keptHourSection(root)).toEqual(["## Steady for an hour\n\nEarlier."]);
-  mkdirSync(join(root, "test-output", "hour"), { recursive: true });
-  writeFileSync(join(root, "test-output", "hour", "hour.json"), JSON.stringify(hour()));
-  const [section] = keptHourSection(root);
-  for (const words of ["were level", "commit: abc", "a machine", "(../docs/steady-hour.svg)", "in 12 steps"])
+it("the report states its conditions, and the chart has every sample", () => {
+  const section = hourSectionOf(hour());
+  for (const words of ["were level", "commit: abc", "a machine", "(steady-hour.svg)", "in 12 steps"])
     expect(section).toContain(words);
   const curves = hourChartOf(hour()).match(/d="M(\d+,\d+ ){359}336,\d+"/g);
   expect(curves).toHaveLength(13);

@@ -13,7 +13,7 @@ import {
 import { judgeSamples } from "../../load/bench/parts/http.js";
 import { judgeFanout } from "../../load/bench/parts/mqtt.js";
 import { PacketReader, publishPacket, readPublish } from "../../load/lib/mqtt-packets.js";
-import { LatencyHistogram, median, percentile, spread } from "../../load/lib/statistics.js";
+import { LatencyHistogram, median, percentile } from "../../load/lib/statistics.js";
 import { seededRandom } from "../../load/lib/support.js";
 
 describe("statistics", () => {
@@ -31,10 +31,6 @@ describe("statistics", () => {
 
   it("interpolates percentiles", () => {
     expect(percentile([0, 10], 0.75)).toBe(7.5);
-  });
-
-  it("tells how far rounds lie apart", () => {
-    expect([spread([90, 100, 120]), spread([100])]).toEqual([0.3, 0]);
   });
 
   it("keeps latencies within 3 percent", () => {
@@ -88,6 +84,7 @@ describe("numbered payloads", () => {
 
 describe("the judge of sampled subscribers", () => {
   const sample = { received: 10, doubled: 0, fingerprint: 1, largest: MEASURED_BASE + 9 };
+  const behind = { received: 8, doubled: 0, fingerprint: 2, largest: MEASURED_BASE + 7 };
   const report = {
     drainedBytes: 500,
     drainedStreams: 5,
@@ -109,15 +106,18 @@ describe("the judge of sampled subscribers", () => {
     ],
     ["a doubled message", { ...report, samples: [sample, { ...sample, doubled: 1 }] }, "DOUBLED"],
     ["two orders", { ...report, samples: [sample, { ...sample, fingerprint: 2 }] }, "ORDER DIFFERS"],
-    ["a closed stream", { ...report, closed: 1 }, "1 CLOSED"],
+    ["a closed stream", { ...report, closed: 1 }, "overloaded: 1 disconnected"],
+    ["a stream that fell behind", { ...report, samples: [sample, behind] }, "overloaded: 2 undelivered"],
+    ["a duplicate under overload", { ...report, closed: 1, samples: [{ ...behind, doubled: 1 }] }, "DOUBLED"],
     ["streams with fewer bytes", { ...report, drainedBytes: 450 }, "UNEVEN"],
   ])("finds %s", (_, planted, expected) => {
     expect(judgeSamples(planted, 10)).toBe(expected);
   });
 
-  it("counts what a QoS 0 broker dropped", () => {
+  it("tells a QoS 0 broker that drops from one that fell behind", () => {
     const fanout = { deliveriesPerSecond: 1, published: 10, delivered: 18, samples: [sample], closed: 0 };
-    expect(judgeFanout(fanout, 2)).toBe("2 dropped");
+    expect(judgeFanout({ ...fanout, samples: [sample, behind] }, 2)).toBe("overloaded: 2 undelivered");
+    expect(judgeFanout({ ...fanout, samples: [{ ...sample, received: 8 }] }, 2)).toBe("2 dropped");
     expect(judgeFanout({ ...fanout, delivered: 20 }, 2)).toBe("ok");
   });
 });

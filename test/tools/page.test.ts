@@ -1,4 +1,4 @@
-/** The results page: its claims, the full store, and the fan-out on a schedule. */
+/** The benchmarks' full store, and the fan-out on a schedule. */
 
 import { linkSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,7 +6,6 @@ import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { PAYLOAD, postOf } from "../../load/bench/clients/post.js";
 import { fastify, Group } from "../../load/bench/contestants.js";
 import { copyDirectory, limitFlags, watchLimit } from "../../load/bench/full-store.js";
-import { type Kept, pageOf } from "../../load/bench/page.js";
 import { atFixedRate } from "../../load/bench/parts/http2.js";
 import { proofOf, tableOf } from "../../load/bench/report.js";
 import { contest } from "../../load/bench/rounds.js";
@@ -21,27 +20,8 @@ function newGroup(): Group {
   return group;
 }
 
-it("the page says how long a row ran, what is lacking, and claims a full store only if every part had one", () => {
-  const rows = [{ work: "all", name: "jangada", samples: [{ rate: 9, proof: "ok" }] }];
-  const part: Kept = { rows, rounds: 1, seconds: 60, storeMib: 1024, day: "2026-12-29", loadAverage: 0 };
-  const pageWith = (storeMib: number) =>
-    pageOf(
-      new Map([
-        ["mqtt-qos1", part],
-        ["http", { ...part, storeMib }],
-      ]),
-      "abc",
-      ["## The end"],
-    );
-  expect(pageWith(1024)).toMatch(
-    /not measured: pairs, .*which is 1,024 MiB.*one run of 60 s\..*## The end\n$/s,
-  );
-  expect(pageWith(0)).toContain("an empty store");
-  expect(pageWith(0)).not.toContain("filled");
-});
-
 it("a stall in one of several rounds shows as the worst p99, which one round does not have", () => {
-  const layout = { title: "", note: "", columns: { p99: "p99", worstP99: "worst" }, hasAllRatios: true };
+  const layout = { title: "", note: "", columns: { p99: "p99", worstP99: "worst" } };
   const row = (name: string, values: number[]) => ({
     work: "",
     name,
@@ -49,8 +29,10 @@ it("a stall in one of several rounds shows as the worst p99, which one round doe
   });
   const rows = [row("jangada", [4, 90, 6]), row("Centrifugo", [2, 2, 3]), row("Fastify", [])];
   expect(tableOf(layout, rows).rows.map((cells) => cells.slice(2, -1))).toEqual([
-    ["6.00 ms", "90.0 ms"],
-    ["2.00 ms (3.00x)", "3.00 ms (30.0x)"],
+    ["6.00 ms (4.00–90.0)", "90.0 ms"],
+    ["2.00 ms (2.00–3.00)", "3.00 ms"],
+    ["3.0x worse", "30x worse"],
+    ["-", "-"],
     ["-", "-"],
   ]);
   expect(tableOf(layout, [row("jangada", [4])]).columns).toEqual(["work", "server", "p99", "proof"]);

@@ -1,6 +1,7 @@
 /** From samples to verdicts: proofs, rounds, tables and the chart. */
 import { expect, it } from "vitest";
 import { type Panel, svgOf } from "../../load/bench/chart.js";
+import { drainFor } from "../../load/bench/parts/consumers.js";
 import { judgeQos2 } from "../../load/bench/parts/mqtt.js";
 import { isProved, newOverOld, proofOf, type Row, tableOf } from "../../load/bench/report.js";
 import { contest } from "../../load/bench/rounds.js";
@@ -20,13 +21,14 @@ const row = (name: string, values: number[], proof = "ok"): Row => ({
 
 it.each([
   [{}, "ok"],
-  [{ delivered: 297 }, "LOST 3"],
+  [{ delivered: 297 }, "overloaded: 3 undelivered"],
+  [{ delivered: 297, gaps: 3 }, "LOST 3"],
   [{ doubled: 2 }, "DOUBLED 2"],
   [{ inOrder: false }, "OUT OF ORDER"],
   [{ failure: "closed", delivered: 1 }, "FAILED: closed"],
 ])("QoS 2 with %o is %s", (part, verdict) => {
   expect(
-    judgeQos2({ published: 300, delivered: 300, doubled: 0, inOrder: true, failure: null, ...part }),
+    judgeQos2({ published: 300, delivered: 300, doubled: 0, gaps: 0, inOrder: true, failure: null, ...part }),
   ).toBe(verdict);
 });
 
@@ -59,25 +61,49 @@ it("a missing or failing peer is named, and the others go on", async () => {
   expect([isProved(rows), isProved([row("jangada", [1, 1], "LOST")])]).toEqual([true, false]);
 });
 
-it("a table has medians, their ratio, the spread and the worst proof", () => {
+it("an overloaded Jangada fails the run, and an overload does not hide a failure", () => {
+  const late = row("jangada", [1, 1], "overloaded: 1 undelivered");
+  expect([isProved([late]), isProved([{ ...late, name: "NATS" }])]).toEqual([false, true]);
+  expect(proofOf({ ...late, samples: [...late.samples, { proof: "DOUBLED" }] })).toBe("DOUBLED");
+});
+
+it.each([500, 4_000, 90_000])("workers at %d jobs a second are measured for the whole time", async (rate) => {
+  let total = 0;
+  const sample = await drainFor(20, 1_000, async (jobs) => {
+    total += jobs;
+    return { seconds: jobs / rate, serverCpuSeconds: 0, loadCpuSeconds: 0, proof: "ok" };
+  });
+  expect(total).toBeGreaterThanOrEqual(20 * rate);
+  expect(sample.rate).toBeCloseTo(rate);
+});
+
+it("a table has medians, ranges and the worst proof, and no ratio for a server that failed", () => {
   const rows = [row("jangada", [10, 50, 30]), row("etcd", [60, 60, 90], "LOST"), row("Redis", [3])];
   expect(tableOf({ title: "", note: "", columns: { rate: "/s" } }, rows).rows).toEqual([
-    [work, "jangada", "30", "", "133%", "ok"],
-    [work, "etcd", "60", "0.50x", "50%", "LOST"],
-    [work, "Redis", "3", "10.0x", "-", "ok"],
+    [work, "jangada", "30 (10–50)", "ok"],
+    [work, "etcd", "60 (60–90)", "LOST"],
+    [work, "Redis", "3", "ok"],
+    ["", "jangada is", "10x better", ""],
   ]);
 });
 
 it.each([
   [
     [120, 121],
-    ["better", "WORSE"],
+    ["1.2x better", "1.2x worse"],
   ],
   [
-    [104, 105],
-    ["within the spread", "within the spread"],
+    [49, 51],
+    ["2.0x worse", "2.0x better"],
   ],
-  [[200], ["-", "-"]],
+  [
+    [104, 300, 300],
+    ["no clear difference", "no clear difference"],
+  ],
+  [
+    [0, 0],
+    ["worse", "better"],
+  ],
 ])("new %j over old 100, as a rate and as a time, is %j", (values, verdicts) => {
   const { rows } = newOverOld({ rate: "/s", p50: "p50" }, [
     row("jangada", values),
@@ -86,22 +112,22 @@ it.each([
   expect(rows.map((cells) => cells.at(-1))).toEqual(verdicts);
 });
 
-it("a fleet's table has a ratio beside each figure of a peer, and compares the old build with its like", () => {
-  const rows = [
-    row("jangada", [6]),
-    row("floor", [2]),
-    row("jangada, three nodes", [4]),
-    row("old build, three nodes", [8]),
-    { work, name: "mochi", samples: [], failure: "not installed" },
-  ];
-  const layout = { title: "", note: "", columns: { p50: "p50", cpuEach: "each" }, hasAllRatios: true };
-  expect(tableOf(layout, rows).rows.map((cells) => cells.slice(2))).toEqual([
-    ["6.00 ms", "6.00 µs", "ok"],
-    ["2.00 ms (3.00x)", "2.00 µs (3.00x)", "ok"],
-    ["4.00 ms", "4.00 µs", "ok"],
-    ["8.00 ms (0.50x)", "8.00 µs (0.50x)", "ok"],
-    ["-", "-", "not installed"],
+it("the old build is compared with the row that has the same setup", () => {
+  const rows = [row("jangada", [6]), row("jangada, three nodes", [4]), row("old build, three nodes", [8])];
+  expect(newOverOld({ p50: "p50" }, rows)).toMatchObject({
+    rows: [[`${work}, three nodes`, "p50", "4.00 ms", "8.00 ms", "2.0x better"]],
+    notes: [expect.stringContaining("a single run")],
+  });
+});
+
+it("bars start at zero with a whisker for the range, and logarithmic axes space powers evenly", () => {
+  const points = [10, 100, 1_000].map((count) => [count, count] as const);
+  const svg = svgOf("", "", [
+    { title: "", bars: [{ label: "", pen: "ours", value: 2, min: 1, max: 4 }] },
+    { title: "", xUnit: "", isLogarithmic: true, curves: [{ name: "", pen: "peer", points }] },
   ]);
+  expect(svg).toMatch(/width="168".*d="M84,[^"]*H336/s);
+  expect(svg).toContain('d="M0,104 168,52 336,0"');
 });
 
 it("the chart draws to scale from zero, and its words stay text", () => {

@@ -52,6 +52,13 @@ export interface SequenceReport {
   readonly largest: number;
 }
 
+/** Whether two readers got equally many messages, but not in the same order. A slower reader cannot be compared. */
+export function ordersDiffer(reports: readonly SequenceReport[]): boolean {
+  return reports.some((one) =>
+    reports.some((other) => one.received === other.received && one.fingerprint !== other.fingerprint),
+  );
+}
+
 /** The numbers that one reader received in one run. */
 export class SequenceTally {
   #base = 0;

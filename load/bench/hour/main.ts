@@ -144,14 +144,13 @@ async function runHour(plan: Plan, old: string | undefined, out: string): Promis
   await node.child.stop();
 }
 
-/** The manual's chart belongs to the run that the results page shows. */
+/** Writes the report. A full run in the default directory also replaces the manual's chart. */
 function report(out: string): number {
   const run = readRun(out);
-  const text = [hourSectionOf(run, CHART), ...detailsOf(run).map(renderMarkdown)].join("\n\n");
+  const text = [hourSectionOf(run), ...detailsOf(run).map(renderMarkdown)].join("\n\n");
   const isForPage = isJudged(run) && out === join(repositoryRoot(), KEPT_DIRECTORY);
   for (const directory of isForPage ? [out, join(repositoryRoot(), "docs")] : [out])
     writeFileSync(join(directory, CHART), hourChartOf(run));
-  writeFileSync(join(out, "section.md"), `${hourSectionOf(run)}\n`);
   writeFileSync(join(out, "report.md"), `${text}\n`);
   console.log(`\n${text}\n\nwritten: ${out}${isForPage ? `, docs/${CHART}` : ""}`);
   const faults = faultsOf(run);

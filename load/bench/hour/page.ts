@@ -1,6 +1,6 @@
-/** A kept run as a chart, as a section of the results page, and as the full lists of its peaks and stalls. */
+/** Reports a run of the one-hour benchmark: a chart, a summary, and the lists of its peaks and stalls. */
 
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { GROWTH_MINUTES_MIN, trendTable } from "../../lib/growth.js";
 import { median } from "../../lib/statistics.js";
@@ -14,7 +14,7 @@ import { KIND_NAMES, KINDS, PEAK_MS, type Peak, type Run, type Sample, type Span
 const HEADING = "## Steady for an hour";
 export const CHART = "steady-hour.svg";
 export const RUN_FILE = "hour.json";
-/** Below the repository. */
+/** The directory of the last full run, relative to the repository. */
 export const KEPT_DIRECTORY = join("test-output", "hour");
 
 type Read = (sample: Sample) => number | null;
@@ -145,13 +145,13 @@ function stallsOf(run: Run): string {
 
 const untitled = (table: Table): string => renderMarkdown(table).replace(/^## .*\n\n/, "");
 
-/** It shows the trends of latency only for the pairs and the streams, and for any that is not level. */
-export function hourSectionOf(run: Run, chartPath = `../docs/${CHART}`): string {
+/** Summarises a run. It shows the latency trends of the pairs and the streams, and any other that grows. */
+export function hourSectionOf(run: Run): string {
   const trends = trendsOf(run).filter(({ name, isFlat }) => !isFlat || !/ of (?!pairs|streams)/.test(name));
   return [
     HEADING,
     verdictOf(run),
-    `![Memory, descriptors and latency of one node over time](${chartPath})`,
+    `![Memory, descriptors and latency of one node over time](${CHART})`,
     methodOf(run),
     untitled(loadTable(run)),
     ...(isJudged(run) ? [untitled(trendTable(trends))] : []),
@@ -159,7 +159,7 @@ export function hourSectionOf(run: Run, chartPath = `../docs/${CHART}`): string 
   ].join("\n\n");
 }
 
-/** All that the section leaves out. */
+/** Returns the tables that the summary leaves out. */
 export function detailsOf(run: Run): Table[] {
   const trends = isJudged(run) ? [trendTable(trendsOf(run))] : [];
   return [...trends, stallTable(run), peakTable(run.peaks, run)];
@@ -167,12 +167,4 @@ export function detailsOf(run: Run): Table[] {
 
 export function readRun(directory: string): Run {
   return JSON.parse(readFileSync(join(directory, RUN_FILE), "utf8")) as Run;
-}
-
-/** For the results page: the section of the run that is kept below `root`. A fresh clone has no run, and keeps its page's section. */
-export function keptHourSection(root: string): string[] {
-  const [directory, page] = [join(root, KEPT_DIRECTORY), join(root, "load", "RESULTS.md")];
-  if (existsSync(join(directory, RUN_FILE))) return [hourSectionOf(readRun(directory))];
-  const text = existsSync(page) ? readFileSync(page, "utf8") : "";
-  return text.includes(HEADING) ? [text.slice(text.indexOf(HEADING)).trimEnd()] : [];
 }

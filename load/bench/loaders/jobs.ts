@@ -2,7 +2,7 @@
  * Workers that empty a backlog in batches, from Jangada over HTTP or from NATS JetStream through its client for Node.
  *
  *   fill FillArgs -> null
- *   work WorkArgs -> Sample
+ *   work WorkArgs -> WorkReport
  */
 import { jetstream } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
@@ -13,7 +13,6 @@ import type { Address } from "../../lib/server.js";
 import { inParallel } from "../../lib/support.js";
 import { cpuMeter } from "../clients/meter.js";
 import { MEASURED_BASE, numberedPayload, sequenceIn } from "../clients/sequence.js";
-import type { Sample } from "../report.js";
 
 export interface FillArgs extends Address {
   readonly protocol: "http" | "nats";
@@ -28,6 +27,13 @@ export interface WorkArgs extends FillArgs {
   /** One worker asks for the next batch without waiting for the answer to its acknowledgements. */
   readonly readsAhead: boolean;
   readonly pids: readonly number[];
+}
+
+export interface WorkReport {
+  readonly seconds: number;
+  readonly serverCpuSeconds: number;
+  readonly loadCpuSeconds: number;
+  readonly proof: string;
 }
 
 const BATCH = 100;
@@ -60,7 +66,7 @@ class Tally {
     return count;
   }
 
-  /** For the part of a claim that a pull did not bring. */
+  /** Gives back the claimed jobs that a pull did not return. */
   releaseAll(count: number): void {
     this.#claimed -= count;
   }
@@ -72,9 +78,9 @@ class Tally {
 }
 
 /** Connects, and resolves with the function that works until nothing is left. */
-type Hire = (args: WorkArgs, tally: Tally) => Promise<() => Promise<void>>;
+type StartWorker = (args: WorkArgs, tally: Tally) => Promise<() => Promise<void>>;
 
-const httpWorker: Hire = async (args, tally) => {
+const httpWorker: StartWorker = async (args, tally) => {
   const pulls = new HttpConnection(args);
   const acks = args.readsAhead ? new HttpConnection(args) : pulls;
   for (const connection of [pulls, acks]) await connection.ask("GET", "/readyz");
@@ -93,7 +99,7 @@ const httpWorker: Hire = async (args, tally) => {
 };
 
 /** The server commits a connection's acknowledgements in order, so the answer to the last one of a batch stands for all. */
-const natsWorker: Hire = async ({ host, port, channel, readsAhead }, tally) => {
+const natsWorker: StartWorker = async ({ host, port, channel, readsAhead }, tally) => {
   const client = await connect({ servers: `${host}:${port}`, reconnect: false, noAsyncTraces: true });
   const consumer = await jetstream(client).consumers.get(channel, channel);
   const consume = async (): Promise<void> => {
@@ -144,18 +150,17 @@ async function fill({ protocol, channel, jobs, payloadBytes, ...address }: FillA
   connection.close();
 }
 
-async function work(args: WorkArgs): Promise<Sample> {
+async function work(args: WorkArgs): Promise<WorkReport> {
   const tally = new Tally(args.jobs);
-  const hire = args.protocol === "http" ? httpWorker : natsWorker;
-  const workers = await Promise.all(Array.from({ length: args.workers }, () => hire(args, tally)));
+  const start = args.protocol === "http" ? httpWorker : natsWorker;
+  const workers = await Promise.all(Array.from({ length: args.workers }, () => start(args, tally)));
   const [server, load, startedAt] = [cpuMeter(args.pids), cpuMeter([process.pid]), performance.now()];
   await Promise.all(workers.map((run) => run()));
   const seconds = (performance.now() - startedAt) / 1000;
   return {
-    rate: args.jobs / seconds,
-    cpuEach: (server() / args.jobs) * 1e6,
-    serverCpu: server() / seconds,
-    loadCpu: load() / seconds,
+    seconds,
+    serverCpuSeconds: server(),
+    loadCpuSeconds: load(),
     proof: tally.proof,
   };
 }

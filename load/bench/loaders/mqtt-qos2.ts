@@ -30,6 +30,8 @@ export interface Qos2Report {
   readonly published: number;
   readonly delivered: number;
   readonly doubled: number;
+  /** The messages that are missing although a later one arrived. */
+  readonly gaps: number;
   readonly inOrder: boolean;
   readonly failure: string | null;
 }
@@ -145,7 +147,8 @@ async function run(args: Qos2Args): Promise<Qos2Report> {
   await exchange.finish();
   const { published, delivered, inOrder, failure, tally } = exchange;
   const { doubled } = tally.report();
-  return { figures, published, delivered, doubled, inOrder, failure };
+  const gaps = Math.max(0, tally.largest - WARM_UP_BASE + 1 - (tally.received - doubled));
+  return { figures, published, delivered, doubled, gaps, inOrder, failure };
 }
 
 serveCommands({ run });

@@ -1,4 +1,4 @@
-/** One publisher whose publishes are on disk before they are answered, on three nodes. */
+/** Measures one publisher on a cluster of three nodes that sync each message before they acknowledge it. */
 import { delay } from "../../lib/support.js";
 import type { PublishArgs, PublishReport } from "../loaders/publish.js";
 import { type Columns, CPU, LATENCY } from "../report.js";
@@ -10,6 +10,8 @@ import {
   runLoader,
   type Settings,
   timing,
+  warmUpFor,
+  warmUpMsOf,
 } from "../rounds.js";
 import { jangadaStore } from "../stores/jangada.js";
 import { nats } from "../stores/nats.js";
@@ -19,6 +21,8 @@ const COLUMNS: Columns = { rate: "publishes/s", ...LATENCY, cpuEach: "CPU time e
 /** Servers still write and compact after a run. */
 export const SETTLE_MS = 300;
 let runs = 0;
+
+const workOf = (bytes: number, window: number): string => `${bytes} B, window ${window}`;
 
 function publishing(settings: Settings, payloadBytes: number, window: number): Measure<Store> {
   return async ({ protocol, route, prove }, group) => {
@@ -38,13 +42,23 @@ const warmingUp =
   (settings: Settings): Measure<Store> =>
   async (store, group) => {
     await publishing({ ...settings, seconds: 0.5 }, PAYLOAD_BYTES, 1000)(store, group);
-    return publishing({ ...settings, seconds: 2.5 * settings.seconds }, PAYLOAD_BYTES, 1)(store, group);
+    // `publishing` adds one second of its own.
+    const seconds = warmUpFor(group, warmUpMsOf(settings.seconds)) / 1000 - 1;
+    return publishing({ ...settings, seconds }, PAYLOAD_BYTES, 1)(store, group);
   };
 
 export const cluster: Part = {
   title: "One publisher on three nodes",
   columns: COLUMNS,
   note: "The publisher connects to the leader, and the servers use all cores. NATS has a JetStream stream of three replicas and, like Jangada, syncs before it acknowledges. Both publishers copy a prepared frame, and use no client library. CPU time is the total of the three servers. Proof: every acknowledged publish is counted on each node; for NATS in the stream with both replicas current.",
+  page: {
+    title: "Replicated publish",
+    text: `One client publishes to the leader of three nodes, with no subscribers. The window is the number of messages that
+await their acknowledgement. NATS JetStream also keeps three replicas, and is set to sync every write, which is not its
+default. The nodes share one disk, and have no network delay.`,
+    columns: { rate: "publishes/s", p99: "p99 latency", serverCpu: "CPU of all nodes" },
+    headlines: [{ figure: "rate", work: workOf(PAYLOAD_BYTES, 1) }, { figure: "rate" }],
+  },
   run(settings) {
     const { given } = settings;
     const sizes = given.numbers("bytes", [PAYLOAD_BYTES]);
@@ -54,9 +68,7 @@ export const cluster: Part = {
       works: given
         .numbers("windows", [1, 1000])
         .flatMap((window) =>
-          sizes.map(
-            (bytes) => [`${bytes} B, window ${window}`, publishing(settings, bytes, window)] as const,
-          ),
+          sizes.map((bytes) => [workOf(bytes, window), publishing(settings, bytes, window)] as const),
         ),
     });
   },

@@ -146,7 +146,6 @@ function contestantsOf(
 export const deployed: Part = {
   title: "Three nodes with network and disk latency",
   columns: { ...LATENCY, rate: "messages/s", ...CPU },
-  hasAllRatios: true,
   note: "Both servers have three replicas, sync before they acknowledge, and get the same delays from the same program. The probe rows show the actual delays, measured during the other runs. Clients have no delay, and use no client library. The single publisher is on the leader. With many publishers, each has its own connection and topic, and latency counts from the moment when a message was due; a server with fewer messages/s than the schedule has fallen behind, and its latency grows with the run. QoS 2 goes from one follower to a subscriber on the other, until its PUBREL. Server CPU is that of the three servers together. Proof: exactly the acknowledged publishes are stored, and p50 is no shorter than a round trip and a sync; at QoS 2 every message arrives once and in order.",
   async run(settings) {
     const { given } = settings;

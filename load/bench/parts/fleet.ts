@@ -16,9 +16,18 @@ import {
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
 import type { Plan, Shape } from "../loaders/fleet/plan.js";
 import type { DialectName } from "../loaders/fleet/stream-clients.js";
-import { LATENCY, type Row } from "../report.js";
-import { contest, type Measure, type Part, runLoader, type Settings } from "../rounds.js";
+import { BASELINE, type Columns, LATENCY, type Row } from "../report.js";
+import {
+  contest,
+  type Measure,
+  type Part,
+  runLoader,
+  type Section,
+  type Settings,
+  warmUpFor,
+} from "../rounds.js";
 import { leaderOf, startThree } from "../stores/jangada.js";
+import { natsMqtt } from "../stores/nats.js";
 
 const WARM_UP_SECONDS = 10;
 /** Publishes a second. A slower load would take hours to get a server's code compiled. */
@@ -35,8 +44,8 @@ interface Work {
   readonly rate: number;
   /** The measured time, unless `--duration` gives it. */
   readonly seconds?: number;
-  /** The contestants that the results page has for it. */
-  readonly page?: readonly Contestant<Target>["key"][];
+  /** Whether the results page measures this size. */
+  readonly isOnPage?: boolean;
 }
 
 interface Target {
@@ -54,7 +63,7 @@ function planOf(shape: Shape, { clients, rate }: Work): Plan {
   return { shape, publishers, subscribers, rate };
 }
 
-function nameOf({ shape, publishers, subscribers, rate }: Plan, seconds: number): string {
+function nameOf({ shape, publishers, subscribers, rate }: Plan): string {
   const [from, to] = [publishers, subscribers].map(formatNumber);
   const who = {
     pairs: `${from} pairs`,
@@ -62,7 +71,7 @@ function nameOf({ shape, publishers, subscribers, rate }: Plan, seconds: number)
     broadcast: `${from} to ${to}`,
     streams: `${to} streams`,
   };
-  return `${who[shape]}, ${formatNumber(rate)}/s, ${seconds} s`;
+  return `${who[shape]}, ${formatNumber(rate)} messages/s`;
 }
 
 function peersOf(shape: Shape): Contestant<Target>[] {
@@ -74,7 +83,8 @@ function peersOf(shape: Shape): Contestant<Target>[] {
     ];
   }
   const brokers: Contestant<Broker>[] = [
-    floor,
+    { ...floor, name: BASELINE },
+    natsMqtt({ pinned: false }),
     mosquitto({ pinned: false, noDelay: true }),
     mochi({ pinned: false }),
   ];
@@ -98,13 +108,14 @@ function contestantsOf(settings: Settings, shape: Shape): Contestant<Target>[] {
 }
 
 function running(plan: Plan, seconds: number): Measure<Target> {
-  return async ({ nodes, dialect = "jangada" }, { pids }) => {
+  return async ({ nodes, dialect = "jangada" }, group) => {
+    const { pids } = group;
     const args: FleetArgs = {
       plan,
       nodes,
       dialect,
       pids,
-      warmUpMs: Math.min(2 * seconds, WARM_UP_SECONDS) * 1000,
+      warmUpMs: warmUpFor(group, Math.min(2 * seconds, WARM_UP_SECONDS) * 1000),
       // Each message of a broadcast is thousands of deliveries.
       warmUpRate: plan.shape === "broadcast" ? plan.rate : Math.max(plan.rate, WARM_UP_RATE_MIN),
       measureMs: seconds * 1000,
@@ -118,8 +129,9 @@ function running(plan: Plan, seconds: number): Measure<Target> {
   };
 }
 
-function fleetPart(title: string, shape: Shape, note: string, works: readonly Work[]): Part {
+function fleetPart(title: string, shape: Shape, note: string, works: readonly Work[], page?: Section): Part {
   return {
+    ...(page && { page }),
     title,
     note,
     columns: {
@@ -131,8 +143,6 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
       entryCpu: "connect CPU time",
       loadCpu: "load CPU",
     },
-    hasAllRatios: true,
-    hasOwnTime: true,
     async run(settings) {
       const { given, keys, isPage } = settings;
       const rates = given.numbers(
@@ -147,14 +157,16 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
       for (const work of works.filter(
         ({ clients, rate }) => sizes.includes(clients) && rates.includes(rate),
       )) {
-        if (isPage && work.page === undefined) continue;
-        const [plan, seconds] = [planOf(shape, work), given.number("duration", work.seconds ?? SECONDS)];
-        const turns = { rounds: given.number("rounds", 1), keys: (isPage && work.page) || keys };
+        if (isPage && !work.isOnPage && !given.has("clients")) continue;
+        const plan = planOf(shape, work);
+        const seconds = given.number("duration", isPage ? settings.seconds : (work.seconds ?? SECONDS));
+        const name = isPage ? nameOf(plan) : `${nameOf(plan)}, ${seconds} s`;
+        const turns = { rounds: isPage ? settings.rounds : given.number("rounds", 1), keys };
         const contestants = contestantsOf(settings, shape);
         rows.push(
           ...(await contest(turns, {
             contestants,
-            works: [[nameOf(plan, seconds), running(plan, seconds)]],
+            works: [[name, running(plan, seconds)]],
           })),
         );
       }
@@ -163,27 +175,32 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
   };
 }
 
-/** For the results page, above the tables of the fleets. */
-export const FLEET_METHOD = `The first three tables measure many clients with a low rate each, on all cores. Each row states its duration, which follows a warm-up with
-${WARM_UP_SECONDS} s of the same load, at ${formatNumber(WARM_UP_RATE_MIN)} messages a second or more except in the broadcast test. A row with a worst p99 shows the medians of several runs.
-
-- The clients connect to a new server, 400 at a time, while another client publishes. The connect time ends when all are connected and subscribed.
-  The load generator limits the connection rate to that of "floor", so the next column shows the server's CPU time for connecting.
-- They then send 64-byte messages at the given total rate, on a schedule that does not wait for acknowledgements. Latency runs from the
-  moment at which a message is due to its arrival, and includes up to 1 ms of timer delay in the load generator. Memory is the peak.
-- "floor" is a minimal Node broker that syncs each write. It has no sessions, no history and no checks.
-- Proof: every publish is acknowledged and reaches exactly the subscribers that it is meant for, once; no connection is closed.`;
+const PAGE_COLUMNS: Columns = {
+  p50: "p50 latency",
+  p99: "p99 latency",
+  processor: "CPU",
+  memory: "peak memory",
+};
 
 export const pairs = fleetPart(
   "Pairs",
   "pairs",
   "MQTT at QoS 1 with persistent sessions. Each publisher has its own topic and subscriber.",
   [
-    { clients: 100, rate: 50, seconds: MINUTE, page: ["jangada", "mosquitto"] },
+    { clients: 100, rate: 50, seconds: MINUTE },
     { clients: 2_000, rate: 1_000 },
-    { clients: 18_000, rate: 5_000, seconds: 70, page: ["jangada", "floor", "mosquitto"] },
-    { clients: 18_000, rate: 9_000, seconds: MINUTE, page: ["jangada", "mosquitto"] },
+    { clients: 18_000, rate: 5_000, seconds: 70, isOnPage: true },
+    { clients: 18_000, rate: 9_000, seconds: MINUTE },
   ],
+  {
+    title: "A fleet of devices",
+    text: `9,000 MQTT devices send 5,000 messages a second in total, each to its own subscriber, with QoS 1, 64 bytes and
+persistent sessions. Latency runs from a message's scheduled time to its delivery, and includes up to 1 ms in the load
+generator. "floor" is a minimal Node.js program that only syncs and forwards, to show the cost of Node.js and the disk.`,
+    columns: PAGE_COLUMNS,
+    headlines: [{ figure: "p50" }, { figure: "p99" }],
+    keys: ["jangada", "floor", "mosquitto"],
+  },
 );
 
 export const share = fleetPart(
@@ -205,7 +222,7 @@ export const broadcast = fleetPart(
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 10 },
-    { clients: 18_000, rate: 1, page: ["jangada", "mosquitto", "mochi"] },
+    { clients: 18_000, rate: 1 },
   ],
 );
 
@@ -216,7 +233,16 @@ export const streams = fleetPart(
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 1_000 },
-    { clients: 10_000, rate: 2_000, seconds: MINUTE, page: ["jangada", "centrifugo", "fastify"] },
+    { clients: 10_000, rate: 2_000, seconds: MINUTE, isOnPage: true },
     { clients: 18_000, rate: 2_000 },
   ],
+  {
+    title: "Server-sent events",
+    text: `10,000 event streams each follow their own topic, while a back end posts 2,000 messages a second over HTTP.
+Centrifugo keeps its history in memory. It checks an API key for each message, while Jangada runs without
+authentication.`,
+    columns: PAGE_COLUMNS,
+    headlines: [{ figure: "p50" }, { figure: "p99" }],
+    keys: ["jangada", "centrifugo"],
+  },
 );

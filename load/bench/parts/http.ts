@@ -1,6 +1,6 @@
 /**
- * Publishes a second over HTTP while N SSE subscribers listen, beside a Fastify app: server on one core, load on the
- * other. Sampled subscribers prove that the deliveries behind the figure really happen.
+ * Measures HTTP publishes while event streams listen, with the server on one core and the load on another. A
+ * few of the streams are parsed, to check that the messages are really delivered.
  */
 
 import type { Loader } from "../../lib/loader.js";
@@ -9,12 +9,12 @@ import { waitUntil } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
 import { cpuMeter } from "../clients/meter.js";
 import type { PostRoute } from "../clients/post.js";
-import { MEASURED_BASE, WARM_UP_BASE } from "../clients/sequence.js";
+import { MEASURED_BASE, ordersDiffer, type SequenceReport, WARM_UP_BASE } from "../clients/sequence.js";
 import { hasWrk, runWrk } from "../clients/wrk.js";
 import { fastify, jangada, LOAD_CPU } from "../contestants.js";
 import type { Answers, HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
 import type { SseDrainReport } from "../loaders/sse-drain.js";
-import { LATENCY } from "../report.js";
+import { LATENCY, overloaded } from "../report.js";
 import {
   type Contest,
   contestEach,
@@ -31,9 +31,9 @@ import {
 const TOPIC = "/topics/bench%2Fhttp";
 const CONNECTIONS = 50;
 const SAMPLES = 3;
-const GRACE_MS = 5_000;
+const GRACE_MS = 15_000;
 const SETTLE_MS = 30_000;
-/** Streams get the same bytes; what differs is the moment of counting. */
+/** The tolerance for the streams' byte counts, which are not all read at the same moment. */
 const UNEVEN_SHARE = 0.02;
 
 export interface Site {
@@ -74,43 +74,62 @@ async function settle(drain: Loader): Promise<SseDrainReport> {
   return report;
 }
 
-/** What the sampled subscribers found, in words. */
-export function judgeSamples(report: SseDrainReport, answered: number): string {
-  const faults: string[] = [];
-  const { samples } = report;
+/**
+ * Checks the parsed streams. A stream with gaps has lost messages, while one that ends early has fallen behind.
+ * Up to `inFlight` concurrent publishes can overtake each other, so that many gaps at an early end are no loss.
+ */
+export function judgeSamples(report: SseDrainReport, answered: number, inFlight = CONNECTIONS): string {
+  const { samples, closed } = report;
   if (samples.length === 0) return "ok";
-  const lost = Math.max(0, answered - fewestReceived(report));
-  // Requests that were cut off at the end may or may not have been published: at most one a connection.
-  const holes = Math.max(...samples.map((sample) => sample.largest - MEASURED_BASE + 1 - sample.received));
+  const expected = Math.max(answered, ...samples.map(({ received, doubled }) => received - doubled));
+  const lostBy = ({ largest, received }: SequenceReport): number => {
+    const reached = largest - MEASURED_BASE + 1;
+    const gaps = reached - received;
+    if (gaps > inFlight) return gaps;
+    return reached >= expected ? expected - received : 0;
+  };
+  const faults: string[] = [];
+  const lost = Math.max(...samples.map(lostBy));
   if (lost > 0) faults.push(`LOST ${formatNumber(lost)}`);
-  else if (holes > CONNECTIONS) faults.push(`LOST ${formatNumber(holes)}`);
-  if (samples.some((sample) => sample.doubled > 0)) faults.push("DOUBLED");
-  if (new Set(samples.map((sample) => sample.fingerprint)).size > 1) faults.push("ORDER DIFFERS");
-  if (report.closed > 0) faults.push(`${report.closed} CLOSED`);
+  if (samples.some(({ doubled }) => doubled > 0)) faults.push("DOUBLED");
+  if (ordersDiffer(samples)) faults.push("ORDER DIFFERS");
+  const undelivered = expected - fewestReceived(report);
+  const proof = faults.join(", ") || overloaded({ undelivered, disconnected: closed });
+  if (proof !== "ok") return proof;
   const sampledMean = report.sampledBytes / samples.length;
   const drainedMean = report.drainedBytes / report.drainedStreams;
-  if (Math.abs(drainedMean / sampledMean - 1) > UNEVEN_SHARE) faults.push("UNEVEN");
-  return faults.length === 0 ? "ok" : faults.join(", ");
+  return Math.abs(drainedMean / sampledMean - 1) > UNEVEN_SHARE ? "UNEVEN" : "ok";
 }
 
-/** Waits for the last deliveries, and judges them. */
+/** Waits for the last deliveries, and checks them. */
 export async function proveStreams(
   drain: Loader,
   { answered, refused }: Answers,
+  inFlight?: number,
 ): Promise<SseDrainReport & { proof: string }> {
-  await waitUntil(async () => fewestReceived(await drain.ask("report")) >= answered, GRACE_MS);
-  const report = await settle(drain);
-  const proof = judgeSamples(report, answered);
+  let report = await settle(drain);
+  // A busy server can pause for longer than `settle` waits, with only some of its streams written.
+  const deadline = performance.now() + GRACE_MS;
+  while (judgeSamples(report, answered, inFlight) !== "ok" && performance.now() < deadline)
+    report = await settle(drain);
+  const proof = judgeSamples(report, answered, inFlight);
   return { ...report, proof: refused > 0 ? `${formatNumber(refused)} REFUSED, streams ${proof}` : proof };
 }
 
-export function streaming({ seconds }: Settings, count: number): Measure<Site> {
+/** Publishes as fast as the server responds, while `count` streams listen. */
+export function streaming(
+  { seconds }: Settings,
+  count: number,
+  warmUpMs = warmUpMsOf(seconds),
+): Measure<Site> {
   return (site, group) =>
     withLoader("sse-drain", LOAD_CPU, async (drain) => {
       const received = async (): Promise<number> => fewestReceived(await drain.ask("report"));
       await drain.ask("connect", { ...site.stream, count, samples: SAMPLES }, MARGIN_MS);
-      await publish(site.publish, WARM_UP_BASE, warmUpMsOf(seconds));
-      await settle(drain);
+      if (warmUpMs > 0) {
+        await publish(site.publish, WARM_UP_BASE, warmUpMs);
+        await settle(drain);
+      }
       await drain.ask("begin", { base: MEASURED_BASE });
       const [server, subscribers] = [cpuMeter(group.pids), cpuMeter([drain.child.pid])];
       const load = await publish(site.publish, MEASURED_BASE, seconds * 1000);

@@ -1,4 +1,4 @@
-/** Fan-out to event streams over HTTP/2, beside HTTP/1.1 with TLS and beside Centrifugo: flat out, and at fixed rates. */
+/** Compares event streams over HTTP/2 with HTTP/1.1 over TLS and with Centrifugo, at full and at fixed rates. */
 import { threadMeter } from "../../lib/machine.js";
 import { delay } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
@@ -14,7 +14,7 @@ import {
   SERVER_CPU,
   startCentrifugo,
 } from "../contestants.js";
-import { DIALECTS } from "../loaders/fleet/stream-clients.js";
+import { DIALECTS, POOL_MAX } from "../loaders/fleet/stream-clients.js";
 import type { Answers, ScheduleArgs } from "../loaders/http-load.js";
 import { CPU, LATENCY } from "../report.js";
 import {
@@ -34,7 +34,7 @@ const TOPIC = "bench-http2";
 /** The streams of one connection of a browser with many tabs. */
 const TABS = 20;
 const TIMED_STREAMS = 25;
-/** Time for both loaders to hear of the schedule. */
+/** The time for both loaders to receive the schedule before it starts. */
 const LEAD_MS = 200;
 
 function ours(settings: Settings, protocol: string, http2Streams?: number): Contestant<Site>[] {
@@ -76,13 +76,10 @@ function contestantsOf(settings: Settings): Contestant<Site>[] {
 export const http2: Part = {
   title: "Event streams over HTTP/2",
   columns: { deliveries: "deliveries/s", rate: "publishes/s", ...LATENCY, ...CPU },
-  note: "The workload and proof are the same as for HTTP publishes. Every stream uses TLS, on its own connection unless the row says otherwise. The publishers use a plaintext port, and latency is measured at the publishers. Centrifugo acknowledges a publish before it delivers, so its queues are made long enough for it to drop no stream.",
+  note: "The workload and proof are the same as for HTTP publishes. Every stream uses TLS, on its own connection unless the row says otherwise. The publishers use a plaintext port, and latency is measured at the publishers. Centrifugo acknowledges a publish before it delivers, so its queues are enlarged.",
   run: (settings) =>
     contestEach(settings, {
-      contestants: [
-        ...contestantsOf(settings),
-        ...(settings.isPage ? [] : ours(settings, `HTTP/2, ${TABS} a connection`, TABS)),
-      ],
+      contestants: [...contestantsOf(settings), ...ours(settings, `HTTP/2, ${TABS} a connection`, TABS)],
       works: settings.given
         .numbers("subs", [1000])
         .map((count) => [`${formatNumber(count)} event streams`, streaming(settings, count)]),
@@ -114,7 +111,7 @@ export function atFixedRate(count: number, rate: number, warmUpMs: number, measu
           publisher.ask<Answers>("follow", args, warmUpMs + measureMs + MARGIN_MS),
           watch(),
         ]);
-        const { proof, latency } = await proveStreams(drain, load);
+        const { proof, latency } = await proveStreams(drain, load, POOL_MAX);
         const processor = cores.reduce((sum, core) => sum + core, 0);
         return { ...latency, processor, memory: group.memory, loadCpu, proof };
       }),
@@ -124,7 +121,6 @@ export function atFixedRate(count: number, rate: number, warmUpMs: number, measu
 export const http2Rates: Part = {
   title: "Event streams over HTTP/2, at fixed rates",
   columns: { ...LATENCY, processor: "server CPU", memory: "memory", loadCpu: "load CPU" },
-  hasAllRatios: true,
   note: `The same streams, with publishes on a schedule. Latency runs from the moment at which a message is due until a stream receives it, sampled on ${TIMED_STREAMS} streams that are spread from the first that connected to the last. The proof checks the same streams.`,
   run(settings) {
     const { given, seconds } = settings;

@@ -1,47 +1,68 @@
-/** MQTT beside other brokers: fan-out at QoS 0, many publishers at QoS 1, QoS 2 from end to end. */
+/** Compares MQTT brokers: fan-out at QoS 0, many publishers at QoS 1, QoS 2 from end to end. */
 import type { Account } from "../../lib/accounts.js";
 import type { Address } from "../../lib/server.js";
 import { formatNumber } from "../../lib/table.js";
-import { aedes, type Broker, builds, jangada, LOAD_CPU, mochi, mosquitto } from "../contestants.js";
+import { MEASURED_BASE, ordersDiffer } from "../clients/sequence.js";
+import {
+  aedes,
+  type Broker,
+  builds,
+  type Contestant,
+  jangada,
+  LOAD_CPU,
+  mochi,
+  mosquitto,
+} from "../contestants.js";
 import type { FanoutArgs, FanoutReport } from "../loaders/mqtt-fanout.js";
 import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.js";
 import type { PublishArgs, PublishReport } from "../loaders/publish.js";
-import { CPU, LATENCY, type Row } from "../report.js";
-import { contest, type Measure, type Part, runLoader, type Settings, timing, warmUpMsOf } from "../rounds.js";
+import { CPU, LATENCY, overloaded, type Row } from "../report.js";
+import {
+  contest,
+  type Measure,
+  type Part,
+  runLoader,
+  type Settings,
+  timing,
+  warmUpFor,
+  warmUpMsOf,
+} from "../rounds.js";
 import { leaderOf, startThree } from "../stores/jangada.js";
+import { natsMqtt } from "../stores/nats.js";
 import { at, judgeAnswers, NODES } from "../stores/store.js";
 
 const SAMPLES = 3;
-/** Deliveries under way at QoS 0. */
+/** The most deliveries in flight at QoS 0. */
 const OUTSTANDING = 500_000;
-/** Messages under way at QoS 0: mochi drops beyond 8,192 for a subscriber. */
+/** The most messages in flight at QoS 0. mochi drops messages once 8,192 wait for a subscriber. */
 const WINDOW_MAX = 8_000;
 
 type Client = Broker & { readonly account?: Account | undefined };
 
-/** What the subscribers found. QoS 0 may be dropped (that is the peers' right), but is said. */
+/** Checks a fan-out. MQTT allows a broker to drop QoS 0 messages, but its rate is then not comparable. */
 export function judgeFanout(report: Omit<FanoutReport, "figures">, subscribers: number): string {
+  const { samples, closed } = report;
   const faults: string[] = [];
-  const dropped = report.published * subscribers - report.delivered;
-  if (dropped !== 0) faults.push(`${formatNumber(dropped)} dropped`);
-  if (report.samples.some((sample) => sample.doubled > 0)) faults.push("DOUBLED");
-  const orders = new Set(report.samples.map((sample) => sample.fingerprint));
-  if (dropped === 0 && orders.size > 1) faults.push("ORDER DIFFERS");
-  if (report.closed > 0) faults.push(`${report.closed} CLOSED`);
-  return faults.length === 0 ? "ok" : faults.join(", ");
+  const undelivered = report.published * subscribers - report.delivered;
+  if (samples.some(({ largest, received }) => largest - MEASURED_BASE + 1 > received))
+    faults.push(`${formatNumber(undelivered)} dropped`);
+  if (undelivered < 0 || samples.some(({ doubled }) => doubled > 0)) faults.push("DOUBLED");
+  if (ordersDiffer(samples)) faults.push("ORDER DIFFERS");
+  return faults.join(", ") || overloaded({ undelivered, disconnected: closed });
 }
 
 export function judgeQos2({
   published,
   delivered,
   doubled,
+  gaps,
   inOrder,
   failure,
 }: Omit<Qos2Report, "figures">): string {
   if (failure !== null) return `FAILED: ${failure}`;
-  if (delivered < published) return `LOST ${formatNumber(published - delivered)}`;
+  if (gaps > 0) return `LOST ${formatNumber(gaps)}`;
   if (doubled > 0) return `DOUBLED ${formatNumber(doubled)}`;
-  return inOrder ? "ok" : "OUT OF ORDER";
+  return inOrder ? overloaded({ undelivered: published - delivered }) : "OUT OF ORDER";
 }
 
 export function fanningOut(settings: Settings, subscribers: number, topic = "bench/fanout"): Measure<Client> {
@@ -55,7 +76,7 @@ export function fanningOut(settings: Settings, subscribers: number, topic = "ben
     const args: FanoutArgs = {
       ...mqtt,
       account,
-      ...timing(settings, group, warmUpMsOf(settings.seconds)),
+      ...timing(settings, group, warmUpFor(group, warmUpMsOf(settings.seconds))),
       ...load,
     };
     const report = await runLoader<FanoutReport>("mqtt-fanout", args, LOAD_CPU);
@@ -81,8 +102,13 @@ export function manyPublishers(settings: Settings, prefix = "bench/qos1"): Measu
   };
 }
 
-function besideBrokers(settings: Settings, work: string, measure: Measure<Broker>): Promise<Row[]> {
-  const contestants = [...jangada(settings), mosquitto(), mochi(), aedes];
+function besideBrokers(
+  settings: Settings,
+  work: string,
+  measure: Measure<Broker>,
+  more: readonly Contestant<Broker>[] = [],
+): Promise<Row[]> {
+  const contestants = [...jangada(settings), ...more, mosquitto(), mochi(), aedes];
   return contest(settings, { contestants, works: [[work, measure]] });
 }
 
@@ -90,7 +116,20 @@ export const fanout: Part = {
   title: "MQTT fan-out",
   columns: { rate: "deliveries/s", ...CPU },
   note: `One publisher at QoS 0, with at most ${formatNumber(OUTSTANDING)} deliveries in flight. Proof: the subscribers get every byte, and ${SAMPLES} parsed ones get every message once and in the same order.`,
-  run: (settings) => besideBrokers(settings, "500 subscribers", fanningOut(settings, 500)),
+  page: {
+    title: "MQTT fan-out",
+    text: `One publisher sends 100-byte messages at QoS 0 to 500 subscribers, as fast as they arrive. The server has one core
+and the load generator another. At most 1,000 messages are in flight, which can limit a server before its core is busy.
+This load rewards sending many messages in one write. Only Jangada stores QoS 0 messages.`,
+    columns: { rate: "deliveries/s", serverCpu: "CPU", loadCpu: "load generator CPU" },
+    headlines: [{ figure: "rate" }],
+    keys: ["jangada", "nats", "mosquitto"],
+  },
+  run(settings) {
+    // NATS does not store QoS 0 messages, whatever its sync setting.
+    const nats = { ...natsMqtt(), name: "NATS", syncs: false };
+    return besideBrokers(settings, "500 subscribers", fanningOut(settings, 500), [nats]);
+  },
 };
 
 export const qos1: Part = {

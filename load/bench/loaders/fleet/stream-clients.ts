@@ -18,7 +18,7 @@ import {
 /** Centrifugo's API key, and the secret of its tokens. */
 export const CENTRIFUGO_SECRET = "only-for-the-benchmark";
 /** Connections of the back end. A publish that finds none idle waits, and that counts as latency. */
-const POOL_MAX = 500;
+export const POOL_MAX = 500;
 const MARK = '"seq":';
 
 interface Dialect {

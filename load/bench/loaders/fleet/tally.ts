@@ -1,5 +1,6 @@
-/** The proof of a fleet's run: each message was acknowledged, and reached exactly the subscribers that it was meant for, once. */
+/** Checks that each message of a fleet was acknowledged, and reached each of its subscribers exactly once. */
 import { formatNumber } from "../../../lib/table.js";
+import { overloaded } from "../../report.js";
 import type { Plan } from "./plan.js";
 
 export class FleetTally {
@@ -12,6 +13,7 @@ export class FleetTally {
   #acknowledged = 0;
   #doubled = 0;
   #astray = 0;
+  #disconnected = 0;
   #failure: string | undefined;
 
   constructor(plan: Plan, messages: number) {
@@ -26,8 +28,10 @@ export class FleetTally {
     this.#acknowledged += 1;
   }
 
+  /** Records a client's error. A closed connection counts as overload, because that is how servers shed load. */
   fail(reason: string): void {
-    this.#failure ??= reason;
+    if (reason.endsWith("was closed")) this.#disconnected += 1;
+    else this.#failure ??= reason;
   }
 
   /** True for a delivery that was still missing. */
@@ -52,18 +56,34 @@ export class FleetTally {
     );
   }
 
-  /** "ok", or the faults. */
+  /** Counts the missing deliveries that a later message of the same publisher has overtaken. */
+  #countGaps(): number {
+    const stride = this.#plan.publishers * this.#copies;
+    const hasLater = new Uint8Array(stride);
+    let gaps = 0;
+    for (let slot = this.#arrived.length - 1; slot >= 0; slot--) {
+      if (this.#arrived[slot] === 1) hasLater[slot % stride] = 1;
+      else if (hasLater[slot % stride] === 1) gaps += 1;
+    }
+    return gaps;
+  }
+
+  /** The result of the check. Messages that are only missing at the end mean that the server fell behind. */
   get proof(): string {
+    const unacknowledged = this.#acknowledgementsDue - this.#acknowledged;
     const counts = {
-      UNACKNOWLEDGED: this.#acknowledgementsDue - this.#acknowledged,
-      MISSING: this.#missing,
+      MISSING: this.#countGaps(),
       DOUBLED: this.#doubled,
       ASTRAY: this.#astray,
+      "ACKNOWLEDGED TWICE": -unacknowledged,
     };
     const faults = Object.entries(counts).flatMap(([fault, count]) =>
-      count === 0 ? [] : [`${formatNumber(count)} ${fault}`],
+      count > 0 ? [`${formatNumber(count)} ${fault}`] : [],
     );
     if (this.#failure !== undefined) faults.unshift(`FAILED: ${this.#failure}`);
-    return faults.join(", ") || "ok";
+    return (
+      faults.join(", ") ||
+      overloaded({ unacknowledged, undelivered: this.#missing, disconnected: this.#disconnected })
+    );
   }
 }

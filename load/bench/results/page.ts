@@ -1,0 +1,97 @@
+/** Builds the results page and its charts from saved samples. The output does not depend on the machine. */
+import { groupBy } from "../../lib/support.js";
+import { formatNumber } from "../../lib/table.js";
+import { NO_DIFFERENCE } from "../report.js";
+import type { Part, Section } from "../rounds.js";
+import { type Measurement, type Measurements, RESULTS_DIRECTORY, SAMPLES_FILE } from "./samples.js";
+import { markdownTable, remarksOf, sectionChart, sectionTable, summaryRows } from "./section.js";
+
+export const PAGE_FILE = "load/RESULTS.md";
+
+interface Workload extends Measurement {
+  readonly name: string;
+  readonly section: Section;
+}
+
+const INTRODUCTION = `# Benchmark results: throughput, latency and memory
+
+By default, Jangada syncs each message to disk before it acknowledges or delivers it. The summary compares it with the
+best other server in each workload, including servers that do not sync and therefore do less work.`;
+
+const LEGEND = `- Each figure is the median of the runs. The tables below add the lowest and highest run in brackets.
+- A ratio always describes Jangada. "2.0x better" means twice the rate, or half the time or cost. Where the ranges of
+  the runs overlap, the result is "${NO_DIFFERENCE}".
+- An *overloaded* server fell behind or disconnected clients, and gets no ratio.
+- CPU usage is a percentage of one core. p50 is the median latency, and p99 the 99th percentile.`;
+
+const METHOD = `## How this was measured
+
+The servers and the load generator run on one machine, and compete for its cores unless a section says otherwise.
+Servers restart for each run. Messages are counted, and a gap or a duplicate fails the run.
+
+Short runs can miss the pauses of occasional work, such as compressing a file.
+[The one-hour benchmark](../docs/measuring.md#the-one-hour-benchmark) includes them. Your hardware will give other
+figures, so [measure your own workload](../docs/measuring.md) before you size a server.`;
+
+const chartFile = (name: string): string => `${RESULTS_DIRECTORY}/${name}.svg`;
+
+function describeConditions({ commit, date, machine, rounds, seconds, storeMib }: Measurement): string {
+  const store =
+    storeMib === 0 ? "an empty store" : `a store at its retention limit of ${formatNumber(storeMib)} MiB`;
+  return `commit ${commit}, measured on ${date} with ${machine}.
+  Unless its section says otherwise, a figure comes from ${rounds === 1 ? "one run" : `${rounds} runs`} of at least ${seconds} s.
+  A single Jangada node starts with ${store}, and clusters start empty.`;
+}
+
+function conditionsOf(workloads: readonly Workload[], unmeasured: readonly string[]): string {
+  const groups = groupBy(workloads, describeConditions);
+  const lines = [...groups].map(([conditions, group]) => {
+    const subject =
+      groups.size === 1 ? "All workloads" : group.map(({ section }) => section.title).join(", ");
+    return `- ${subject}: ${conditions}`;
+  });
+  const versions = new Set(workloads.flatMap(({ rows }) => rows.flatMap(({ version }) => version ?? [])));
+  if (versions.size > 0) lines.push(`- Other servers: ${[...versions].sort().join(", ")}.`);
+  if (unmeasured.length > 0) lines.push(`- Not measured: ${unmeasured.join(", ")}.`);
+  return lines.join("\n");
+}
+
+function pageOf(workloads: readonly Workload[], unmeasured: readonly string[]): string {
+  const blocks = [
+    INTRODUCTION,
+    markdownTable(
+      ["workload", "figure", "Jangada", "best peer", "peer syncs", "Jangada is"],
+      workloads.flatMap(({ section, rows }) => summaryRows(section, rows)),
+    ),
+    LEGEND,
+    ...workloads.flatMap(({ name, section, rows }) => [
+      `## ${section.title}`,
+      section.text,
+      sectionTable(section, rows),
+      remarksOf(rows).join("\n"),
+      `![Chart: ${section.title}](../${chartFile(name)})`,
+    ]),
+    METHOD,
+    conditionsOf(workloads, unmeasured),
+    `\`npm run results\` generates this page from [the raw samples](../${SAMPLES_FILE}). Do not edit it.`,
+  ];
+  return `${blocks.filter((block) => block !== "").join("\n\n")}\n`;
+}
+
+/** Returns the contents of the page and of its charts, by their paths in the repository. */
+export function pageFiles(
+  parts: Readonly<Record<string, Pick<Part, "page">>>,
+  measurements: Measurements,
+): Map<string, string> {
+  const workloads: Workload[] = [];
+  const unmeasured: string[] = [];
+  for (const [name, { page: section }] of Object.entries(parts)) {
+    if (section === undefined) continue;
+    const measurement = measurements[name];
+    if (measurement === undefined) unmeasured.push(section.title);
+    else workloads.push({ ...measurement, name, section });
+  }
+  const files = new Map([[PAGE_FILE, pageOf(workloads, unmeasured)]]);
+  for (const { name, section, rows } of workloads) files.set(chartFile(name), sectionChart(section, rows));
+  return files;
+}

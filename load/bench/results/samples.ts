@@ -1,0 +1,56 @@
+/** Reads and writes the samples from which the results page is drawn. */
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Row } from "../report.js";
+
+/** The directory of the samples and charts. It is in docs/, where a change does not count as a change of code. */
+export const RESULTS_DIRECTORY = "docs/results";
+export const SAMPLES_FILE = `${RESULTS_DIRECTORY}/samples.json`;
+const SIGNIFICANT_DIGITS = 4;
+
+/** The conditions under which a workload was measured. */
+export interface Conditions {
+  readonly commit: string;
+  readonly machine: string;
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly storeMib: number;
+}
+
+export interface Measurement extends Conditions {
+  readonly date: string;
+  readonly rows: readonly Row[];
+}
+
+/** The measurements by the name of their workload. */
+export type Measurements = Readonly<Record<string, Measurement>>;
+
+export function readMeasurements(root: string): Measurements {
+  const file = join(root, SAMPLES_FILE);
+  return existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {};
+}
+
+function rounded(_key: string, value: unknown): unknown {
+  if (typeof value !== "number" || Number.isInteger(value)) return value;
+  return Number.isFinite(value) ? Number(value.toPrecision(SIGNIFICANT_DIGITS)) : undefined;
+}
+
+/** Replaces one workload's measurement. Each workload has one line, so a diff shows which ones changed. */
+export function saveMeasurement(root: string, name: string, measurement: Measurement): void {
+  const lines = Object.entries({ ...readMeasurements(root), [name]: measurement }).map(
+    ([key, value]) => `${JSON.stringify(key)}:${JSON.stringify(value, rounded)}`,
+  );
+  const file = join(root, SAMPLES_FILE);
+  mkdirSync(join(root, RESULTS_DIRECTORY), { recursive: true });
+  writeFileSync(`${file}.new`, `{\n${lines.join(",\n")}\n}\n`);
+  renameSync(`${file}.new`, file);
+}
+
+/** Whether a measurement was made under these conditions, and no server was missing or ended with an error. */
+export function isCurrent(measurement: Measurement, conditions: Conditions): boolean {
+  const keys = Object.keys(conditions) as (keyof Conditions)[];
+  return (
+    keys.every((key) => measurement[key] === conditions[key]) &&
+    measurement.rows.every(({ failure }) => failure === undefined)
+  );
+}

@@ -1,0 +1,144 @@
+/** Turns one workload's samples into its table, its chart and its rows of the summary. */
+import { groupBy } from "../../lib/support.js";
+import { type Panel, type Pen, svgOf } from "../chart.js";
+import {
+  BASELINE,
+  bestOf,
+  type Figure,
+  figuresOf,
+  formatMedian,
+  formatWithRange,
+  isOurs,
+  isOverloaded,
+  OURS,
+  proofOf,
+  type Row,
+  rangeOf,
+  verdictOf,
+} from "../report.js";
+import type { Section } from "../rounds.js";
+
+/** From this share of a core, the single-threaded load generator may limit a result. */
+const BUSY_LOAD_CPU = 0.8;
+
+const displayName = (name: string): string => name.replace(OURS, "Jangada");
+
+/** Groups the rows by work. Jangada comes first in each group, followed by the servers that sync. */
+function byWork(rows: readonly Row[]): Row[][] {
+  const rank = (row: Row): number => (isOurs(row) ? 0 : row.syncs ? 1 : 2);
+  return [...groupBy(rows, ({ work }) => work).values()].map((group) =>
+    [...group].sort((one, other) => rank(one) - rank(other)),
+  );
+}
+
+/** The server's name, with a warning if its figures are not comparable. */
+function labelOf(row: Row): string {
+  const proof = proofOf(row);
+  if (proof === "ok") return displayName(row.name);
+  const state = isOverloaded(proof) ? "overloaded" : row.samples.length === 0 ? "not measured" : "failed";
+  return `${displayName(row.name)} (${state})`;
+}
+
+export function markdownTable(headings: readonly string[], rows: readonly (readonly string[])[]): string {
+  return [headings, headings.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
+}
+
+/** Each headline figure is followed by a column that compares Jangada with the row's server. */
+export function sectionTable({ columns, headlines }: Section, rows: readonly Row[]): string {
+  const groups = byWork(rows);
+  const line = (
+    labels: readonly string[],
+    value: (figure: Figure) => string,
+    verdict: (figure: Figure) => string,
+  ): string[] => [
+    ...labels.slice(groups.length > 1 ? 0 : 1),
+    ...figuresOf(columns).flatMap((figure) =>
+      headlines.some((one) => one.figure === figure) ? [value(figure), verdict(figure)] : [value(figure)],
+    ),
+  ];
+  const headings = line(
+    ["load", "server", "syncs"],
+    (figure) => columns[figure] ?? "",
+    () => "Jangada is",
+  );
+  const lines = groups.flatMap((group) =>
+    group.map((row, at) =>
+      line(
+        [at === 0 ? row.work : "", labelOf(row), row.syncs ? "yes" : "no"],
+        (figure) => formatWithRange(row, figure),
+        (figure) => (isOurs(row) ? "" : verdictOf(group.find(isOurs), row, figure)),
+      ),
+    ),
+  );
+  return markdownTable(headings, lines);
+}
+
+/** Lists the rows that failed their check, and those that the load generator may have limited. */
+export function remarksOf(rows: readonly Row[]): string[] {
+  return rows.flatMap((row) => {
+    const subject = `- ${displayName(row.name)} (${row.work})`;
+    const remarks: string[] = [];
+    if (proofOf(row) !== "ok") remarks.push(`${subject}: \`${proofOf(row).replaceAll("`", "'")}\``);
+    if (rangeOf(row, "loadCpu").value >= BUSY_LOAD_CPU) {
+      const used = formatMedian(row, "loadCpu");
+      remarks.push(`${subject}: the load generator used ${used} of a core, and may be the bottleneck.`);
+    }
+    return remarks;
+  });
+}
+
+/** Compares each headline figure with the best peer that passed its check. The baseline is not a peer. */
+export function summaryRows({ title, columns, headlines }: Section, rows: readonly Row[]): string[][] {
+  const anchor = title
+    .toLowerCase()
+    .replace(/[^\w -]/g, "")
+    .replaceAll(" ", "-");
+  return headlines.flatMap(({ figure, work = rows.at(-1)?.work }) => {
+    const group = rows.filter((row) => row.work === work);
+    const ours = group.find(isOurs);
+    if (ours === undefined) return [];
+    const peers = group.filter((row) => !isOurs(row) && row.name !== BASELINE);
+    const peer = bestOf(peers, figure) ?? peers[0];
+    const describe = (row: Row): string =>
+      proofOf(row) === "ok" ? `${row.name}: ${formatMedian(row, figure)}` : labelOf(row);
+    return [
+      [
+        `[${title}](#${anchor}): ${work}`,
+        columns[figure] ?? figure,
+        proofOf(ours) === "ok" ? formatMedian(ours, figure) : labelOf(ours),
+        ...(peer === undefined ? ["-", "-"] : [describe(peer), peer.syncs ? "yes" : "no"]),
+        verdictOf(ours, peer, figure),
+      ],
+    ];
+  });
+}
+
+function barPanels({ columns }: Section, groups: readonly Row[][]): Panel[] {
+  const penOf = (row: Row): Pen => (isOurs(row) ? "ours" : row.syncs ? "peer" : "third");
+  const panelOf = (group: readonly Row[], figure: Figure): Panel => ({
+    title: `${columns[figure]}${groups.length > 1 ? `, ${group[0]?.work}` : ""}`,
+    bars: group
+      .map((row) => ({
+        label: `${labelOf(row)}: ${formatMedian(row, figure)}`,
+        pen: penOf(row),
+        ...rangeOf(row, figure),
+      }))
+      .filter(({ value }) => Number.isFinite(value)),
+  });
+  const figures = figuresOf(columns).slice(0, 2);
+  return groups.flatMap((group) => figures.map((figure) => panelOf(group, figure)));
+}
+
+export function sectionChart(section: Section, rows: readonly Row[]): string {
+  const { title, chart } = section;
+  const groups = byWork(rows);
+  if (chart === undefined) {
+    const caption = "Bars show the median, and whiskers the range. Grey servers do not sync to disk.";
+    return svgOf(title, caption, barPanels(section, groups));
+  }
+  const renamed = (panel: Panel): Panel =>
+    "curves" in panel
+      ? { ...panel, curves: panel.curves.map((curve) => ({ ...curve, name: displayName(curve.name) })) }
+      : panel;
+  return svgOf(title, chart.caption, chart.panels(groups.flat()).map(renamed));
+}
