@@ -21,7 +21,6 @@ const SIZES = [
   "connections",
   "clients",
   "duration",
-  "jobs",
 ];
 
 runMain(async () => {

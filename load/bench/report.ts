@@ -51,8 +51,6 @@ export type Figures = Partial<Record<Figure, number>>;
 export interface Sample extends Figures {
   /** The result of the correctness check: "ok", the text of `overloaded`, or a description of the failure. */
   readonly proof: string;
-  /** The parts of one run that stand for rounds. */
-  readonly stretches?: readonly Figures[];
   /** Figures that were sampled during the run, for a chart over time. */
   readonly timeline?: readonly (Figures & { readonly second: number })[];
 }

@@ -36,6 +36,8 @@ export interface Section {
   readonly text: string;
   readonly columns: Columns;
   readonly headlines: readonly Headline[];
+  /** Whether the part starts Jangada on the store of `Settings.storeMib`. */
+  readonly hasFullStore?: boolean;
   /** The contestants to measure. The default is all. */
   readonly keys?: Settings["keys"];
   /** Replaces the default chart, which has bars for the first two columns of each work. */
@@ -46,10 +48,6 @@ export interface Section {
 export interface Part {
   readonly title: string;
   readonly columns: Columns;
-  /** A ratio beside every figure, in place of ratio and spread of the first. */
-  readonly hasAllRatios?: boolean;
-  /** `--seconds` does not set its time, which its rows or its note name. */
-  readonly hasOwnTime?: boolean;
   /** Describes the load and the correctness check, below the table in the terminal. */
   readonly note: string;
   readonly page?: Section;

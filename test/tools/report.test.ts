@@ -35,7 +35,7 @@ it.each([
 it("publishes must be acknowledged, and stored once on each node", async () => {
   const report = { published: 10, acknowledged: 10, failure: null };
   const reports = [report, { ...report, acknowledged: 8 }, { ...report, failure: "closed" }];
-  expect(reports.map(judgeAnswers)).toEqual(["ok", "2 UNACKNOWLEDGED", "FAILED: closed"]);
+  expect(reports.map(judgeAnswers)).toEqual(["ok", "overloaded: 2 unacknowledged", "FAILED: closed"]);
   expect(await judgeStored([10, 10], async (count) => count, 10, 0)).toBe("ok");
   expect(await judgeStored([9, 10, 12], async (count) => count, 10, 0)).toBe("node 1: -1, node 3: 2");
 });

@@ -17,6 +17,7 @@ const CONDITIONS = { commit: "abc", machine: "a machine", rounds: 3, seconds: 20
 const SECTION: Section = {
   title: "A day's work",
   text: "",
+  hasFullStore: true,
   columns: { rate: "jobs/s" },
   headlines: [{ figure: "rate" }],
 };
@@ -39,8 +40,9 @@ it("a table lists the servers that sync first, and gives an overloaded one no ra
   ]);
 });
 
-it("the summary shows a loss to the best peer, which is neither overloaded nor the baseline", () => {
+it("the summary has the best peer that syncs and the best of all, but no overloaded one or baseline", () => {
   expect(summaryRows(SECTION, [...ROWS, row(BASELINE, 99)])).toEqual([
+    ["[A day's work](#a-days-work): all", "jobs/s", "20", "safe: 10", "yes", "2.0x better"],
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "fast: 60", "no", "3.0x worse"],
   ]);
   expect(summaryRows(SECTION, [OURS, OVERLOADED])[0]!.slice(3)).toEqual(["late (overloaded)", "no", "-"]);
@@ -61,8 +63,9 @@ it("the page states each workload's conditions, and which workloads were not mea
     { a: measured(ROWS), b: { ...measured(ROWS), commit: "def", rounds: 1, storeMib: 0 } },
   );
   expect([...files.keys()]).toEqual([PAGE_FILE, "docs/results/a.svg", "docs/results/b.svg"]);
+  expect(files.get(PAGE_FILE)!.match(/limit of .* MiB/g)).toEqual(["limit of 1,024 MiB"]);
   expect(files.get(PAGE_FILE)).toMatch(
-    /First: commit abc.*3 runs of at least 20 s.*1,024 MiB.*Second: commit def.*one run.*an empty store.*Not measured: Third\./s,
+    /First: commit abc.*3 runs of at least 20 s.*Second: commit def.*one run.*Not measured: Third\./s,
   );
 });
 

@@ -27,7 +27,6 @@ import {
   warmUpFor,
 } from "../rounds.js";
 import { leaderOf, startThree } from "../stores/jangada.js";
-import { natsMqtt } from "../stores/nats.js";
 
 const WARM_UP_SECONDS = 10;
 /** Publishes a second. A slower load would take hours to get a server's code compiled. */
@@ -84,7 +83,6 @@ function peersOf(shape: Shape): Contestant<Target>[] {
   }
   const brokers: Contestant<Broker>[] = [
     { ...floor, name: BASELINE },
-    natsMqtt({ pinned: false }),
     mosquitto({ pinned: false, noDelay: true }),
     mochi({ pinned: false }),
   ];
@@ -199,6 +197,7 @@ persistent sessions. Latency runs from a message's scheduled time to its deliver
 generator. "floor" is a minimal Node.js program that only syncs and forwards, to show the cost of Node.js and the disk.`,
     columns: PAGE_COLUMNS,
     headlines: [{ figure: "p50" }, { figure: "p99" }],
+    hasFullStore: true,
     keys: ["jangada", "floor", "mosquitto"],
   },
 );
@@ -243,6 +242,7 @@ Centrifugo keeps its history in memory. It checks an API key for each message, w
 authentication.`,
     columns: PAGE_COLUMNS,
     headlines: [{ figure: "p50" }, { figure: "p99" }],
+    hasFullStore: true,
     keys: ["jangada", "centrifugo"],
   },
 );

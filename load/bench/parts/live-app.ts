@@ -52,6 +52,7 @@ all connected browsers: through Jangada, through Redis pub/sub, or from Node.js 
 responds. The app and its broker share one core, and the load generator has another.`,
     columns: { rate: "posts/s", p99: "p99 response time" },
     headlines: [{ figure: "rate", work: workOf(10) }, { figure: "rate" }],
+    hasFullStore: true,
     chart: {
       caption: "By number of browsers, on logarithmic axes. Dots show the median, and whiskers the range.",
       panels: (rows) => [panelOf("posts/s", "rate", rows), panelOf("p99 response time, ms", "p99", rows)],

@@ -123,6 +123,7 @@ and the load generator another. At most 1,000 messages are in flight, which can 
 This load rewards sending many messages in one write. Only Jangada stores QoS 0 messages.`,
     columns: { rate: "deliveries/s", serverCpu: "CPU", loadCpu: "load generator CPU" },
     headlines: [{ figure: "rate" }],
+    hasFullStore: true,
     keys: ["jangada", "nats", "mosquitto"],
   },
   run(settings) {

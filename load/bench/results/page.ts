@@ -16,7 +16,7 @@ interface Workload extends Measurement {
 const INTRODUCTION = `# Benchmark results: throughput, latency and memory
 
 By default, Jangada syncs each message to disk before it acknowledges or delivers it. The summary compares it with the
-best other server in each workload, including servers that do not sync and therefore do less work.`;
+best measured server that also syncs. A server that does not sync does less work, and is listed if it is the best peer.`;
 
 const LEGEND = `- Each figure is the median of the runs. The tables below add the lowest and highest run in brackets.
 - A ratio always describes Jangada. "2.0x better" means twice the rate, or half the time or cost. Where the ranges of
@@ -26,8 +26,8 @@ const LEGEND = `- Each figure is the median of the runs. The tables below add th
 
 const METHOD = `## How this was measured
 
-The servers and the load generator run on one machine, and compete for its cores unless a section says otherwise.
-Servers restart for each run. Messages are counted, and a gap or a duplicate fails the run.
+The servers and the load generator run on one machine. Unless a section says otherwise, they compete for its cores, and
+the servers start each run with an empty store. Messages are counted, and a gap or a duplicate fails the run.
 
 Short runs can miss the pauses of occasional work, such as compressing a file.
 [The one-hour benchmark](../docs/measuring.md#the-one-hour-benchmark) includes them. Your hardware will give other
@@ -35,12 +35,25 @@ figures, so [measure your own workload](../docs/measuring.md) before you size a 
 
 const chartFile = (name: string): string => `${RESULTS_DIRECTORY}/${name}.svg`;
 
-function describeConditions({ commit, date, machine, rounds, seconds, storeMib }: Measurement): string {
-  const store =
-    storeMib === 0 ? "an empty store" : `a store at its retention limit of ${formatNumber(storeMib)} MiB`;
+function describeConditions({ commit, date, machine, rounds, seconds }: Measurement): string {
   return `commit ${commit}, measured on ${date} with ${machine}.
-  Unless its section says otherwise, a figure comes from ${rounds === 1 ? "one run" : `${rounds} runs`} of at least ${seconds} s.
-  A single Jangada node starts with ${store}, and clusters start empty.`;
+  A figure comes from ${rounds === 1 ? "one run" : `${rounds} runs`} of at least ${seconds} s, unless its section says otherwise.`;
+}
+
+function describeWorkload({ section, storeMib }: Workload): string {
+  if (!section.hasFullStore || storeMib === 0) return section.text;
+  return `${section.text}\nJangada's store is at its retention limit of ${formatNumber(storeMib)} MiB.`;
+}
+
+function blocksOf(workload: Workload): string[] {
+  const { name, section, rows } = workload;
+  return [
+    `## ${section.title}`,
+    describeWorkload(workload),
+    sectionTable(section, rows),
+    remarksOf(rows).join("\n"),
+    `![Chart: ${section.title}](../${chartFile(name)})`,
+  ];
 }
 
 function conditionsOf(workloads: readonly Workload[], unmeasured: readonly string[]): string {
@@ -64,13 +77,7 @@ function pageOf(workloads: readonly Workload[], unmeasured: readonly string[]): 
       workloads.flatMap(({ section, rows }) => summaryRows(section, rows)),
     ),
     LEGEND,
-    ...workloads.flatMap(({ name, section, rows }) => [
-      `## ${section.title}`,
-      section.text,
-      sectionTable(section, rows),
-      remarksOf(rows).join("\n"),
-      `![Chart: ${section.title}](../${chartFile(name)})`,
-    ]),
+    ...workloads.flatMap(blocksOf),
     METHOD,
     conditionsOf(workloads, unmeasured),
     `\`npm run results\` generates this page from [the raw samples](../${SAMPLES_FILE}). Do not edit it.`,

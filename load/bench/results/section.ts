@@ -87,7 +87,14 @@ export function remarksOf(rows: readonly Row[]): string[] {
   });
 }
 
-/** Compares each headline figure with the best peer that passed its check. The baseline is not a peer. */
+/** Returns the best peer that syncs, followed by the best of all if that is another. The baseline is no peer. */
+function bestPeers(rows: readonly Row[], figure: Figure): (Row | undefined)[] {
+  const peers = rows.filter((row) => !isOurs(row) && row.name !== BASELINE);
+  const best = bestOf(peers, figure) ?? peers[0];
+  const syncing = peers.filter(({ syncs }) => syncs);
+  return [...new Set([bestOf(syncing, figure) ?? best, best])];
+}
+
 export function summaryRows({ title, columns, headlines }: Section, rows: readonly Row[]): string[][] {
   const anchor = title
     .toLowerCase()
@@ -97,19 +104,15 @@ export function summaryRows({ title, columns, headlines }: Section, rows: readon
     const group = rows.filter((row) => row.work === work);
     const ours = group.find(isOurs);
     if (ours === undefined) return [];
-    const peers = group.filter((row) => !isOurs(row) && row.name !== BASELINE);
-    const peer = bestOf(peers, figure) ?? peers[0];
     const describe = (row: Row): string =>
       proofOf(row) === "ok" ? `${row.name}: ${formatMedian(row, figure)}` : labelOf(row);
-    return [
-      [
-        `[${title}](#${anchor}): ${work}`,
-        columns[figure] ?? figure,
-        proofOf(ours) === "ok" ? formatMedian(ours, figure) : labelOf(ours),
-        ...(peer === undefined ? ["-", "-"] : [describe(peer), peer.syncs ? "yes" : "no"]),
-        verdictOf(ours, peer, figure),
-      ],
-    ];
+    return bestPeers(group, figure).map((peer) => [
+      `[${title}](#${anchor}): ${work}`,
+      columns[figure] ?? figure,
+      proofOf(ours) === "ok" ? formatMedian(ours, figure) : labelOf(ours),
+      ...(peer === undefined ? ["-", "-"] : [describe(peer), peer.syncs ? "yes" : "no"]),
+      verdictOf(ours, peer, figure),
+    ]);
   });
 }
 
