@@ -1,7 +1,7 @@
 /** Draws line and bar charts as SVG. A chart has its own background, because a page's theme may differ from the system's. */
 
 const PANEL = { width: 420, height: 198 };
-const PLOT = { left: 60, top: 34, width: 336, height: 104 };
+const PLOT = { left: 64, top: 34, width: 336, height: 104 };
 const HEAD = 36;
 const COLUMNS = 2;
 /** The height of a bar, and of a bar together with the label above it. */

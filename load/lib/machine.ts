@@ -24,17 +24,23 @@ export function peakResidentMib(pid: number): number {
   return statusField(pid, "VmHWM");
 }
 
-/** CPU seconds that a process has used, all its threads together; NaN when that cannot be known. */
-export function cpuSeconds(pid: number): number {
+/** Adds two neighbouring tick counts of /proc/PID/stat, as seconds. Returns NaN if the process is gone. */
+function statSeconds(pid: number, field: number): number {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    // The command, in brackets, may hold spaces: count from behind it. utime and stime are fields 14 and 15.
+    // The command in field 2 may contain spaces, so the list starts at field 3.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
+    return (Number(fields[field - 3]) + Number(fields[field - 2])) / TICKS_PER_SECOND;
   } catch {
     return Number.NaN;
   }
 }
+
+/** The CPU seconds that all threads of a process have used (utime and stime). */
+export const cpuSeconds = (pid: number): number => statSeconds(pid, 14);
+
+/** The CPU seconds of this process's children that have exited (cutime and cstime). */
+export const exitedChildrenCpuSeconds = (): number => statSeconds(process.pid, 16);
 
 /** Nanoseconds on a processor, by thread. */
 function readThreads(pid: number): Map<string, number> {

@@ -4,6 +4,7 @@
  */
 
 import type { Loader } from "../../lib/loader.js";
+import { exitedChildrenCpuSeconds } from "../../lib/machine.js";
 import type { Address } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
@@ -132,7 +133,9 @@ export function streaming(
       }
       await drain.ask("begin", { base: MEASURED_BASE });
       const [server, subscribers] = [cpuMeter(group.pids), cpuMeter([drain.child.pid])];
+      const exitedBefore = exitedChildrenCpuSeconds();
       const load = await publish(site.publish, MEASURED_BASE, seconds * 1000);
+      const publisherCpuSeconds = exitedChildrenCpuSeconds() - exitedBefore;
       if (load.answered === 0) throw new Error("no publish was answered");
       const figures = {
         rate: load.answered / load.seconds,
@@ -140,7 +143,7 @@ export function streaming(
         p99: load.p99Ms,
         p999: load.p999Ms,
         serverCpu: server() / load.seconds,
-        loadCpu: subscribers() / load.seconds,
+        loadCpu: (subscribers() + publisherCpuSeconds) / load.seconds,
         memory: group.memory,
         deliveries: count === 0 ? 0 : ((await received()) * count) / load.seconds,
       };

@@ -27,7 +27,8 @@ const LEGEND = `- Each figure is the median of the runs. The tables below add th
 const METHOD = `## How this was measured
 
 The servers and the load generator run on one machine. Unless a section says otherwise, they compete for its cores, and
-the servers start each run with an empty store. Messages are counted, and a gap or a duplicate fails the run.
+the servers start each run with an empty store. Each run checks that its messages arrived. Servers on Node.js
+usually get a longer warm-up than the others, because they compile their code as they run.
 
 Short runs can miss the pauses of occasional work, such as compressing a file.
 [The one-hour benchmark](../docs/measuring.md#the-one-hour-benchmark) includes them. Your hardware will give other
@@ -69,13 +70,18 @@ function conditionsOf(workloads: readonly Workload[], unmeasured: readonly strin
   return lines.join("\n");
 }
 
+function summaryOf(workloads: readonly Workload[]): string {
+  const lines = workloads.flatMap(({ section, rows }) => summaryRows(section, rows));
+  return markdownTable(
+    ["workload", "figure", "Jangada", "best peer", "peer syncs", "Jangada is"],
+    lines.map(([workload = "", ...cells], at) => [workload === lines[at - 1]?.[0] ? "" : workload, ...cells]),
+  );
+}
+
 function pageOf(workloads: readonly Workload[], unmeasured: readonly string[]): string {
   const blocks = [
     INTRODUCTION,
-    markdownTable(
-      ["workload", "figure", "Jangada", "best peer", "peer syncs", "Jangada is"],
-      workloads.flatMap(({ section, rows }) => summaryRows(section, rows)),
-    ),
+    summaryOf(workloads),
     LEGEND,
     ...workloads.flatMap(blocksOf),
     METHOD,

@@ -117,7 +117,7 @@ export function summaryRows({ title, columns, headlines }: Section, rows: readon
 }
 
 function barPanels({ columns }: Section, groups: readonly Row[][]): Panel[] {
-  const penOf = (row: Row): Pen => (isOurs(row) ? "ours" : row.syncs ? "peer" : "third");
+  const penOf = (row: Row): Pen => (!row.syncs ? "third" : isOurs(row) ? "ours" : "peer");
   const panelOf = (group: readonly Row[], figure: Figure): Panel => ({
     title: `${columns[figure]}${groups.length > 1 ? `, ${group[0]?.work}` : ""}`,
     bars: group
@@ -136,7 +136,8 @@ export function sectionChart(section: Section, rows: readonly Row[]): string {
   const { title, chart } = section;
   const groups = byWork(rows);
   if (chart === undefined) {
-    const caption = "Bars show the median, and whiskers the range. Grey servers do not sync to disk.";
+    const grey = rows.every(({ syncs }) => syncs) ? "" : " Grey servers do not sync each message.";
+    const caption = `Bars show the median, and whiskers the range.${grey}`;
     return svgOf(title, caption, barPanels(section, groups));
   }
   const renamed = (panel: Panel): Panel =>
