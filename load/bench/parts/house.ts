@@ -18,7 +18,7 @@ const COLUMNS: Columns = {
   flushes: "disk flushes a second",
   memory: "memory",
 };
-const TEXT = `${DEVICES} devices each send 64 bytes a second to a subscriber, for ${SECONDS} s. Writes are counted at the block device. Jangada stores every message; \`--durability acked\` syncs QoS 0 every five seconds. NATS stores only QoS 1, until it is delivered. Mosquitto keeps no history, and saves its state every 30 minutes, which no run includes.`;
+const TEXT = `${DEVICES} devices each send 64 bytes a second to a subscriber, for ${SECONDS} s. Writes are counted at the block device. Jangada stores every message; \`--durability acked\` syncs QoS 0 every five seconds. NATS stores only QoS 1, until it is delivered. Mosquitto keeps no history. A run is shorter than the time between saves of the state: 10 minutes for Jangada, and 30 for mosquitto.`;
 
 const workOf = (qos: 0 | 1): string => `${DEVICES} messages/s at QoS ${qos}`;
 

@@ -76,8 +76,12 @@ const WRITE_LOADS: readonly WriteLoad[] = [
 export const RESERVE_BYTES = 48 * 1024 * 1024;
 const RESERVE_MS_MAX = 60_000;
 
-function hasAcked({ program = builtFile("jangada.js") }: Build): boolean {
-  return /--durability \S*acked/.test(output(process.execPath, [program, "serve", "--help"]));
+/** Returns whether a build has `--durability acked`. Only the build of `--old` may lack it. */
+function hasAcked({ program }: Build): boolean {
+  if (program === undefined) return true;
+  const help = output(process.execPath, [program, "serve", "--help"]);
+  if (help === "") throw new Error(`${program} did not print its help in time`);
+  return /--durability \S*acked/.test(help);
 }
 
 /** Returns nodes whose start includes filling the files that grow only once: the log and the reserve. */
