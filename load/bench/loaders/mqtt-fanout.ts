@@ -45,8 +45,8 @@ export interface FanoutReport {
 const PACKETS_PER_WRITE = 128;
 /** A broker that drops leaves messages outstanding for ever: after this long without progress they are written off. */
 const WRITE_OFF_MS = 5_000;
-/** Long enough for a slow broker to encrypt a whole window, which would otherwise count as dropped. */
-const DRAIN_MS = 20_000;
+/** Long enough for a slow broker to deliver a whole window, so that it does not count as overloaded. */
+const DRAIN_MS = 60_000;
 
 class Fanout {
   readonly #args: FanoutArgs;
@@ -130,7 +130,7 @@ class Fanout {
     while (this.#publishing && socket !== undefined && !socket.writableNeedDrain) {
       const outstanding = this.#published - this.#writtenOff - this.#deliveries / subscribers;
       const count = Math.min(PACKETS_PER_WRITE, Math.floor(window - outstanding));
-      // A write for a packet or two is dear: wait until an eighth of the window is free.
+      // Small writes are expensive, so wait until an eighth of the window is free.
       if (count < Math.min(PACKETS_PER_WRITE, window / 8)) return;
       socket.write(this.#packets(count));
     }
