@@ -70,8 +70,6 @@ export interface Row {
 /** The names of this build's rows begin with `OURS`, those of the other build with `OLD`. */
 export const OURS = "jangada";
 export const OLD = "old build";
-/** The name of the minimal broker that shows the cost of Node and the disk. It is not a real alternative. */
-export const BASELINE = "floor (baseline)";
 export const NO_DIFFERENCE = "no clear difference";
 
 export const isOurs = ({ name }: Row): boolean => name.startsWith(OURS);

@@ -1,7 +1,7 @@
 /** The results page, its charts and its file of samples. */
 import { expect, it } from "vitest";
 import { PARTS } from "../../load/bench/parts/catalogue.js";
-import { BASELINE, type Row } from "../../load/bench/report.js";
+import type { Row } from "../../load/bench/report.js";
 import { PAGE_FILE, pageFiles } from "../../load/bench/results/page.js";
 import {
   isCurrent,
@@ -41,7 +41,7 @@ it("a table lists the servers that sync first, and gives an overloaded one no ra
 });
 
 it("the summary has the best peer that syncs and the best of all, but no overloaded one or baseline", () => {
-  expect(summaryRows(SECTION, [...ROWS, row(BASELINE, 99)])).toEqual([
+  expect(summaryRows(SECTION, ROWS)).toEqual([
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "safe: 10", "yes", "2.0x better"],
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "fast: 60", "no", "3.0x worse"],
   ]);

@@ -16,7 +16,7 @@ import {
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
 import type { Plan, Shape } from "../loaders/fleet/plan.js";
 import type { DialectName } from "../loaders/fleet/stream-clients.js";
-import { BASELINE, type Columns, LATENCY, type Row } from "../report.js";
+import { type Columns, LATENCY, type Row } from "../report.js";
 import {
   contest,
   type Measure,
@@ -33,6 +33,8 @@ const WARM_UP_SECONDS = 10;
 const WARM_UP_RATE_MIN = 1_000;
 const SECONDS = 10;
 const MINUTE = 60;
+/** Long enough for the large fleet to fill a message file, whose compression affects the p99. */
+const FLEET_SECONDS = 70;
 const SHARE_MEMBERS = 10;
 const BROADCASTERS = 5;
 
@@ -82,7 +84,7 @@ function peersOf(shape: Shape): Contestant<Target>[] {
     ];
   }
   const brokers: Contestant<Broker>[] = [
-    { ...floor, name: BASELINE },
+    floor,
     mosquitto({ pinned: false, noDelay: true }),
     mochi({ pinned: false }),
   ];
@@ -157,7 +159,7 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
       )) {
         if (isPage && !work.isOnPage && !given.has("clients")) continue;
         const plan = planOf(shape, work);
-        const seconds = given.number("duration", isPage ? settings.seconds : (work.seconds ?? SECONDS));
+        const seconds = given.number("duration", work.seconds ?? SECONDS);
         const name = isPage ? nameOf(plan) : `${nameOf(plan)}, ${seconds} s`;
         const turns = { rounds: isPage ? settings.rounds : given.number("rounds", 1), keys };
         const contestants = contestantsOf(settings, shape);
@@ -187,18 +189,18 @@ export const pairs = fleetPart(
   [
     { clients: 100, rate: 50, seconds: MINUTE },
     { clients: 2_000, rate: 1_000 },
-    { clients: 18_000, rate: 5_000, seconds: 70, isOnPage: true },
+    { clients: 18_000, rate: 5_000, seconds: FLEET_SECONDS, isOnPage: true },
     { clients: 18_000, rate: 9_000, seconds: MINUTE },
   ],
   {
     title: "A fleet of devices",
     text: `9,000 MQTT devices send 5,000 messages a second in total, each to its own subscriber, with QoS 1, 64 bytes and
 persistent sessions. Latency runs from a message's scheduled time to its delivery, and includes up to 1 ms in the load
-generator. "floor" is a minimal Node.js program that only syncs and forwards, to show the cost of Node.js and the disk.`,
+generator. A run lasts ${FLEET_SECONDS} s, so that Jangada also fills a message file and compresses it.`,
     columns: PAGE_COLUMNS,
     headlines: [{ figure: "p50" }, { figure: "p99" }],
     hasFullStore: true,
-    keys: ["jangada", "floor", "mosquitto"],
+    keys: ["jangada", "mosquitto"],
   },
 );
 
@@ -239,7 +241,7 @@ export const streams = fleetPart(
     title: "Server-sent events",
     text: `10,000 event streams each follow their own topic, while a back end posts 2,000 messages a second over HTTP.
 Centrifugo keeps its history in memory. It checks an API key for each message, while Jangada runs without
-authentication.`,
+authentication. A run lasts ${MINUTE} s.`,
     columns: PAGE_COLUMNS,
     headlines: [{ figure: "p50" }, { figure: "p99" }],
     hasFullStore: true,

@@ -2,7 +2,6 @@
 import { groupBy } from "../../lib/support.js";
 import { type Panel, type Pen, svgOf } from "../chart.js";
 import {
-  BASELINE,
   bestOf,
   type Figure,
   figuresOf,
@@ -87,9 +86,9 @@ export function remarksOf(rows: readonly Row[]): string[] {
   });
 }
 
-/** Returns the best peer that syncs, followed by the best of all if that is another. The baseline is no peer. */
+/** Returns the best peer that syncs, followed by the best of all if that is another. */
 function bestPeers(rows: readonly Row[], figure: Figure): (Row | undefined)[] {
-  const peers = rows.filter((row) => !isOurs(row) && row.name !== BASELINE);
+  const peers = rows.filter((row) => !isOurs(row));
   const best = bestOf(peers, figure) ?? peers[0];
   const syncing = peers.filter(({ syncs }) => syncs);
   return [...new Set([bestOf(syncing, figure) ?? best, best])];
