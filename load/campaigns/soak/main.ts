@@ -24,8 +24,11 @@ const FEATURES = new URL("./features/", import.meta.url);
 const FEATURE_NAMES = readdirSync(FEATURES).flatMap((file) =>
   file.endsWith(".js") ? basename(file, ".js") : [],
 );
-/** Beyond the minutes: filling at the beginning, and the last checks and the closing scenarios at the end. */
-const SETTLING_SECONDS = 1_500;
+/**
+ * The time limit for everything but the load itself: the initial fill, the last checks and the closing
+ * scenarios. It only ends a run that hangs. On a busy machine, these steps take half an hour.
+ */
+const SETTLING_SECONDS = 3_600;
 /** A fatal line, or the end of a worker that was not killed. */
 const FAILURE = /"level":60|"reason":"it (exited with code [^0]|was killed by SIG(?!KILL))/;
 /** A member that has lost its disk has to end with one of these. */
