@@ -40,7 +40,7 @@ it("a table lists the servers that sync first, and gives an overloaded one no ra
   ]);
 });
 
-it("the summary has the best peer that syncs and the best of all, but no overloaded one or baseline", () => {
+it("the summary has the best peer that syncs and the best of all, but no overloaded one", () => {
   expect(summaryRows(SECTION, ROWS)).toEqual([
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "safe: 10", "yes", "2.0x better"],
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "fast: 60", "no", "3.0x worse"],
