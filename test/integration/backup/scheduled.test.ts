@@ -155,3 +155,10 @@ it("a backup through an edge is known to every member, including one that was do
   const returned = await start(members[2]!);
   await expect.poll(() => lastBackupAt(returned)).toBe(atMs);
 });
+
+it("reads the last-backup.json of release 1.1.0", async () => {
+  const dataDir = testDirectory("data");
+  await (await nodeIn(dataDir)).stop();
+  writeFileSync(join(dataDir, "groups/0/last-backup.json"), '{"atMs":1700000000000}');
+  expect(await lastBackupAt(await nodeIn(dataDir))).toBe(1_700_000_000_000);
+});

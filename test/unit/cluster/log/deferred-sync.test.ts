@@ -110,3 +110,11 @@ it("does not count a frame as synced by a sync that began before it was written"
   await syncer.sync();
   expect(syncer.synced).toBe(1);
 });
+
+it("recognizes the empty file unsynced.mark that release 1.1.0 leaves after a crash", async () => {
+  const disk = new SimulatedDisk();
+  await append(await opened(disk), "now");
+  expect((await opened(disk.copy())).deferred.mayHaveLostEntries()).toBe(false);
+  disk.replace("/log/unsynced.mark", new Uint8Array());
+  expect((await opened(disk.copy())).deferred.mayHaveLostEntries()).toBe(true);
+});

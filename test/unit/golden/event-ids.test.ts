@@ -1,0 +1,79 @@
+/** The signed event ids of an app. Browsers keep them across deploys, so later builds must accept them. */
+import { expect, it } from "vitest";
+import { filtersOf } from "../../../src/embed/streams/options.js";
+import { type IdScope, SignedIds, type VerifiedId } from "../../../src/embed/streams/signed-ids.js";
+import type { StreamOptions } from "../../../src/embed/streams/types.js";
+import { readGolden } from "./read-golden.js";
+
+const golden = readGolden("event-ids.txt");
+const storedId = (name: string): string => golden.get(name)!.toString();
+
+const CURSOR = "42-0-k3x9";
+const BOUND = "7-0-k3x9";
+const JOINED_MS = 1_790_000_000_000;
+const TOPICS = ["news", "rooms/a", "users/ana/#"];
+const WITH_DATE = [...TOPICS, { topic: "rooms/b", since: new Date(JOINED_MS) }];
+const ANA = { user: "ana" };
+
+function idsOf(topics: StreamOptions["topics"], scope: Omit<IdScope, "route"> = {}): SignedIds {
+  return new SignedIds("golden-secret", { route: "/events", ...scope }, filtersOf({ topics }));
+}
+
+/** Returns the expected contents of an id in which all `topics` have the same lower bound. */
+function contents(topics: readonly string[], bound = BOUND): VerifiedId {
+  const bounds = new Map(topics.map((topic) => [topic, bound]));
+  return { cursor: CURSOR, suffixes: "", bounds, allBounds: [bound], removed: "none", latestDateMs: 0 };
+}
+
+it("reads and writes the two forms of release 1.0.0", () => {
+  expect(idsOf(TOPICS).verify(storedId("simple"))).toEqual(contents(TOPICS, CURSOR));
+  expect(idsOf(TOPICS).idOf(CURSOR, null)).toBe(storedId("simple"));
+  expect(idsOf(TOPICS, { until: "end" }).ended).toBe(storedId("end"));
+});
+
+it("reads a user's id, also after the filters have changed", () => {
+  const id = storedId("user");
+  expect(idsOf(TOPICS, ANA).verify(id)).toEqual(contents(TOPICS));
+  expect(idsOf(["news", "rooms/a", "rooms/c"], ANA).verify(id)).toEqual({
+    ...contents(["news", "rooms/a"]),
+    removed: "wildcards",
+  });
+});
+
+it("reads the suffixes of a cursor", () => {
+  const verified = idsOf(TOPICS, ANA).verify(storedId("suffixes"));
+  expect(verified).toEqual({ ...contents(TOPICS), suffixes: "~retained~open" });
+});
+
+it("reads an id with a date and no user", () => {
+  const verified = idsOf(WITH_DATE).verify(storedId("dated"));
+  expect(verified).toEqual({ ...contents([...TOPICS, "rooms/b"]), latestDateMs: JOINED_MS });
+});
+
+it("reads an id with the second signature of `until`", () => {
+  expect(idsOf(TOPICS, { ...ANA, until: "end" }).verify(storedId("until"))).toEqual(contents(TOPICS));
+});
+
+it("reads the separate bounds of filters that are catching up", () => {
+  expect(idsOf(WITH_DATE, ANA).verify(storedId("catch-up"))).toEqual({
+    cursor: CURSOR,
+    suffixes: "",
+    bounds: new Map([
+      ["news", BOUND],
+      ["rooms/a", BOUND],
+      ["users/ana/#", "earliest"],
+      ["rooms/b", "9-0-k3x9"],
+    ]),
+    allBounds: [BOUND, "earliest", "9-0-k3x9"],
+    removed: "none",
+    latestDateMs: JOINED_MS,
+  });
+});
+
+// An id lists the hashes of up to 16 filters, and holds power sums for more.
+it.each([16, 17])("reads an id for %i filters after one has been replaced", (length) => {
+  // The id was issued for the rooms from 0, so the first is gone and the last is new.
+  const rooms = Array.from({ length }, (_, at) => `rooms/${at + 1}`);
+  const verified = idsOf(rooms, { user: 7 }).verify(storedId(`${length}-filters`));
+  expect(verified).toEqual({ ...contents(rooms.slice(0, -1)), removed: "names" });
+});

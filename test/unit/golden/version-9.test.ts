@@ -1,0 +1,160 @@
+/** The stored formats of cluster version 9, which every later build must read. */
+import { describe, expect, it } from "vitest";
+import { PRESETS } from "../../../common/notification-presets.js";
+import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
+import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
+import { ANY_SUFFIX } from "../../../src/base/topic-names/topic-name.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { readDestination, type WebhookDestination } from "../../../src/protocols/webhook/destination.js";
+import { NAMES } from "../../../src/replica/data-directory.js";
+import { writeStored } from "../../../src/state-machine/alarms/alarm-records.js";
+import type { Command, ImportCommand, OutgoingMessage } from "../../../src/state-machine/command.js";
+import { decodeDelay } from "../../../src/state-machine/delays/delay-records.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { timeProperties, timePropertyIn } from "../../../src/state-machine/message-properties.js";
+import { decodeMeta, recordKey } from "../../../src/state-machine/records/records.js";
+import { IMPORT_RULE } from "../../../src/state-machine/retention/import-budget.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { readGolden } from "./read-golden.js";
+
+const START_MS = 1_790_000_000_000;
+const MINUTE = 60_000;
+const HOUR = 3_600_000;
+const IS_MISSING = { filter: "e/+", where: [], when: "t is missing", until: "", forMs: HOUR };
+const BUDGET = { filter: "$imported/#", ageMs: Number.POSITIVE_INFINITY, whenFull: "refuse" } as const;
+
+function imported(json: string, timeMs: number): OutgoingMessage {
+  const properties = Buffer.from(timeProperties(timeMs));
+  return { payload: Buffer.from(json), contentType: "", qos: 1, retain: false, expiresAtMs: 0, properties };
+}
+
+describe("commands", () => {
+  const golden = readGolden("envelopes-v9.txt");
+  const messages = [imported('{"t":21.5}', 1_600_000_000_000), imported("7", 1_600_000_060_000)];
+
+  it.each<[string, Command]>([
+    ["after-crash", { kind: "genesis", streamTag: "p4y0", afterCrash: true }],
+    ["is-missing", { kind: "set-alarm", name: "gone", settings: IS_MISSING }],
+    ["import", { kind: "import", topic: "old/é", autoCreate: true, after: 300, messages }],
+    ["import-budget", { kind: "set-retention", rule: { ...BUDGET, bytes: 5_000_000_000 } }],
+  ])("reads and writes %s", (name, command) => {
+    expect(decodeEnvelope(golden.get(name)!)).toEqual(envelopeOf(command));
+    expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(golden.get(name));
+  });
+
+  it("reads the times of imported readings", () => {
+    const command = decodeEnvelope(golden.get("import")!).commands[0] as ImportCommand;
+    const times = command.messages.map(({ properties }) => timePropertyIn(properties));
+    expect(times).toEqual(["1600000000000", "1600000060000"]);
+  });
+});
+
+describe("state records", () => {
+  const golden = readGolden("state-v9.txt");
+  const load = (): Machine => Machine.load([...golden].map(([key, value]) => ({ key, value })));
+  const noGap = { gapMessages: 0, gapSinceMs: 0, isGapLong: false, hasPlaceholder: false };
+
+  it("finds the hidden topic and the budget of imported readings", () => {
+    const { topics, retention } = load();
+    expect(topics.byName(importedTopicOf("old/é"))).toMatchObject({ nextOffset: 2, newestPosition: 2 });
+    expect(retention.get(IMPORT_RULE.filter)).toEqual({ ...BUDGET, bytes: 2 ** 31 });
+    expect(retention.uses()).toEqual([{ filter: "$imported/#", usedBytes: 183, addedBytes: 183 }]);
+  });
+
+  it("reads the tags from before and after a crash", () => {
+    const { clusterVersion, streamTag, formerTags } = load();
+    expect([clusterVersion, streamTag, formerTags]).toEqual([9, "p4y0", [{ tag: "k3x9", through: 2 }]]);
+  });
+
+  it("reads 1,024 former tags", () => {
+    const tags = Array.from({ length: 1_024 }, (_, at) => String(at).padStart(4, "0"));
+    expect(decodeMeta(readGolden("former-tags-v9.txt").get("m")!)).toMatchObject({
+      streamTag: "k3x9",
+      formerTags: tags.map((tag, through) => ({ tag, through })),
+      clusterVersion: 9,
+    });
+  });
+
+  it("reads an alarm rule with `is missing`", () => {
+    const { settings, criteria } = load().alarms.get("gone")!;
+    expect([settings, criteria.detectsMissing]).toEqual([IS_MISSING, true]);
+  });
+
+  it.each([
+    {
+      rule: "hot",
+      topic: "d/late",
+      phase: "waiting",
+      sinceMs: START_MS + 4.5 * MINUTE,
+      value: "9",
+      lateReadingMs: START_MS - HOUR + 1_000,
+      order: {
+        newestMs: START_MS + 59_000,
+        hasTimestamps: true,
+        lateSince: { deviceMs: START_MS - HOUR, storedMs: START_MS + 4 * MINUTE },
+      },
+      field: { ...noGap, score: 103 },
+    },
+    {
+      rule: "hot",
+      topic: "d/gap",
+      phase: "normal",
+      isUnreadable: true,
+      lateReadingMs: null,
+      order: { newestMs: START_MS + 55_000, hasTimestamps: false, lateSince: null },
+      field: { ...noGap, score: 101, gapMessages: 3, gapSinceMs: START_MS + 2 * MINUTE, isGapLong: true },
+    },
+    {
+      rule: "hot",
+      topic: "d/null",
+      phase: "normal",
+      value: "null",
+      field: { gapMessages: 1, gapSinceMs: START_MS + 3 * MINUTE, isGapLong: false, hasPlaceholder: true },
+    },
+    {
+      rule: "gone",
+      topic: "e/1",
+      phase: "waiting",
+      sinceMs: START_MS + 2 * MINUTE,
+      lateReadingMs: null,
+      order: null,
+      field: { ...noGap, score: 100 },
+    },
+  ])("reads and writes the alarm watch of $topic", ({ rule, ...expected }) => {
+    const watch = load().alarms.get(rule)!.watches.get(expected.topic)!;
+    expect(watch).toMatchObject(expected);
+    const writer = new ByteWriter(64);
+    writeStored(writer, watch);
+    expect(writer.take()).toEqual(golden.get(recordKey("w", watch.number)));
+  });
+
+  it("reads the date of a schedule's last occurrence", () => {
+    expect(decodeDelay(readGolden("corrections-v9.txt").get("schedule")!)).toMatchObject({
+      dueMs: START_MS + HOUR,
+      topic: "t",
+      key: "job",
+      schedule: { startMs: 0, cron: "0 * * * *", zone: "UTC" },
+      hasOccurred: true,
+      lastDateMs: START_MS,
+    });
+  });
+});
+
+it.each<Pick<WebhookDestination, "preset" | "url" | "chat">>([
+  { preset: "ntfy", url: "https://ntfy.sh/golden" },
+  { preset: "slack", url: "https://hooks.slack.com/services/T000/B000/TOKEN" },
+  { preset: "discord", url: "https://discord.com/api/v10/webhooks/123/TOKEN?wait=true" },
+  { preset: "telegram", url: "https://api.telegram.org/bot123:TOKEN/sendMessage", chat: "-100123" },
+])("reads the destination of a webhook with the preset $preset", (expected) => {
+  const stored = readDestination(readGolden("presets-v9.txt").get(expected.preset!)!.toString());
+  expect(stored).toEqual({ ...expected, body: "record", secret: "whsec_Z29sZGVu" });
+  expect(Object.keys(PRESETS)).toContain(stored.preset);
+});
+
+it("keeps the suffix that marks a prefix in the stored list of pending erasures", () => {
+  expect(ANY_SUFFIX).toBe("#");
+});
+
+it("keeps the name of the file that marks a disputed data directory", () => {
+  expect(NAMES.disputed).toBe("disputed");
+});
