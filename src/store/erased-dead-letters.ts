@@ -1,10 +1,11 @@
-/** The text that replaces a dead letter's failure reason once the original message's topic is deleted. */
+/** Erases the payloads of dead letters whose original topic was deleted. */
 
 import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.js";
 
+/** The text that replaces a dead letter's failure reason once the original message's topic is deleted. */
 const ERASED = "its topic was deleted, so its payload is erased";
 
 /**
