@@ -21,6 +21,7 @@ best measured server that also syncs. A server that does not sync does less work
 const LEGEND = `- Each figure is the median of the runs. The tables below add the lowest and highest run in brackets.
 - A ratio always describes Jangada. "2.0x better" means twice the rate, or half the time or cost. Where the ranges of
   the runs overlap, the result is "${NO_DIFFERENCE}".
+- "sync always" is a setting of NATS. By default it syncs every two minutes, which is much less work.
 - An *overloaded* server fell behind or disconnected clients, and gets no ratio.
 - CPU usage is a percentage of one core. p50 is the median latency, and p99 the 99th percentile.`;
 
