@@ -1,12 +1,15 @@
 /** Summarises samples as medians and ranges, and compares Jangada with other servers or with an older build. */
 import { median } from "../lib/statistics.js";
-import { formatMs, formatNumber, formatPercent, type Table } from "../lib/table.js";
+import { formatNumber, formatPercent, type Table } from "../lib/table.js";
 
 const unit =
   (name: string) =>
   (value: number): string =>
     `${formatNumber(value)}${name}`;
 
+/** Formats a value with two decimals below 10, one below 100, and none above. */
+const formatDecimal = (value: number): string => (value < 10 ? value.toFixed(2) : formatNumber(value));
+const formatMs = (ms: number): string => `${formatDecimal(ms)} ms`;
 const formatSeconds = (seconds: number): string => `${seconds.toFixed(2)} s`;
 
 /** Each figure's format, and whether more (1) or less (-1) is better; 0 for a figure that only explains others. */
@@ -17,16 +20,16 @@ const FIGURES = {
   p99: [formatMs, -1],
   p999: [formatMs, -1],
   worstP99: [formatMs, -1],
-  cpuEach: [(value: number): string => `${value < 10 ? value.toFixed(2) : formatNumber(value)} µs`, -1],
-  core: [(share: number): string => `${(share * 100).toFixed(2)}%`, -1],
+  cpuEach: [(value: number): string => `${formatDecimal(value)} µs`, -1],
+  core: [(share: number): string => `${formatDecimal(share * 100)}%`, -1],
   memory: [unit(" MiB"), -1],
   processor: [(share: number): string => `${formatNumber(share * 100)}%`, -1],
   bytesEach: [unit(" B"), -1],
   liveEach: [unit(" B"), -1],
   allocatedEach: [unit(" B"), -1],
   peakMemory: [unit(" MiB"), -1],
-  dailyGb: [(gb: number): string => `${gb.toFixed(2)} GB`, -1],
-  flushes: [(perSecond: number): string => perSecond.toFixed(2), -1],
+  dailyGb: [(gb: number): string => `${formatDecimal(gb)} GB`, -1],
+  flushes: [formatDecimal, -1],
   writtenEach: [(kib: number): string => `${kib.toFixed(1)} KiB`, -1],
   history: [formatMs, -1],
   first: [formatMs, -1],
