@@ -9,6 +9,12 @@ const held = [];
 require("node:readline").createInterface({ input: process.stdin }).on("line", (line) => {
   const [what, count] = line.split(" ");
   for (let at = 0; at < Number(count); at++) {
+    if (what === "functions") {
+      const compiled = new Function("a", "a = a * a + a;".repeat(200) + "return " + at);
+      compiled(1);
+      held.push(compiled);
+      continue;
+    }
     const piece = what === "buffers" ? Buffer.alloc(1024 * 1024, 1) : { a: at, b: 2, c: 3, d: 4, e: 5 };
     if (what !== "waste") held.push(piece);
   }
@@ -28,7 +34,8 @@ describe("the probe", () => {
   };
 
   beforeEach(async () => {
-    child = await Child.start(process.execPath, [...probeArgs(), "-e", PROGRAM]);
+    // The flag makes V8 compile a function to machine code at its first call.
+    child = await Child.start(process.execPath, [...probeArgs(), "--always-sparkplug", "-e", PROGRAM]);
     await done();
   });
 
@@ -46,6 +53,14 @@ describe("the probe", () => {
     expect(Math.abs(wasted.heapMiB - before.heapMiB)).toBeLessThan(1);
     // 100,000 objects of 64 bytes, and a slot for each.
     expect(leaked.heapMiB - wasted.heapMiB).toBeGreaterThan(6);
+    expect(Math.abs(leaked.codeMiB - wasted.codeMiB)).toBeLessThan(0.5);
+  });
+
+  it("reports compiled code separately", async () => {
+    const before = await memoryOf(child);
+    await tell("functions 1000");
+    const after = await memoryOf(child);
+    expect(after.codeMiB - before.codeMiB).toBeGreaterThan(2);
   });
 
   it("sees buffers beside the heap", async () => {

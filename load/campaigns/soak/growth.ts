@@ -16,6 +16,11 @@ const REST_FACTOR = 10;
 
 const GAIN_MAX = {
   "live heap, MiB": 3,
+  /**
+   * V8 optimises a function only after many calls, so under this light load it still compiles about 0.2 MiB a
+   * minute after a quarter of an hour. That is not a leak, and has its own limit so that it does not look like one.
+   */
+  "compiled code, MiB": 6,
   /** Up to 32 MiB of the log's newest entries come and go as it is cut. */
   "buffers held, MiB": 16,
   "outside of the heap, MiB": 12,

@@ -4,8 +4,10 @@ import type { ClusterNode } from "../../lib/cluster-node.js";
 import { builtFile } from "../../lib/paths.js";
 
 export interface Memory {
-  /** Objects. */
+  /** The heap without `codeMiB`. */
   readonly heapMiB: number;
+  /** The part of the heap that holds V8's bytecode, machine code and deoptimisation data. */
+  readonly codeMiB: number;
   /** Buffers, which lie outside the heap. */
   readonly buffersMiB: number;
   /** Anonymous memory outside the heap: buffers, native libraries, and freed pages that the allocator keeps. */

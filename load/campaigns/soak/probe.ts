@@ -3,6 +3,7 @@
  * the figure does not depend on V8's timing.
  */
 import { readFileSync } from "node:fs";
+import { getHeapSpaceStatistics } from "node:v8";
 import { MEMORY_LINE, type Memory } from "./memory.js";
 
 const MIB = 1024 * 1024;
@@ -13,10 +14,19 @@ function anonymousMiB(): number {
   return Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]) / 1024;
 }
 
+/** Returns the size of the heap spaces in which V8 keeps compiled code. They hold no JavaScript values. */
+function codeBytes(): number {
+  return getHeapSpaceStatistics()
+    .filter((space) => /^(code|trusted)_/.test(space.space_name))
+    .reduce((sum, space) => sum + space.space_used_size, 0);
+}
+
 function measure(): Memory {
   const { heapUsed, heapTotal, external } = process.memoryUsage();
+  const code = codeBytes();
   return {
-    heapMiB: heapUsed / MIB,
+    heapMiB: (heapUsed - code) / MIB,
+    codeMiB: code / MIB,
     buffersMiB: external / MIB,
     outsideMiB: anonymousMiB() - heapTotal / MIB,
     resources: process.getActiveResourcesInfo().length,

@@ -99,6 +99,7 @@ export async function sampleHeld(
   if (memory === null || series === null) return [];
   const values = {
     "live heap, MiB": memory.heapMiB,
+    "compiled code, MiB": memory.codeMiB,
     "buffers held, MiB": memory.buffersMiB,
     "outside of the heap, MiB": memory.outsideMiB,
     "timers and handles": memory.resources - clients,
