@@ -29,7 +29,7 @@ it("a stall in one of several rounds shows as the worst p99, which one round doe
   });
   const rows = [row("jangada", [4, 90, 6]), row("Centrifugo", [2, 2, 3]), row("Fastify", [])];
   expect(tableOf(layout, rows).rows.map((cells) => cells.slice(2, -1))).toEqual([
-    ["6.00 ms (4.00–90.0)", "90.0 ms"],
+    ["6.00 ms (4.00–90)", "90 ms"],
     ["2.00 ms (2.00–3.00)", "3.00 ms"],
     ["3.0x worse", "30x worse"],
     ["-", "-"],
