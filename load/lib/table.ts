@@ -23,11 +23,20 @@ export function renderText(table: Table): string {
 }
 
 export function renderMarkdown(table: Table): string {
+  const notes = (table.notes ?? []).map((note) => `\n${note}`);
+  return [`## ${table.title}\n`, markdownTable(table.columns, table.rows, "right"), ...notes].join("\n");
+}
+
+/** Renders a table without a title or notes. `align` applies to all columns but the first. */
+export function markdownTable(
+  columns: Table["columns"],
+  rows: Table["rows"],
+  align: "left" | "right" = "left",
+): string {
   const line = (cells: readonly string[]): string =>
     `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |`;
-  const rule = line(table.columns.map((_, at) => (at === 0 ? "---" : "---:")));
-  const notes = (table.notes ?? []).map((note) => `\n${note}`);
-  return [`## ${table.title}\n`, line(table.columns), rule, ...table.rows.map(line), ...notes].join("\n");
+  const rule = columns.map((_, at) => (at > 0 && align === "right" ? "---:" : "---"));
+  return [columns, rule, ...rows].map(line).join("\n");
 }
 
 /** 1234567 as "1,234,567"; below 100 with one decimal; "-" for a missing value. */

@@ -1,10 +1,10 @@
 /** Builds the results page and its charts from saved samples. The output does not depend on the machine. */
 import { groupBy } from "../../lib/support.js";
-import { formatNumber } from "../../lib/table.js";
+import { formatNumber, markdownTable } from "../../lib/table.js";
 import { NO_DIFFERENCE } from "../report.js";
 import type { Part, Section } from "../rounds.js";
 import { type Measurement, type Measurements, RESULTS_DIRECTORY, SAMPLES_FILE } from "./samples.js";
-import { markdownTable, remarksOf, sectionChart, sectionTable, summaryRows } from "./section.js";
+import { remarksOf, sectionChart, sectionTable, summaryRows } from "./section.js";
 
 export const PAGE_FILE = "load/RESULTS.md";
 

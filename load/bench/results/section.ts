@@ -1,5 +1,6 @@
 /** Turns one workload's samples into its table, its chart and its rows of the summary. */
 import { groupBy } from "../../lib/support.js";
+import { markdownTable } from "../../lib/table.js";
 import { type Panel, type Pen, svgOf } from "../chart.js";
 import {
   bestOf,
@@ -36,10 +37,6 @@ function labelOf(row: Row): string {
   if (proof === "ok") return displayName(row.name);
   const state = isOverloaded(proof) ? "overloaded" : row.samples.length === 0 ? "not measured" : "failed";
   return `${displayName(row.name)} (${state})`;
-}
-
-export function markdownTable(headings: readonly string[], rows: readonly (readonly string[])[]): string {
-  return [headings, headings.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }
 
 /** Each headline figure is followed by a column that compares Jangada with the row's server. */
