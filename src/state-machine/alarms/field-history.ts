@@ -13,7 +13,7 @@ const LONG_GAP = { messages: 3, ms: 600_000 } as const;
  * At `expected` or above, the field is regular enough for its absence to be reported.
  */
 const SCORE = { min: 0, initial: 100, expected: 103, max: 120 } as const;
-/** How much a field's regularity score drops when the field returns after a short or a long absence. */
+/** What is subtracted from `FieldHistory.score` when a JSON field reappears after messages without it. */
 const GAP_PENALTY = { short: 5, long: 100 } as const;
 
 /** Summarizes which of a topic's messages had a value for the field that an alarm rule watches. */
@@ -51,7 +51,7 @@ export class FieldHistory {
     return true;
   }
 
-  /** Records a message that has no value. Returns false if the record need not be saved again. */
+  /** Counts a message without a value for the watched field. Returns false if this history is unchanged. */
   addGap(timeMs: number, isPlaceholder: boolean): boolean {
     if (this.isGapLong && (this.hasPlaceholder || !isPlaceholder)) return false;
     if (this.gapMessages === 0) this.gapSinceMs = timeMs;

@@ -53,7 +53,10 @@ interface Stamp {
   readonly isLocal: boolean;
 }
 
-/** One kind of timestamp, with the names of its tables and its value in each message that awaits a page. */
+/**
+ * The timestamps of the messages that are not summarized yet, read from one source such as `jangada-time`.
+ * It also names the tables of the summary file in which the results for that source are stored.
+ */
 interface TimeColumn {
   readonly source: TimeSource;
   readonly timesTable: string;
@@ -183,7 +186,7 @@ class PartBuilder {
     this.#messages.push(message);
   }
 
-  /** Summarizes the first `length` of the waiting messages as a page. */
+  /** Removes the oldest `length` buffered messages, and stores their statistics as one group (a page). */
   addPage(length: number): void {
     this.times.splice(0, length);
     const messages = this.#messages.splice(0, length);
@@ -218,7 +221,10 @@ function stampIn(message: StoredMessage, source: TimeSource, fields: FieldLookup
   return text === null ? null : stampOf(text);
 }
 
-/** Returns the span of `stamps`, or `null` if one is missing or unreadable, or if only some are local. */
+/**
+ * Returns the earliest and the latest of these timestamps. Returns `null` if one is missing, unreadable or
+ * negative, or if local times are mixed with absolute ones, because those cannot be compared.
+ */
 function spanOf(stamps: readonly (Stamp | null)[]): PageTimes | null {
   const isLocal = stamps[0]?.isLocal ?? false;
   let fromMs = Number.POSITIVE_INFINITY;
