@@ -6,11 +6,14 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
+const page = readText("docs/logins.md");
+const service = /```js\n(.*?)```/s.exec(page)![1]!;
+const commands = commandsIn(page).map(({ text }) => text);
+
 it("the commands do what the page says", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
-  const page = readText("docs/logins.md");
-  writeFileSync(join(shell.folder, "logins.mjs"), shell.localised(/```js\n(.*?)```/s.exec(page)![1]!));
-  expect(await shell.type(commandsIn(page).map(({ text }) => text))).toContain('"open"');
+  writeFileSync(join(shell.folder, "logins.mjs"), shell.localised(service));
+  expect(await shell.type(commands)).toContain('"open"');
   const statusOf = (login: string, topic: string) =>
     shell.type([
       `curl -s -o /dev/null -w %{http_code} -u ${login} http://127.0.0.1:8080/topics/${topic}/messages`,
@@ -18,4 +21,14 @@ it("the commands do what the page says", { timeout: 120_000 }, async () => {
   expect(await statusOf("ana:coconut", "other")).toBe("403");
   for (const login of ["ana:wrong", "nobody:coconut", "ana:"])
     expect(await statusOf(login, "acme")).toBe("401");
+});
+
+it("the service does not let a customer's name act as a placeholder", { timeout: 120_000 }, async () => {
+  const shell = await Shell.open();
+  writeFileSync(join(shell.folder, "logins.mjs"), shell.localised(service.replace('"acme"', '"%c"')));
+  await shell.type(commands.slice(0, 2));
+  const publish = (topic: string) =>
+    shell.type([`mosquitto_pub -V 5 -i acme -u ana -P coconut -t ${topic} -m open -q 1`]);
+  expect(await publish("acme/door")).toContain("Not authorized");
+  expect(await publish("%c/door")).toBe("");
 });
