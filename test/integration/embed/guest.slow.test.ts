@@ -173,7 +173,8 @@ it("in a host with a small heap it refuses to grow, and names the flag", async (
     say((await broker.client.retained("0/0")).text() === payload);
     await broker.close();`;
   const { said, ...outcome } = await run(["--input-type=module", "--eval", PRELUDE + code], {
-    NODE_OPTIONS: "--max-old-space-size=80 --max-semi-space-size=64",
+    // With a semi-space almost as large as the heap, V8 collects so often that the close can time out.
+    NODE_OPTIONS: "--max-old-space-size=80 --max-semi-space-size=16",
   });
   expect(outcome).toEqual(CLEAN);
   const advice = expect.stringMatching(/memory is full.*raise the option memory, and --max-old-space-size/);
