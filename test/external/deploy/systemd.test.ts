@@ -251,6 +251,22 @@ describe("a Debian with systemd", () => {
     await type("systemctl daemon-reload && jangada backup verify /mnt/backups/jangada/*.backup");
   });
 
+  it("backs up a node whose data is in another directory, with the manual's drop-in", async () => {
+    const dropIn = /```ini\n(\[Unit\].*?)```/s.exec(readText("docs/scheduled-backups.md"))?.[1] ?? "";
+    const nodeFolder = "/etc/systemd/system/jangada.service.d";
+    const backupFolder = "/etc/systemd/system/jangada-backup.service.d";
+    await type(`systemctl stop jangada && mv ${DATA} /srv/jangada && mkdir ${nodeFolder} ${backupFolder}`);
+    const moved = "[Service]\nEnvironment=JANGADA_DATA_DIR=/srv/jangada\nReadWritePaths=/srv/jangada\n";
+    writeFileSync(join(machine.root, nodeFolder, "override.conf"), moved);
+    writeFileSync(join(machine.root, backupFolder, "override.conf"), dropIn);
+    const before = await backups();
+    await type("systemctl daemon-reload && systemctl start jangada && systemctl start jangada-backup");
+    expect((await backups()).filter((name) => !before.includes(name))).toHaveLength(1);
+
+    await type(`systemctl stop jangada && rm -r ${nodeFolder} ${backupFolder} && mv -T /srv/jangada ${DATA}`);
+    await type("systemctl daemon-reload && systemctl start jangada");
+  });
+
   it("completes commands in bash, zsh and fish", async () => {
     const bash =
       ". /usr/share/bash-completion/completions/jangada; COMP_LINE='jangada gra' COMP_POINT=11 _jangada jangada gra";
