@@ -34,7 +34,7 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm run test:(watch|coverage)/, "the suites of .ci/run, with other options of vitest"],
   [/^npm run docs$/, "test/external/install/site.test.ts"],
   [/^npm run (?!build|cluster)/, "test/external/deploy/campaigns.test.ts (npm run suite deploy)"],
-  [/^docker compose /, "test/external/deploy/compose.test.ts (npm run suite deploy)"],
+  [/^docker compose /, "test/external/deploy/compose*.test.ts (npm run suite deploy)"],
   [/^docker run /, "test/external/deploy/docker-run.test.ts (npm run suite deploy)"],
   [/^npm (pack|install) /, "test/external/install/packages.test.ts (npm run suite install)"],
   [/^(pip install|python3) /, "test/external/deploy/clients.test.ts (npm run suite deploy)"],

@@ -23,8 +23,9 @@ function linesOf(markdown: string): readonly Line[] {
   let isBlock = false;
   let before = "";
   for (const text of markdown.split("\n")) {
-    if (text.startsWith("```")) isFenced = !isFenced;
-    if (isFenced) continue;
+    const isFence = text.startsWith("```");
+    if (isFence) isFenced = !isFenced;
+    if (isFence || isFenced) continue;
     section = /^#+ (.*)$/.exec(text)?.[1] ?? section;
     // Indented lines are code where a paragraph has ended before them, and inside a list they are not.
     isBlock = text.startsWith("    ") && (isBlock || before === "");

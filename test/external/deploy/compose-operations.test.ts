@@ -1,0 +1,114 @@
+/**
+ * Runs the manual's Compose commands for backups, restores and secret rotation. Each test has a copy of the
+ * Compose files, because the manual tells the reader to edit them.
+ */
+import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { run } from "../../../load/campaigns/compose/engine.js";
+import { repositoryRoot } from "../../../load/lib/paths.js";
+import { freePort, isReady } from "../../../load/lib/support.js";
+import { commandsOf } from "../../integration/docs/doc-commands.js";
+import { testDirectory } from "../../support/cleanup.js";
+import { readText } from "../../tidy/source.js";
+import { clear, uniqueName } from "./engine.js";
+
+const COMMAND_MS_MAX = 900_000;
+const SINGLE = "docker-compose.yml";
+const CLUSTER = "docker-compose.cluster.yml";
+
+const section = (page: string, title: string) => commandsOf(readText(`docs/${page}.md`), title);
+
+/** Copies a Compose file into a new project. Its containers and volumes are removed after the test. */
+async function createProject(file: string) {
+  const folder = testDirectory("compose");
+  const name = uniqueName();
+  const env = {
+    COMPOSE_PROJECT_NAME: name,
+    COMPOSE_FILE: file,
+    BROKER_IMAGE: name,
+    MQTT_PORT: String(await freePort()),
+    HTTP_PORT: String(await freePort()),
+  };
+  const url = `http://127.0.0.1:${env.HTTP_PORT}`;
+  const type = (command: string) =>
+    run("sh", ["-c", `exec < /dev/null; cd "$0" && ${command}`, folder], env, COMMAND_MS_MAX);
+  const ready = () => expect.poll(() => isReady(url), { timeout: 60_000, interval: 250 }).toBe(true);
+
+  function edit(from: string, to: string) {
+    const text = readFileSync(join(folder, file), "utf8");
+    expect(text).toContain(from);
+    writeFileSync(join(folder, file), text.replace(from, to));
+  }
+
+  async function publish(body: string) {
+    await ready();
+    expect((await fetch(`${url}/topics/a/messages`, { method: "POST", body })).status).toBe(201);
+  }
+
+  async function payloads() {
+    await ready();
+    const response = await fetch(`${url}/topics/a/messages?from=earliest`);
+    const { messages } = (await response.json()) as { messages: { payload: string }[] };
+    return messages.map(({ payload }) => payload);
+  }
+
+  for (const path of [file, "docker"]) cpSync(path, join(folder, path), { recursive: true });
+  edit("context: .", `context: ${JSON.stringify(repositoryRoot())}`);
+  onTestFinished(async () => {
+    await type("docker compose down --volumes");
+    await clear(["rmi", name]);
+  });
+  return { folder, type, edit, publish, payloads };
+}
+
+it.each([
+  { file: SINGLE, volume: '"data:/data"', services: ["jangada"] },
+  { file: CLUSTER, volume: '"data1:/data"', services: ["node1", "node2", "node3"] },
+])("backs up and restores $file", async ({ file, volume, services }) => {
+  const { folder, type, edit, publish, payloads } = await createProject(file);
+  const backups = join(folder, "backups");
+  mkdirSync(backups);
+  chmodSync(backups, 0o777);
+  edit(volume, `${volume}, "./backups:/backups"`);
+  await type("docker compose up --wait");
+
+  await publish("before the backup");
+  for (const command of section("scheduled-backups", "Backups in a container"))
+    await type(command.replace("-T jangada", `-T ${services[0]}`));
+  await publish("after the backup");
+
+  const backup = `backups/${readdirSync(backups)[0]}`;
+  for (const command of section("scheduled-backups", "Restoring in a container")) {
+    for (const service of command.includes(" restore ") ? services : services.slice(0, 1))
+      await type(command.replace("-T jangada", `-T ${service}`).replace("FILE", backup));
+  }
+  await publish("after the restore");
+  expect(await payloads()).toEqual(["before the backup", "after the restore"]);
+});
+
+it("rotates the cluster secret, and accepts a publish after each restart", async () => {
+  const { type, edit, publish, payloads } = await createProject(CLUSTER);
+  const [createSecret = "", ...restarts] = section("secret-rotation", "With Compose");
+  const oldSecret = "/run/jangada/cluster-secret";
+  const newSecret = "/run/jangada/cluster-secret-2";
+  const only = (secret: string) => `JANGADA_CLUSTER_SECRET_FILE: ${secret}`;
+  const both = (secret: string, additional: string) =>
+    `${only(secret)}\n    JANGADA_ADDITIONAL_CLUSTER_SECRET_FILE: ${additional}`;
+  await type("docker compose up --wait");
+  edit("/data/cluster-secret", "/data/cluster-secret-2");
+  await type(createSecret);
+
+  let settings = only(oldSecret);
+  for (const next of [both(oldSecret, newSecret), both(newSecret, oldSecret), only(newSecret)]) {
+    edit(settings, next);
+    settings = next;
+    for (const restart of restarts) {
+      await type(restart);
+      await publish("restarted");
+    }
+  }
+  expect(await payloads()).toHaveLength(9);
+  for (const node of ["node1", "node2", "node3"])
+    expect(await type(`docker compose exec -T ${node} printenv JANGADA_CLUSTER_SECRET_FILE`)).toBe(newSecret);
+});
