@@ -20,8 +20,14 @@
 {{- $_ := set $podsById $id $pod -}}
 {{- end -}}
 
+{{- /* Helm would adopt a StatefulSet that is being deleted, and the release would then have no members. */ -}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if dig "metadata" "deletionTimestamp" "" $statefulSet -}}
+{{- fail (printf "the StatefulSet %s is still being deleted. Try again after: kubectl wait --namespace %s --for=delete statefulset/%s" $name .Release.Namespace $name) -}}
+{{- end -}}
+
 {{- /* The claims tell how many members there are, also after an uninstall. A tool that only renders sees none. */ -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int -}}
+{{- $running := dig "spec" "replicas" 0 $statefulSet | int -}}
 {{- $existing := 0 -}}
 {{- range $ordinal := until 5 -}}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $ordinal) -}}

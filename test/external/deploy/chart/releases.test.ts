@@ -204,7 +204,12 @@ describe.concurrent("three members", () => {
 
   step("keep their volumes and secrets for a new release, also one without autoReplace", async () => {
     const password = await release.type(SHOW_PASSWORD);
-    await release.type("helm uninstall jangada --wait --cascade foreground");
+    // A finalizer keeps one pod, and thus the StatefulSet, as if the pod were slow to stop.
+    const setFinalizers = (list: string) =>
+      `kubectl patch pod jangada-0 --type merge --patch '{"metadata":{"finalizers":${list}}}'`;
+    await release.type(setFinalizers('["example.com/slow"]'), "helm uninstall jangada --cascade foreground");
+    await expect(release.type(INSTALL)).rejects.toThrow("is still being deleted");
+    await release.type(setFinalizers("null"), "kubectl wait --for=delete statefulset/jangada --timeout=5m");
     await expect(release.type(`${INSTALL} --set members=1`)).rejects.toThrow(
       "the claim data-jangada-1 exists",
     );
@@ -251,7 +256,7 @@ describe.concurrent("a release of 1.0.0", () => {
     await expectChecksToWork(release, 1);
   });
 
-  step("refuses a rollback once the cluster version has risen", async () => {
+  step("refuses a rollback right after an upgrade without maxClusterVersion", async () => {
     await release.type(UPGRADE);
     await expectRefusedRollback(release, 4, "released:1.0.0 supports only 8");
   });
