@@ -176,6 +176,7 @@ function clusterOf(core: EdgeCore): ClusterControl {
   return {
     readBarrier: () => core.readBarrier(),
     status: forwardedToMember,
+    commonVersion: forwardedToMember,
     addMember: forwardedToMember,
     promoteMember: forwardedToMember,
     removeMember: forwardedToMember,

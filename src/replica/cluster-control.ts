@@ -54,6 +54,11 @@ export interface ClusterControl {
    */
   status(local: boolean): Promise<NodeStatus>;
   /**
+   * Returns the highest cluster version that every member supports and its `--max-cluster-version` allows, or
+   * `null` if a member does not respond.
+   */
+  commonVersion(): Promise<number | null>;
+  /**
    * Adds a node, and resolves once it is a learner. Repeating the call with the same id and tag is not an
    * error. Rejects with `member_exists`, `member_removed` or `change_pending`.
    */

@@ -39,6 +39,10 @@ export class GroupControl implements ClusterControl {
     return { ...status, members: status.members.map((member) => ({ ...member, ...members.get(member.id) })) };
   }
 
+  commonVersion(): Promise<number | null> {
+    return this.#raft.clusterVersions.common();
+  }
+
   /** Returns the cluster status as this node sees it, without asking the leader. */
   localStatus(): NodeStatus {
     const { leaderId, term, commit, applied, voters, learners, roster, progress } = this.#raft.status();

@@ -28,6 +28,11 @@ export class FakeCluster implements ClusterControl {
     return this.#broker.status();
   }
 
+  async commonVersion(): Promise<number | null> {
+    this.#called("commonVersion");
+    return null;
+  }
+
   async addMember(member: NewMember): Promise<JoinTicket> {
     this.#called("addMember", member);
     const { id, peer } = member;

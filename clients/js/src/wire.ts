@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 1f51f405a8f083312377e3c61ba1c112c2fce1ab458ea471664c2399e05ab365
+ * Hash of the schemas and these types: 67b1c9dfc6add447eb5d1f6a37043f7d6222b47b8872589737bc32a0775ed9f6
  */
 export interface components {
     schemas: {
@@ -1598,6 +1598,8 @@ export interface components {
         readonly CheckedCluster: {
             /** The current cluster version. */
             readonly behaviour: number;
+            /** The version to which the cluster is about to rise, because all members allow it. Otherwise the current one. */
+            readonly nextBehaviour: number;
             readonly voters: number;
         };
         readonly NewMember: {

@@ -81,7 +81,7 @@ async function listPods() {
   return (await kubernetes(`/api/v1/namespaces/${TARGET.namespace}/pods?${query}`)).items;
 }
 
-/** Returns the cluster's version and number of voters. Both are missing if all ready members run 1.0.0. */
+/** Returns the cluster's versions and number of voters. They are missing if all ready members run 1.0.0. */
 async function clusterOf(members) {
   for (const member of members.filter((one) => one.isReady)) {
     const { status, body } = await callMember(member, "/cluster/check");
@@ -117,7 +117,7 @@ function checkQuorum(members) {
 
 async function checkVersion(members) {
   if (members.every(({ pod, isReady }) => !isReady || containerOf(pod).image === TARGET.image)) return;
-  const { behaviour = 0 } = await clusterOf(members);
+  const { behaviour = 0, nextBehaviour = 0 } = await clusterOf(members);
   const version = execFileSync("sh", ["-c", "node /app/dist/jangada.js --version 2>&1"], {
     encoding: "utf8",
   });
@@ -125,6 +125,12 @@ async function checkVersion(members) {
   if (behaviour > supported)
     throw new Error(
       `the cluster is at version ${behaviour}, and ${TARGET.image} supports only ${supported}, so it cannot read the volumes. ${see("Rolling back")}`,
+    );
+  // The version rises a few seconds after the last pod is upgraded, which could be during this rollback.
+  if (nextBehaviour > supported)
+    throw new Error(
+      `the cluster is about to rise to version ${nextBehaviour}, and ${TARGET.image} supports only ${supported}. ` +
+        `If old edges are delaying that, first upgrade with maxClusterVersion: ${supported}. ${see("Rolling back")}`,
     );
 }
 

@@ -1,6 +1,7 @@
 /** --max-cluster-version. `campaign upgrade` tests the rollback with the real 1.0.0. */
 import { expect, it, vi } from "vitest";
 import { ClusterVersions } from "../../../cluster/cluster-versions.js";
+import { ClusterVersionUpgrader } from "../../../src/replica/cluster-version-upgrader.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { overviewAt, publishTo } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
@@ -22,4 +23,19 @@ it("one member's limit holds the cluster back, and cannot lower its version afte
   const late = await cluster.start(3, LIMIT, "--learner");
   expect(await publishTo(late.url, "a", "b")).toBe("stored");
   expect(cluster.warnings).toContainEqual(expect.stringContaining("already above --max-cluster-version"));
+});
+
+it("the check before a rollback reports a version that is about to rise", async () => {
+  const cluster = new GrownCluster();
+  const request = { method: "POST", headers: { "content-type": "application/json" }, body: "{}" };
+  const check = async () => (await fetch(`${cluster.node(1).url}/cluster/check`, request)).json();
+  await cluster.start(1, LIMIT);
+  await cluster.start(2, LIMIT, "--learner");
+  // This prolongs the few seconds between the last restart and the rise of the version.
+  vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockReturnValue();
+  await cluster.start(1);
+  expect(await check()).toMatchObject({ behaviour: 8, nextBehaviour: 8 });
+
+  await cluster.start(2, "--learner");
+  await expect.poll(check).toMatchObject({ behaviour: 8, nextBehaviour: NEWEST_CLUSTER_VERSION });
 });

@@ -136,14 +136,22 @@ export const clusterRoutes: readonly Route[] = [
       status: 200,
       description: "The member accepts the credentials. Nothing was changed.",
       body: z
-        .object({ behaviour: countSchema.describe("The current cluster version."), voters: countSchema })
+        .object({
+          behaviour: countSchema.describe("The current cluster version."),
+          nextBehaviour: countSchema.describe(
+            "The version to which the cluster is about to rise, because all members allow it. Otherwise the current one.",
+          ),
+          voters: countSchema,
+        })
         .meta({ id: "CheckedCluster" }),
     },
     errors: ["no_leader"],
     async handle(_call, { broker, cluster }) {
       const { members } = await cluster.status(false);
       const voters = members.filter(({ role }) => role !== "learner").length;
-      return { behaviour: broker.state.clusterVersion, voters };
+      const common = await cluster.commonVersion();
+      const behaviour = broker.state.clusterVersion;
+      return { behaviour, nextBehaviour: Math.max(behaviour, common ?? 0), voters };
     },
   }),
 

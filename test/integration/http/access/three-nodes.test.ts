@@ -75,7 +75,11 @@ it("a node without the secret is told how to join, and a proof is good for one r
 it("the check before an upgrade needs the cluster secret, and returns the version and the voters", async () => {
   const check = (secret: Buffer) =>
     ask(third, "POST /cluster/check", { [JOIN_PROOF_HEADER]: joinProof(secret, "{}") }, {});
-  expect((await check(SECRET)).json).toEqual({ behaviour: NEWEST_CLUSTER_VERSION, voters: 3 });
+  expect((await check(SECRET)).json).toEqual({
+    behaviour: NEWEST_CLUSTER_VERSION,
+    nextBehaviour: NEWEST_CLUSTER_VERSION,
+    voters: 3,
+  });
   expect((await check(Buffer.from("other"))).status).toBe(401);
 });
 
