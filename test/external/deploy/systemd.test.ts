@@ -261,8 +261,10 @@ describe("a Debian with systemd", () => {
     writeFileSync(join(machine.root, backupFolder, "override.conf"), dropIn);
     const before = await backups();
     await type("systemctl daemon-reload && systemctl start jangada && systemctl start jangada-backup");
-    expect((await backups()).filter((name) => !before.includes(name))).toHaveLength(1);
+    const added = (await backups()).filter((name) => !before.includes(name));
+    expect(added).toHaveLength(1);
 
+    await type(`rm ${BACKUPS}/${added[0]}`);
     await type(`systemctl stop jangada && rm -r ${nodeFolder} ${backupFolder} && mv -T /srv/jangada ${DATA}`);
     await type("systemctl daemon-reload && systemctl start jangada");
   });
