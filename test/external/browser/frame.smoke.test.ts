@@ -24,6 +24,13 @@ import {
 } from "./support.js";
 
 const LONG = "<b>/plant_7/".padEnd(58, "assembly/");
+/** Makes the node see an empty disk. A nearly full one would add a problem to those that the tests count. */
+const EMPTY_DISK = `
+  import fs from "node:fs";
+  import { syncBuiltinESMExports } from "node:module";
+  const { statfs } = fs.promises;
+  fs.promises.statfs = (path) => statfs(path).then((stats) => ({ ...stats, bavail: stats.blocks }));
+  syncBuiltinESMExports();`;
 const root = temporaryDirectory("dashboard");
 
 let server: Server;
@@ -32,7 +39,10 @@ let thermometer: mqtt.MqttClient;
 
 beforeAll(async () => {
   [server, browser] = await Promise.all([
-    startServer({ dataDir: join(root, "data") }),
+    startServer({
+      dataDir: join(root, "data"),
+      nodeArgs: ["--import", `data:text/javascript,${encodeURIComponent(EMPTY_DISK)}`],
+    }),
     launchBrowser(join(root, "profile")),
   ]);
   thermometer = await mqtt.connectAsync(`mqtt://${server.mqtt.host}:${server.mqtt.port}`, {

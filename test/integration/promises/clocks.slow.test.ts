@@ -91,7 +91,9 @@ it("has its history and right dates after one start with a clock that is a year 
   expect(await dueOf("alarm")).toBe(tomorrowMs);
   const noonMs = Math.ceil((Date.now() - 12 * HOUR) / DAY) * DAY + 12 * HOUR;
   await expect.poll(() => dueOf("noon")).toBe(noonMs);
-  expect((await ask("GET", "/overview")).problems).toEqual([]);
+  // Whether the disk is nearly full depends on the machine that runs the test.
+  const { problems } = await ask("GET", "/overview");
+  expect(problems.filter(({ kind }: { kind: string }) => kind !== "disk_low")).toEqual([]);
 });
 
 it("follows a clock that gains a week after the start, and keeps each duration across a restart", async () => {
