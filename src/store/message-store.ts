@@ -58,8 +58,11 @@ export interface ReadQuery {
 }
 
 export interface SummaryPolicy {
-  /** Whether messages arrive so fast that only charted topics and imported readings are worth the CPU. */
-  readonly isBusy: boolean;
+  /**
+   * Returns whether messages arrive so fast that only charted topics and imported readings are worth the CPU.
+   * It is called repeatedly, because building summaries can take minutes, and the load may rise meanwhile.
+   */
+  readonly isBusy: () => boolean;
   /** Returns false to stop building summaries. */
   readonly isWanted: () => boolean;
 }

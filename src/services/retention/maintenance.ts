@@ -110,6 +110,8 @@ const REST_MS_MAX = 30_000;
 const LONG_AGE = { fromMs: 86_400_000, stepMs: 120_000 } as const;
 /** Above this rate of messages, summaries are built only for charted topics and imported readings. */
 const BUSY_MESSAGES_PER_SECOND = 1_000;
+/** The shortest time over which the rate of messages is measured. */
+const RATE_WINDOW_MS_MIN = 1_000;
 /** Summaries are built only while maintenance may use at least this much free disk space. */
 const SUMMARY_FREE_BYTES_MIN = 16 * 1024 * 1024;
 
@@ -131,8 +133,8 @@ export class ReplicaMaintenance {
   #cancelRounds: Cancel = () => undefined;
   #idlePeriods = 0;
   #checkpointAtMs = 0;
-  /** The time and the stream position when summaries were last maintained, to measure the message rate. */
-  #summarizedAt = { timeMs: 0, position: 0 };
+  /** The last measurement of the message rate, with the time and the stream position at which it ended. */
+  #rate = { perSecond: 0, timeMs: 0, position: 0 };
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
@@ -153,7 +155,7 @@ export class ReplicaMaintenance {
       this.#checkpointAtMs = clock.monotonicMs();
       return this.#options.replica.checkpoint();
     });
-    this.#summarizedAt = { timeMs: clock.monotonicMs(), position: this.#options.replica.machine.head };
+    this.#rate = { perSecond: 0, timeMs: clock.monotonicMs(), position: this.#options.replica.machine.head };
     // Retention does not wait for summaries, which can take minutes to build after an upgrade.
     const summarize = this.#oneAtATime(() => this.#summarize());
     const round = this.#oneAtATime(() => this.#roundUnlessTooSoon().then(summarize));
@@ -286,15 +288,21 @@ export class ReplicaMaintenance {
 
   async #summarize(): Promise<void> {
     if (this.#isStopped) return;
-    const { store, replica, clock, freeSpaceBytes = () => Number.POSITIVE_INFINITY } = this.#options;
-    const before = this.#summarizedAt;
-    const now = { timeMs: clock.monotonicMs(), position: replica.machine.head };
-    this.#summarizedAt = now;
+    const { store, freeSpaceBytes = () => Number.POSITIVE_INFINITY } = this.#options;
     await store.summaries?.maintain({
-      isBusy:
-        now.position - before.position > (BUSY_MESSAGES_PER_SECOND * (now.timeMs - before.timeMs)) / 1_000,
+      isBusy: () => this.#messagesPerSecond() > BUSY_MESSAGES_PER_SECOND,
       isWanted: () => !this.#isStopped && freeSpaceBytes() >= SUMMARY_FREE_BYTES_MIN,
     });
+  }
+
+  /** Measures the message rate since the last measurement, or returns that one if it is very recent. */
+  #messagesPerSecond(): number {
+    const timeMs = this.#options.clock.monotonicMs();
+    const position = this.#options.replica.machine.head;
+    const elapsedMs = timeMs - this.#rate.timeMs;
+    if (elapsedMs >= RATE_WINDOW_MS_MIN)
+      this.#rate = { perSecond: (1_000 * (position - this.#rate.position)) / elapsedMs, timeMs, position };
+    return this.#rate.perSecond;
   }
 
   #rewrite(freeSpaceBytes: number, bytesMax: number): Promise<RewriteOutcome> {

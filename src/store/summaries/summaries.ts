@@ -95,8 +95,9 @@ export class Summaries implements SummaryIndex {
     }));
   }
 
-  async maintain({ isBusy, isWanted }: SummaryPolicy): Promise<void> {
+  async maintain(policy: SummaryPolicy): Promise<void> {
     const { table, sizes, catalog } = this.#parts;
+    const isBusy = policy.isBusy();
     await this.prune().catch(() => undefined);
     const priority: StoredTopicState[] = [];
     const others: StoredTopicState[] = [];
@@ -113,10 +114,12 @@ export class Summaries implements SummaryIndex {
     this.#waitedRounds += 1;
     if (messages < sizes.roundMessages && this.#waitedRounds < WAITED_ROUNDS_MAX) return;
     this.#waitedRounds = 0;
-    for (const state of priority) await this.#update(state, isWanted);
+    for (const state of priority) await this.#update(state, { ...policy, isBusy: () => false });
     this.#builtMessages = 0;
-    for (const state of others)
-      if (this.#builtMessages < ROUND_FACTOR_MAX * sizes.roundMessages) await this.#update(state, isWanted);
+    for (const state of others) {
+      if (this.#builtMessages >= ROUND_FACTOR_MAX * sizes.roundMessages || policy.isBusy()) return;
+      await this.#update(state, policy);
+    }
   }
 
   /**
@@ -138,13 +141,13 @@ export class Summaries implements SummaryIndex {
     return this.#parts.files.close();
   }
 
-  /** Brings a topic's summaries up to date. The topic stays due if that fails. */
-  async #update(state: StoredTopicState, isWanted: () => boolean): Promise<void> {
+  /** Brings a topic's summaries up to date. The topic stays due if that fails or is interrupted. */
+  async #update(state: StoredTopicState, policy: SummaryPolicy): Promise<void> {
     this.#updatedAt.set(state, state.appended);
     // An error means that compaction replaced a segment meanwhile, that one is damaged, or that the disk is
     // full. Ordinary reads and writes report the last two.
     for (let attempt = 0; attempt < ATTEMPTS; attempt += 1)
-      if (await this.#fillGaps(state, isWanted).catch(() => false)) return;
+      if (await this.#fillGaps(state, policy).catch(() => false)) return;
     this.#updatedAt.delete(state);
   }
 
@@ -159,7 +162,7 @@ export class Summaries implements SummaryIndex {
   }
 
   /** Summarizes the topic's messages on disk that no file covers. Returns false if it had to stop early. */
-  async #fillGaps(state: StoredTopicState, isWanted: () => boolean): Promise<boolean> {
+  async #fillGaps(state: StoredTopicState, { isBusy, isWanted }: SummaryPolicy): Promise<boolean> {
     const { store, catalog, table, files, sizes, build } = this.#parts;
     const { ref, lastPosition: dueThrough } = state;
     const isImported = isImportedTopic(ref.name);
@@ -168,7 +171,8 @@ export class Summaries implements SummaryIndex {
       !files.isClosed && table.get(ref.id) === state && store.repairs?.isIntact === true && isWanted();
     if (!mayContinue()) return false;
     if (!(await this.#hasNumbers(state))) return true;
-    for (let after = 0; mayContinue(); ) {
+    // The load is checked only between parts, so that frequent bursts cannot discard every finished part.
+    for (let after = 0; mayContinue() && !isBusy(); ) {
       after = Math.max(after, state.firstPosition - 1, state.floor);
       for (const file of files.of(ref.id)) if (file.after <= after) after = Math.max(after, file.through);
       const next = files.of(ref.id).find((file) => file.after > after);

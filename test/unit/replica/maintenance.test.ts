@@ -1,8 +1,8 @@
 /** When retention has its rounds, and what they are told. */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
+import type { MessageStore, RetentionPolicy, SummaryIndex } from "../../../src/store/message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
@@ -25,10 +25,10 @@ class Home {
   checkpoints = 0;
   replayBytes = 0;
 
-  constructor() {
+  constructor(summaries?: SummaryIndex) {
     const { driver } = this;
     const home = this;
-    const store = new MemoryMessageStore();
+    const store = Object.assign(new MemoryMessageStore(), summaries && { summaries });
     store.retain = (policy) => {
       this.rounds.push(policy);
       return this.round(policy);
@@ -111,6 +111,25 @@ it.each([3, 60])("a reading every %i s causes one checkpoint in ten minutes", as
     await home.pass(seconds);
   }
   expect(home.checkpoints).toBe(2);
+});
+
+it("notices changes in the message rate while summaries are being built", async () => {
+  const maintain = vi.fn<SummaryIndex["maintain"]>(() => new Promise(() => undefined));
+  const home = new Home({ of: () => [], maintain });
+  await home.maintenance.start();
+  await home.pass(12);
+  const [{ isBusy }] = maintain.mock.calls[0]!;
+  const isBusyAfter = async (messages: number, seconds: number) => {
+    for (let nth = 0; nth < messages; nth += 1) home.driver.apply(publishOf("a", "x"));
+    await home.pass(seconds);
+    return isBusy();
+  };
+  expect(isBusy()).toBe(false);
+  // A moment is too short to measure a rate.
+  expect(await isBusyAfter(10, 0)).toBe(false);
+  expect(await isBusyAfter(1_100, 1)).toBe(true);
+  expect(await isBusyAfter(0, 0)).toBe(true);
+  expect(await isBusyAfter(1_100, 2)).toBe(false);
 });
 
 it("a long age limit advances every two minutes, and never removes a message early", async () => {

@@ -54,7 +54,7 @@ export class House {
   readonly expiryOf = ({ expiresAtMs }: Expiry) => expiresAtMs && expiresAtMs - this.downtimeMs;
 
   async summarize(policy: Partial<SummaryPolicy> = {}): Promise<void> {
-    await this.home.store.summaries?.maintain({ isBusy: false, isWanted: () => true, ...policy });
+    await this.home.store.summaries?.maintain({ isBusy: () => false, isWanted: () => true, ...policy });
   }
 
   files(topicId?: number): string[] {

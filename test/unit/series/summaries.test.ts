@@ -103,11 +103,24 @@ it("gives none to topics that are short or have no numbers", async () => {
 
 it("summarizes only charted topics while the node is busy", async () => {
   const house = await houseWith(meter, { summarizes: false });
-  await house.summarize({ isBusy: true });
+  await house.summarize({ isBusy: () => true });
   expect(house.files()).toEqual([]);
   await house.read(DAILY);
-  await house.summarize({ isBusy: true });
+  await house.summarize({ isBusy: () => true });
   expect(await messagesRead(house)).toBeLessThan(10);
+});
+
+it("pauses within a topic when the node becomes busy, and resumes later", async () => {
+  const house = new House({ pageMessages: SUMMARY_SIZES.pageMessages, roundMessages: 2_000 });
+  // One background task takes about 32,000 messages.
+  for (let nth = 0; nth < 40_000; nth += 1) house.stream.message(4, meter(nth));
+  for (let nth = 0; nth < 500; nth += 1) house.stream.message(5, meter(nth));
+  await (await house.home.start()).write(house.stream.all);
+  const fileCounts = () => [house.files(4).length, house.files(5).length];
+  await house.summarize({ isBusy: () => house.files(4).length > 0 });
+  expect(fileCounts()).toEqual([1, 0]);
+  await house.summarize();
+  expect(fileCounts()).toEqual([2, 1]);
 });
 
 it("summarizes imported readings while the node is busy", async () => {
@@ -118,7 +131,7 @@ it("summarizes imported readings while the node is busy", async () => {
     topic,
   }));
   await (await house.home.start()).write(messages);
-  await house.summarize({ isBusy: true });
+  await house.summarize({ isBusy: () => true });
   expect(await messagesRead(house)).toBeLessThan(10);
 });
 
