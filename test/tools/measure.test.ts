@@ -10,7 +10,7 @@ import {
   sequenceIn,
   writeSequence,
 } from "../../load/bench/clients/sequence.js";
-import { judgeSamples } from "../../load/bench/parts/http.js";
+import { judgePublishes, judgeSamples } from "../../load/bench/parts/http.js";
 import { judgeFanout } from "../../load/bench/parts/mqtt.js";
 import { PacketReader, publishPacket, readPublish } from "../../load/lib/mqtt-packets.js";
 import { LatencyHistogram, median, percentile } from "../../load/lib/statistics.js";
@@ -159,3 +159,15 @@ describe("AnswerReader", () => {
     expect(() => new AnswerReader().feed("HTTP/1.1 200 OK\r\n\r\n")).toThrow("without length");
   });
 });
+
+it.each([
+  [0, 0, "ok", "ok"],
+  [0, 2, "ok", "overloaded: 2 disconnected"],
+  [0, 2, "LOST 1", "LOST 1"],
+  [3, 2, "ok", "3 REFUSED, streams ok"],
+])(
+  "judges %i refusals and %i broken connections with streams %s",
+  (refused, disconnected, streams, proof) => {
+    expect(judgePublishes({ answered: 10, refused, disconnected }, streams)).toBe(proof);
+  },
+);

@@ -65,7 +65,8 @@ export async function runWrk(args: HttpLoadArgs, cpu: number | undefined): Promi
     );
     return {
       answered: summary.requests - summary.refused,
-      refused: summary.refused + summary.broken,
+      refused: summary.refused,
+      disconnected: summary.broken,
       seconds: summary.microseconds / 1e6,
       p50Ms: summary.p50 / 1000,
       p99Ms: summary.p99 / 1000,

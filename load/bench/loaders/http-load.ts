@@ -32,6 +32,8 @@ export interface HttpLoadReport {
   /** Answered with 2xx within the time, and otherwise. */
   readonly answered: number;
   readonly refused: number;
+  /** The number of connections that failed, or that the server closed. */
+  readonly disconnected: number;
   readonly seconds: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -78,10 +80,12 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
   await delay(args.measureMs);
   running = false;
   const seconds = (performance.now() - startedAt) / 1000;
+  const disconnected = sockets.filter((socket) => socket.destroyed).length;
   for (const socket of sockets) socket.destroy();
   return {
     answered,
     refused,
+    disconnected,
     seconds,
     p50Ms: latencies.percentile(0.5),
     p99Ms: latencies.percentile(0.99),
@@ -91,9 +95,9 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
 
 export type ScheduleArgs = PostRoute &
   Pick<HttpLoadArgs, "payloadBytes" | "base"> & { readonly schedule: Schedule };
-/** A publish that gets no answer counts as refused. */
-export type Answers = Pick<HttpLoadReport, "answered" | "refused">;
+export type Answers = Pick<HttpLoadReport, "answered" | "refused" | "disconnected">;
 
+/** Publishes on a schedule. A publish that gets no response counts as refused, whatever the cause. */
 async function runScheduled(args: ScheduleArgs): Promise<Answers> {
   const { schedule, base, payloadBytes } = args;
   let [answered, failed] = [0, 0];
@@ -101,7 +105,7 @@ async function runScheduled(args: ScheduleArgs): Promise<Answers> {
   await pool.open();
   await follow(schedule, (message) => pool.send(postOf(args, numberedPayload(base + message, payloadBytes))));
   await waitUntil(() => answered + failed >= schedule.messages, ANSWER_MS_MAX);
-  return { answered, refused: schedule.messages - answered };
+  return { answered, refused: schedule.messages - answered, disconnected: 0 };
 }
 
 serveCommands({ run, follow: runScheduled });

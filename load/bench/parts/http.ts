@@ -102,19 +102,25 @@ export function judgeSamples(report: SseDrainReport, answered: number, inFlight 
   return Math.abs(drainedMean / sampledMean - 1) > UNEVEN_SHARE ? "UNEVEN" : "ok";
 }
 
+/** Combines the publishers' outcome with the result of `judgeSamples`. A broken connection counts as overload. */
+export function judgePublishes({ refused, disconnected }: Answers, streams: string): string {
+  if (refused > 0) return `${formatNumber(refused)} REFUSED, streams ${streams}`;
+  return streams === "ok" ? overloaded({ disconnected }) : streams;
+}
+
 /** Waits for the last deliveries, and checks them. */
 export async function proveStreams(
   drain: Loader,
-  { answered, refused }: Answers,
+  answers: Answers,
   inFlight?: number,
 ): Promise<SseDrainReport & { proof: string }> {
+  const { answered } = answers;
   let report = await settle(drain);
   // A busy server can pause for longer than `settle` waits, with only some of its streams written.
   const deadline = performance.now() + GRACE_MS;
   while (judgeSamples(report, answered, inFlight) !== "ok" && performance.now() < deadline)
     report = await settle(drain);
-  const proof = judgeSamples(report, answered, inFlight);
-  return { ...report, proof: refused > 0 ? `${formatNumber(refused)} REFUSED, streams ${proof}` : proof };
+  return { ...report, proof: judgePublishes(answers, judgeSamples(report, answered, inFlight)) };
 }
 
 /** Publishes as fast as the server responds, while `count` streams listen. */
