@@ -12,6 +12,7 @@ import { Cluster } from "../../../load/lib/cluster.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
+import { EMPTY_DISK_FLAG } from "../../support/empty-disk.js";
 import {
   brokenRules,
   DESK,
@@ -24,13 +25,6 @@ import {
 } from "./support.js";
 
 const LONG = "<b>/plant_7/".padEnd(58, "assembly/");
-/** Makes the node see an empty disk. A nearly full one would add a problem to those that the tests count. */
-const EMPTY_DISK = `
-  import fs from "node:fs";
-  import { syncBuiltinESMExports } from "node:module";
-  const { statfs } = fs.promises;
-  fs.promises.statfs = (path) => statfs(path).then((stats) => ({ ...stats, bavail: stats.blocks }));
-  syncBuiltinESMExports();`;
 const root = temporaryDirectory("dashboard");
 
 let server: Server;
@@ -39,10 +33,7 @@ let thermometer: mqtt.MqttClient;
 
 beforeAll(async () => {
   [server, browser] = await Promise.all([
-    startServer({
-      dataDir: join(root, "data"),
-      nodeArgs: ["--import", `data:text/javascript,${encodeURIComponent(EMPTY_DISK)}`],
-    }),
+    startServer({ dataDir: join(root, "data"), nodeArgs: [EMPTY_DISK_FLAG] }),
     launchBrowser(join(root, "profile")),
   ]);
   thermometer = await mqtt.connectAsync(`mqtt://${server.mqtt.host}:${server.mqtt.port}`, {

@@ -6,6 +6,7 @@ import { askOnce, type Request } from "../../../load/lib/http-client.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { WallClocks } from "../../../load/lib/wall-clocks.js";
+import { EMPTY_DISK_FLAG } from "../../support/empty-disk.js";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const [WEEK, YEAR] = [7 * DAY, 365 * DAY];
@@ -28,7 +29,10 @@ afterEach(async () => {
 async function boot(wrongMs: number): Promise<void> {
   await node?.child.stop("SIGTERM");
   clocks.set(wrongMs);
-  node = await startServer({ dataDir: join(directory, "data"), nodeArgs: clocks.nodeArgs });
+  node = await startServer({
+    dataDir: join(directory, "data"),
+    nodeArgs: [...clocks.nodeArgs, EMPTY_DISK_FLAG],
+  });
 }
 
 async function ask(method: Request[0], path: string, body?: string | object) {
@@ -91,9 +95,7 @@ it("has its history and right dates after one start with a clock that is a year 
   expect(await dueOf("alarm")).toBe(tomorrowMs);
   const noonMs = Math.ceil((Date.now() - 12 * HOUR) / DAY) * DAY + 12 * HOUR;
   await expect.poll(() => dueOf("noon")).toBe(noonMs);
-  // Whether the disk is nearly full depends on the machine that runs the test.
-  const { problems } = await ask("GET", "/overview");
-  expect(problems.filter(({ kind }: { kind: string }) => kind !== "disk_low")).toEqual([]);
+  expect((await ask("GET", "/overview")).problems).toEqual([]);
 });
 
 it("follows a clock that gains a week after the start, and keeps each duration across a restart", async () => {
