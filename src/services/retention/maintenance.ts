@@ -110,7 +110,7 @@ const REST_MS_MAX = 30_000;
 const LONG_AGE = { fromMs: 86_400_000, stepMs: 120_000 } as const;
 /** Above this rate of messages, summaries are built only for charted topics and imported readings. */
 const BUSY_MESSAGES_PER_SECOND = 1_000;
-/** The shortest time over which the rate of messages is measured. */
+/** The message rate is averaged over at least this long, so that one batch does not look like heavy load. */
 const RATE_WINDOW_MS_MIN = 1_000;
 /** Summaries are built only while maintenance may use at least this much free disk space. */
 const SUMMARY_FREE_BYTES_MIN = 16 * 1024 * 1024;
@@ -295,7 +295,7 @@ export class ReplicaMaintenance {
     });
   }
 
-  /** Measures the message rate since the last measurement, or returns that one if it is very recent. */
+  /** Returns the recent message rate, which is recalculated at most once per `RATE_WINDOW_MS_MIN`. */
   #messagesPerSecond(): number {
     const timeMs = this.#options.clock.monotonicMs();
     const position = this.#options.replica.machine.head;

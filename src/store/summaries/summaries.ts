@@ -141,7 +141,7 @@ export class Summaries implements SummaryIndex {
     return this.#parts.files.close();
   }
 
-  /** Brings a topic's summaries up to date. The topic stays due if that fails or is interrupted. */
+  /** Brings a topic's summaries up to date. If that fails or is interrupted, a later round tries again. */
   async #update(state: StoredTopicState, policy: SummaryPolicy): Promise<void> {
     this.#updatedAt.set(state, state.appended);
     // An error means that compaction replaced a segment meanwhile, that one is damaged, or that the disk is
@@ -171,7 +171,7 @@ export class Summaries implements SummaryIndex {
       !files.isClosed && table.get(ref.id) === state && store.repairs?.isIntact === true && isWanted();
     if (!mayContinue()) return false;
     if (!(await this.#hasNumbers(state))) return true;
-    // The load is checked only between parts, so that frequent bursts cannot discard every finished part.
+    // `isBusy` is not part of `mayContinue`, so that a summary that is already built is saved despite the load.
     for (let after = 0; mayContinue() && !isBusy(); ) {
       after = Math.max(after, state.firstPosition - 1, state.floor);
       for (const file of files.of(ref.id)) if (file.after <= after) after = Math.max(after, file.through);
