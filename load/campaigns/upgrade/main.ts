@@ -3,46 +3,18 @@
  * replaced by this build, one after the other, in some orders with edges and workers. Exit code 1 when something was lost, doubled or out
  * of order, or a client was turned away.
  */
-import { existsSync, symlinkSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { Child } from "../../lib/children.js";
-import { runCommand, UndoList } from "../../lib/commands.js";
+import { runCommand } from "../../lib/commands.js";
 import { Options } from "../../lib/options.js";
-import { builtFile, findProgram, repositoryRoot } from "../../lib/paths.js";
-import { runMain, seededRandom, setDeadline, temporaryDirectory } from "../../lib/support.js";
+import { builtFile } from "../../lib/paths.js";
+import { builtCheckout, programOf } from "../../lib/releases.js";
+import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText } from "../../lib/table.js";
 import { inDirectory } from "../harness/campaign.js";
 import { hasEdges, ORDERS, type RoundReport, runRound } from "./round.js";
 
 const { log } = console;
-const PROGRAM = ["dist", "jangada.js"] as const;
 
-/**
- * The build that the nodes begin with: a built checkout, or a commit of this repository that is built in a temporary directory. The
- * file that Node runs. Rejects where there is neither a checkout nor a commit of that name, and for a commit that cannot be built.
- */
-async function oldProgram(refOrPath: string): Promise<string> {
-  const built = resolve(refOrPath, ...PROGRAM);
-  if (existsSync(built)) return built;
-  const root = repositoryRoot();
-  const commit = await runCommand("git", "-C", root, "rev-parse", "--verify", `${refOrPath}^{commit}`).catch(
-    () => {
-      throw new Error(`--old: "${refOrPath}" is neither a built checkout nor a commit of this repository`);
-    },
-  );
-  // The directory is removed first when the process ends; git forgets it behind.
-  const directory = join(temporaryDirectory("old-build"), "checkout");
-  new UndoList().push("git", "-C", root, "worktree", "prune");
-  log(`building ${commit.trim().slice(0, 12)} in ${directory}`);
-  await runCommand("git", "-C", root, "worktree", "add", "--detach", directory, commit.trim());
-  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
-  const build = await Child.start(findProgram("npm") ?? "npm", ["run", "build"], { cwd: directory });
-  const code = await build.exited;
-  if (code !== 0) throw new Error(`the old build failed with ${code}\n${build.tail}`);
-  return join(directory, ...PROGRAM);
-}
-
-const LAST_RELEASE = "33484220";
+const LAST_RELEASE = "1.0.0";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;
 
@@ -54,7 +26,7 @@ async function main(): Promise<number> {
   setDeadline((BUILD_SECONDS_MAX + rounds * orders.length * ROUND_SECONDS_MAX) * 1000, "upgrade");
   log(`rolling upgrade, ${rounds} x ${orders.join(", ")}, --seed ${seed}`);
   const to = builtFile("jangada.js");
-  const from = await oldProgram(given.text("old", LAST_RELEASE));
+  const from = programOf(await builtCheckout(given.text("old", LAST_RELEASE)));
   const knowsEdges = (await runCommand(process.execPath, from, "serve", "--help")).includes("--edge-of");
   const canRollBack = !(await runCommand(process.execPath, from, "--version")).startsWith("0.");
   const possible = orders.filter((order) =>

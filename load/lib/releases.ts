@@ -1,0 +1,44 @@
+/** The released versions, and how a campaign gets a build of one. */
+
+import { existsSync, symlinkSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { Child } from "./children.js";
+import { runCommand, UndoList } from "./commands.js";
+import { findProgram, repositoryRoot } from "./paths.js";
+import { temporaryDirectory } from "./support.js";
+
+/** The commit of each 1.x release, oldest first. */
+export const RELEASES: ReadonlyMap<string, string> = new Map([
+  ["1.0.0", "33484220"],
+  ["1.1.0", "25900700"],
+]);
+
+/** Returns the file that Node runs to start a node of a built checkout. */
+export function programOf(checkout: string): string {
+  return join(checkout, "dist", "jangada.js");
+}
+
+/**
+ * Resolves with the directory of a built checkout. `source` is the path of one, a release number or a commit of this
+ * repository. A release or commit is built in a temporary directory, with this checkout's `node_modules`.
+ */
+export async function builtCheckout(source: string): Promise<string> {
+  if (existsSync(programOf(source))) return resolve(source);
+  const root = repositoryRoot();
+  const ref = `${RELEASES.get(source) ?? source}^{commit}`;
+  const commit = await runCommand("git", "-C", root, "rev-parse", "--verify", ref).catch(() => {
+    throw new Error(
+      `"${source}" is neither a built checkout nor a release or commit of this repository; a shallow clone needs git fetch --unshallow`,
+    );
+  });
+  // When the process ends, the directory is removed first, so that git can prune its entry.
+  const directory = join(temporaryDirectory("old-build"), "checkout");
+  new UndoList().push("git", "-C", root, "worktree", "prune");
+  console.log(`building ${source} in ${directory}`);
+  await runCommand("git", "-C", root, "worktree", "add", "--detach", directory, commit.trim());
+  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
+  const build = await Child.start(findProgram("npm") ?? "npm", ["run", "build"], { cwd: directory });
+  const code = await build.exited;
+  if (code !== 0) throw new Error(`the build of ${source} failed with ${code}\n${build.tail}`);
+  return directory;
+}
