@@ -28,7 +28,7 @@ export async function builtCheckout(source: string): Promise<string> {
   const ref = `${RELEASES.get(source) ?? source}^{commit}`;
   const commit = await runCommand("git", "-C", root, "rev-parse", "--verify", ref).catch(() => {
     throw new Error(
-      `"${source}" is neither a built checkout nor a release or commit of this repository; a shallow clone needs git fetch --unshallow`,
+      `"${source}" is neither a built checkout nor a commit or release of this repository; a shallow clone needs git fetch --unshallow`,
     );
   });
   // When the process ends, the directory is removed first, so that git can prune its entry.
