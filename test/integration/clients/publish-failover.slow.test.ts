@@ -4,6 +4,7 @@ import { Jangada, type PublishOptions } from "../../../clients/js/src/index.js";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { autoClose, testDirectory } from "../../support/cleanup.js";
+import { deferred } from "../../support/deferred.js";
 import { numbers } from "./controlled-network.js";
 
 const MESSAGES = 2_500;
@@ -21,7 +22,7 @@ it("stores unawaited publishes once and in call order when the leader is killed"
   const streams = [leader, follower].flatMap((first) =>
     Object.entries(KINDS).map(([kind, optionsOf]) => ({ first, optionsOf, topic: `${first.id}/${kind}` })),
   );
-  const ready = streams.map(() => Promise.withResolvers<void>());
+  const ready = streams.map(() => deferred());
   const allReady = Promise.all(ready.map(({ promise }) => promise));
   const killed = allReady.then(() => leader.kill());
 

@@ -2,6 +2,7 @@
 import { readdirSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { testDirectory } from "../../support/cleanup.js";
+import { deferred } from "../../support/deferred.js";
 import { node as httpServer, json, outcomeOf, start } from "../cli/support.js";
 import { started } from "../edge/stage.js";
 import { minutes } from "../imports/support.js";
@@ -14,7 +15,7 @@ const AS_TERMINAL = "--import=data:text/javascript,process.stderr.isTTY=true";
 
 it.each(["SIGINT", "SIGTERM", "SIGKILL"] as const)("shows progress, and resumes after %s", async (signal) => {
   const node = await started();
-  const secondStored = Promise.withResolvers<void>();
+  const secondStored = deferred();
   // This proxy withholds the second response, so the node has stored more than the command knows.
   const proxy = await httpServer(async ({ url, method, body }, response, number) => {
     const result = await (await fetch(node.url + url, { method, body: `${body}` })).json();

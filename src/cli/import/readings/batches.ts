@@ -62,7 +62,13 @@ function isSame(one: unknown, other: unknown): boolean {
 }
 
 function payloadsOf(entries: Iterable<Entry>, { fields }: TargetTopic): unknown[] {
-  const groups = Map.groupBy(entries, (entry) => fields[entry[3]]?.group);
+  const groups = new Map<TargetField["group"], Entry[]>();
+  for (const entry of entries) {
+    const { group } = fields[entry[3]] as TargetField;
+    const members = groups.get(group);
+    if (members === undefined) groups.set(group, [entry]);
+    else members.push(entry);
+  }
   return [...groups.values()].map((group) => payloadOf(group, fields));
 }
 
