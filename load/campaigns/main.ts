@@ -72,7 +72,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   upgrade: {
     file: "load/campaigns/upgrade/main.js",
     summary: "a rolling upgrade from the last release under load",
-    short: ["--only leader-first"],
+    short: ["--only rollback", "--old 1.0.0 --only leader-first"],
   },
   backup: {
     file: "load/campaigns/backup/main.js",

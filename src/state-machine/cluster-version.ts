@@ -31,6 +31,7 @@
  *    letters of removed empty topics. The tag of event ids changes after a crash with unsynced entries.
  *    Alarms ignore late readings. Readings can be imported. Webhooks can have a preset.
  *    Alarms detect missing fields.
+ * 10. Wildcard schedules keep running after the clocks are set back.
  */
 import { FatalError } from "../base/errors.js";
 
@@ -39,7 +40,7 @@ import { FatalError } from "../base/errors.js";
  * does not know yet which releases its members run.
  */
 export const FIRST_CLUSTER_VERSION = 1;
-export const NEWEST_CLUSTER_VERSION = 9;
+export const NEWEST_CLUSTER_VERSION = 10;
 export const ENDING_TOPICS_SINCE = 2;
 export const HIGHER_LIMITS_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;

@@ -19,6 +19,9 @@ import { emptyImages, type Images, SimDisk, tagOf } from "./sim-disk.js";
 import { SimSpace } from "./sim-space.js";
 import { Crashed } from "./world.js";
 
+/** The cluster versions of releases 1.0.0 and 1.1.0. */
+const RELEASED_CLUSTER_VERSIONS = [8, 9];
+
 /** What a node says whose disk is damaged. */
 const DAMAGED = /^(log|snapshot|store)_corrupt$/;
 
@@ -94,7 +97,7 @@ export class SimNode {
       ? NEWEST_CLUSTER_VERSION
       : isFirst
         ? FIRST_CLUSTER_VERSION
-        : NEWEST_CLUSTER_VERSION - 1;
+        : this.#builds.stream("release").pick(RELEASED_CLUSTER_VERSIONS);
   }
 
   /** Neither running nor on its way up or down. */

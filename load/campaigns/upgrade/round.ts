@@ -1,8 +1,10 @@
 /** One upgrade: three nodes of one build under load, replaced by another build one after the other on the same directories and ports. */
 
+import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { Cluster } from "../../lib/cluster.js";
 import { ClusterNode } from "../../lib/cluster-node.js";
 import type { Address } from "../../lib/server.js";
@@ -36,6 +38,14 @@ async function adoptedBehaviour(nodes: readonly ClusterNode[]): Promise<number |
       .map(([, behaviour]) => Number(behaviour));
   const isAdopted = await waitUntil(() => adopted().length > 0, ADOPTED_TIMEOUT_MS, 500);
   return isAdopted ? Math.max(...adopted()) : null;
+}
+
+/** Resolves with the highest cluster version that a build supports. */
+async function clusterVersionOf(program: string): Promise<string> {
+  const { stderr } = await promisify(execFile)(process.execPath, [program, "--version"]);
+  const [, version] = /^behaviour (\d+)$/m.exec(stderr) ?? [];
+  if (version === undefined) throw new Error(`${program} --version prints no cluster version`);
+  return version;
 }
 
 /** Starts a node of the older build; it goes on running where it works. Rejects when it does neither. */
@@ -115,8 +125,6 @@ export interface RoundReport {
   readonly pauseMs: number;
 }
 
-/** The cluster version of 1.0.0, the oldest release to which a cluster can roll back. */
-const ROLLBACK_VERSION = 8;
 /** How long the whole cluster runs the new build before a rollback. Without the flag it would adopt the new version sooner. */
 const TRIAL_MS = 15_000;
 
@@ -244,8 +252,10 @@ class Round extends Campaign {
   async #upgradeAndRollBack(): Promise<void> {
     const { from, to } = this.#options;
     const { nodes, edges } = this.#cluster;
+    const oldVersion = await clusterVersionOf(from);
+    this.log(`  the new build runs with --max-cluster-version ${oldVersion}`);
     for (const node of [...nodes, ...edges]) {
-      this.#testbed.give(node.id, to, ["--max-cluster-version", String(ROLLBACK_VERSION)]);
+      this.#testbed.give(node.id, to, ["--max-cluster-version", oldVersion]);
       await this.#restart(node, false);
     }
     await patchAtAll(this.#cluster);

@@ -131,7 +131,7 @@ describe("help", () => {
 
   it("says its version", async () => {
     const { code, stdout, stderr } = await runBuilt(["--version"]);
-    expect(String(stderr)).toBe("behaviour 9\n");
+    expect(String(stderr)).toBe("behaviour 10\n");
     expect(stdout.toString()).toMatch(/^\d+\.\d+\.\d+\n$/);
     expect(code).toBe(0);
   });

@@ -1,4 +1,4 @@
-/** --max-cluster-version. `campaign upgrade` tests the rollback with the real 1.0.0. */
+/** --max-cluster-version. `campaign upgrade` tests the rollback with the real releases. */
 import { expect, it, vi } from "vitest";
 import { ClusterVersions } from "../../../cluster/cluster-versions.js";
 import { ClusterVersionUpgrader } from "../../../src/replica/cluster-version-upgrader.js";
@@ -6,7 +6,7 @@ import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-versi
 import { overviewAt, publishTo } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
 
-const LIMIT = "--max-cluster-version=8";
+const LIMIT = "--max-cluster-version=9";
 
 it("one member's limit holds the cluster back, and cannot lower its version afterwards", async () => {
   const cluster = new GrownCluster();
@@ -15,8 +15,8 @@ it("one member's limit holds the cluster back, and cannot lower its version afte
   await cluster.start(2, LIMIT, "--learner");
   const common = vi.spyOn(ClusterVersions.prototype, "common");
   await cluster.start(1);
-  await expect.poll(() => common.mock.settledResults.map(({ value }) => value)).toContain(8);
-  expect(await version()).toBe(8);
+  await expect.poll(() => common.mock.settledResults.map(({ value }) => value)).toContain(9);
+  expect(await version()).toBe(9);
 
   await cluster.start(2, "--learner");
   await expect.poll(version).toBe(NEWEST_CLUSTER_VERSION);
@@ -34,8 +34,8 @@ it("the check before a rollback reports a version that is about to rise", async 
   // This prolongs the few seconds between the last restart and the rise of the version.
   vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockReturnValue();
   await cluster.start(1);
-  expect(await check()).toMatchObject({ behaviour: 8, nextBehaviour: 8 });
+  expect(await check()).toMatchObject({ behaviour: 9, nextBehaviour: 9 });
 
   await cluster.start(2, "--learner");
-  await expect.poll(check).toMatchObject({ behaviour: 8, nextBehaviour: NEWEST_CLUSTER_VERSION });
+  await expect.poll(check).toMatchObject({ behaviour: 9, nextBehaviour: NEWEST_CLUSTER_VERSION });
 });

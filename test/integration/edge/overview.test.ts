@@ -4,6 +4,7 @@ import { version } from "../../../src/base/runtime/package.js";
 import { edgeTable } from "../../../src/cli/cluster.js";
 import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
 import { shapes } from "../../../src/services/overview/report.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { proxyTo } from "../../support/endpoints.js";
 import { eventually } from "../../support/eventually.js";
 import type { TestNode } from "../../support/test-node.js";
@@ -44,7 +45,7 @@ it("lists the edges, and finds, explains and disconnects their clients from ever
     const overview = await overviewAt(asked);
     expect(overview.edges).toContainEqual({
       id: name,
-      build: { version: version(), behaviour: 9 },
+      build: { version: version(), behaviour: NEWEST_CLUSTER_VERSION },
       now: expect.objectContaining({ clients: 2 }),
     });
     expect(overview.publishers).toMatchObject([{ id: "lamp", node: name }]);

@@ -6,6 +6,7 @@ import { connectMqtt } from "../../../load/lib/mqtt-socket.js";
 import { freePort } from "../../../load/lib/support.js";
 import { version } from "../../../src/base/runtime/package.js";
 import { shapes } from "../../../src/services/overview/report.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "../cli/support.js";
@@ -49,15 +50,18 @@ async function device(clientId: string, filter: string) {
 }
 
 it("shows the version and the behaviour of each node, and the behaviour in force", async () => {
-  const build = { version: version(), behaviour: 9 };
+  const build = { version: version(), behaviour: NEWEST_CLUSTER_VERSION };
   await soon(async () =>
-    expect(await overview()).toMatchObject({ behaviour: 9, nodes: [{ build }, { build }] }),
+    expect(await overview()).toMatchObject({
+      behaviour: NEWEST_CLUSTER_VERSION,
+      nodes: [{ build }, { build }],
+    }),
   );
   expect((await (await fetch(`${first.url}/metrics`)).text()).split("\n")).toEqual(
     expect.arrayContaining([
       `jangada_build_info{version="${version()}"} 1`,
-      "jangada_build_behaviour 9",
-      "jangada_behaviour 9",
+      `jangada_build_behaviour ${NEWEST_CLUSTER_VERSION}`,
+      `jangada_behaviour ${NEWEST_CLUSTER_VERSION}`,
     ]),
   );
 });
