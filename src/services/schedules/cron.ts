@@ -7,6 +7,7 @@ import { JangadaError } from "../../base/errors.js";
 import { DAY_MS } from "../../config/units.js";
 import { offsetMs, type Zone, zoneNamed } from "../../config/zone.js";
 import type { CronRule } from "../../state-machine/delays/commands.js";
+import { hasFixedTime } from "../../state-machine/delays/schedule-times.js";
 
 /** Describes the cron syntax in user-facing text. It is worded to follow "cron is". */
 export const CRON_RULE =
@@ -18,8 +19,6 @@ const CRON_LENGTH_MAX = 255;
  * date. `?` is allowed only in the day fields, which rejects AWS's six-field format that ends with a year.
  */
 const EXPRESSION = /^(?:@[a-z]+|(?:[\d*,/-]+ ){2,3}[\w*,/?-]+ [\w*,/-]+ [\w*,/?#+-]+)$/i;
-/** Matches cron expressions with fixed times of day: no `*` or step before the last three fields. */
-const FIXED_TIME = /^[\d, -]+(?: \S+){3}$/;
 /**
  * Matches cron expressions that end with a year: Quartz's seven fields, or AWS's six fields, which are
  * recognized by a four-digit number or by the position of the `?`.
@@ -125,7 +124,7 @@ function everOccurs(cron: string): boolean {
  * Returns that midnight if this affects the first scheduled time after `afterMs`, otherwise `null`.
  */
 function skippedBeforeMidnight(cron: string, zone: Zone, afterMs: number): number | null {
-  if (zone.name === "UTC" || !FIXED_TIME.test(cron)) return null;
+  if (zone.name === "UTC" || !hasFixedTime({ cron })) return null;
   const localMs = search(cron, "UTC", afterMs + offsetMs(zone, afterMs));
   const localMidnightMs = Math.ceil(localMs / DAY_MS) * DAY_MS;
   const midnightMs = localMidnightMs - offsetMs(zone, localMidnightMs + DAY_MS);

@@ -1,8 +1,9 @@
 /** Time calculations for schedules that need no calendar or time zone data. */
 import { limits } from "../../base/limits/limits.js";
-import type { Schedule } from "./commands.js";
+import type { CronRule, Schedule } from "./commands.js";
 
-const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;
+const DAY_MS = 86_400_000;
+const DELAY_MS_MAX = limits.delayDaysMax * DAY_MS;
 /**
  * A scheduled publish counts as late once it is overdue by this much. The value equals the shortest interval
  * that a schedule may have, so a schedule that is not late has at most one run due.
@@ -14,6 +15,19 @@ const LATE_MS = 1_000;
  * ahead would suspend the schedule for a year.
  */
 const REMEMBERED_MS = 3 * 3_600_000;
+/**
+ * Matches cron expressions with no `*` or step before the last three fields, and the names that stand for such
+ * an expression. The cron library makes the same distinction at a daylight saving change.
+ */
+const FIXED_TIME = /^(?:[\d, -]+(?: \S+){3}|@(?!hourly$)[a-z]+)$/i;
+
+/**
+ * Returns whether a rule names times of day, such as "daily at 09:00". All others, such as "every 5 minutes", are
+ * what cron calls wildcard jobs. The result affects replicated state, so a change requires a new cluster version.
+ */
+export function hasFixedTime(rule: Pick<CronRule, "cron"> | { readonly everyMs: number }): boolean {
+  return "cron" in rule ? FIXED_TIME.test(rule.cron) : rule.everyMs >= DAY_MS;
+}
 
 export function isLate(dueMs: number, nowMs: number): boolean {
   return nowMs - dueMs >= LATE_MS;

@@ -167,11 +167,34 @@ it("runs the job of 03:00 once when the node then boots at 02:17 and its clock i
   await setClock(clockAt(5));
   await expect.poll(() => dueOf("job")).toBe(threeMs + DAY);
   await boot(clockAt(-43));
-  await expect.poll(() => dueOf("job")).toBe(threeMs);
+  await setClock(clockAt(-43));
+  expect(await dueOf("job")).toBe(threeMs + DAY);
+  expect((await publish("job", "x", "key=k&cron=0+3+*+*+*")).due).toBe(threeMs + DAY);
   await setClock(clockAt(10));
-  await expect.poll(() => dueOf("job")).toBe(threeMs + DAY);
-  expect(await payloads("job")).toEqual(["x"]);
+  // Schedules run in order of due time, so a repeat of the job would come before this one.
+  await publish("job", "later", "key=later&every=1h&delay=0");
+  await expect.poll(() => payloads("job")).toEqual(["x", "later"]);
 });
+
+it.each([
+  ["while the node runs", setClock],
+  ["during a restart", boot],
+])(
+  "keeps wildcard schedules running when a clock that was two hours ahead is corrected %s",
+  async (_, correct) => {
+    const countOf = async (topic: string): Promise<number> => (await payloads(topic).catch(() => [])).length;
+    const expectRuns = async (topic: string): Promise<void> => {
+      const before = await countOf(topic);
+      await expect.poll(() => countOf(topic)).toBeGreaterThanOrEqual(before + 2);
+    };
+    await boot(2 * HOUR);
+    await publish("cron", "x", "key=k&cron=*/2+*+*+*+*+*");
+    await publish("interval", "x", `key=k&every=2s&at=${Date.now() + 2 * HOUR}`);
+    await Promise.all(["cron", "interval"].map(expectRuns));
+    await correct(0);
+    await Promise.all(["cron", "interval"].map(expectRuns));
+  },
+);
 
 it("keeps each duration when a clock that was a month behind is put right during a stop", async () => {
   await boot(0);

@@ -5,6 +5,7 @@
  * From behaviour 8 on, single ones that are a second late wait for such a command while there is a schedule. It publishes both kinds by
  * their last missed time, which the late ones carry, and skips an occurrence that is later than its expiry.
  * From behaviour 9 on, a schedule of dates skips the three hours up to its last occurrence if they come again.
+ * From cluster version 10, only a schedule with fixed times of day does so.
  * An entry for which the leader had no room publishes nothing.
  */
 
@@ -27,6 +28,14 @@ import type { World } from "../world.js";
 
 /** The identity of every delayed message begins with this. */
 export const DELAYED = "later-";
+
+/** An expression without a wildcard in its time of day that still occurs often enough for a short run. */
+export const EVERY_FIXED_SECOND = "0-59 0-59 0-23 * * *";
+
+/** The simulator's other expressions are steps of seconds. */
+function periodMsOf(cron: string): number {
+  return cron === EVERY_FIXED_SECOND ? 1_000 : 1_000 * Number.parseInt(cron.slice(2), 10);
+}
 
 interface Waiting {
   readonly command: DelayCommand & Pick<Command, "actor">;
@@ -226,7 +235,10 @@ export class DelayBook {
     const next = { ...waiting, dueMs: followingMs, beganMs: lastMs, occurrences: waiting.occurrences + 1 };
     this.#waiting.set(key, next);
     if (waiting.dueMs === UNTIMED) return [];
-    if (this.#behaviour >= 9 && waiting.command.schedule?.startMs === 0 && this.#isDated(waiting)) {
+    const schedule = waiting.command.schedule!;
+    const isFixed = "cron" in schedule && schedule.cron === EVERY_FIXED_SECOND;
+    const skipsRepeats = this.#behaviour >= 10 ? isFixed : this.#behaviour === 9;
+    if (skipsRepeats && schedule.startMs === 0 && this.#isDated(waiting)) {
       const dateMs = lastMs + this.#offsetMs;
       if (dateMs <= waiting.lastDateMs && dateMs > waiting.lastDateMs - 3 * 3_600_000) return [];
       this.#waiting.set(key, { ...next, lastDateMs: dateMs });
@@ -252,8 +264,7 @@ export class DelayBook {
     }
     const [key, waiting] = found;
     const isCron = "cron" in schedule;
-    // The simulator's expressions are steps of seconds.
-    const periodMs = isCron ? 1_000 * Number.parseInt(schedule.cron.slice(2), 10) : schedule.everyMs;
+    const periodMs = isCron ? periodMsOf(schedule.cron) : schedule.everyMs;
     // Before behaviour 8, a first occurrence that had passed before its commit is due at that commit, between two steps.
     const originMs = isCron ? -this.#offsetMs : dueMs;
     const followingMs = originMs + periodMs * (1 + Math.floor((this.#timeMs - originMs) / periodMs));

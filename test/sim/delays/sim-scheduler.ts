@@ -6,6 +6,7 @@ import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf, REPEATED } from "../ledger.js";
 import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";
+import { EVERY_FIXED_SECOND } from "./delay-book.js";
 
 const TOPIC = "timed/jobs";
 const KEYS = ["poll", "sweep", "report"];
@@ -78,7 +79,7 @@ export class SimScheduler {
     const everyMs = this.#setting.profile.whimMs * whims;
     const delayMs = whims === 2 ? 0 : everyMs;
     if (chance.of(0.6)) return { delayMs, atMs: 0, schedule: { everyMs, startMs: delayMs } };
-    const cron = `*/${chance.pick([1, 1, 2])} * * * * *`;
+    const cron = chance.pick([EVERY_FIXED_SECOND, "*/1 * * * * *", "*/2 * * * * *"]);
     return {
       delayMs: 0,
       atMs: 0,

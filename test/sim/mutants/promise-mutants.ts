@@ -171,6 +171,17 @@ export const PROMISES: readonly Mutant[] = [
     shows: /^delayed: /,
   },
   {
+    name: "time: a schedule with a wildcard stops when the clocks are set back",
+    rule: "schedules: an occurrence is published once",
+    nodes: 1,
+    edits: edit(`${MACHINE}/delays/rules/recur.js`, "!hasFixedTime(schedule)", "false"),
+    conditions: withLulls(
+      { count: 0 },
+      { wrongClocks: "any", hasDelays: true, hasSchedules: true, hostileMs: 30_000, strokeMs: 1_000 },
+    ),
+    shows: /^delayed: /,
+  },
+  {
     name: "served: a pull is not made anew after its node counted as down",
     rule: SERVED,
     nodes: 3,

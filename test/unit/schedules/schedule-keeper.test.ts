@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { NO_LIMITS } from "../../../src/base/access/model.js";
 import { nextOccurrence } from "../../../src/services/schedules/cron.js";
 import { CronTimes } from "../../../src/services/schedules/cron-times.js";
+import { nextRunMs } from "../../../src/services/schedules/next-run.js";
 import { ScheduleKeeper } from "../../../src/services/schedules/schedule-keeper.js";
 import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
 import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
@@ -258,5 +259,86 @@ describe("after an outage", () => {
     node.isFull = false;
     clock.advance(2_000);
     expect(told("valve")).toEqual(["open 10", "close"]);
+  });
+});
+
+describe("when the clock is set back", () => {
+  const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
+  const MIDNIGHT_MS = Math.ceil(START_MS / DAY) * DAY;
+  const adopt = (clusterVersion: number): Command => ({ kind: "adopt-behaviour", clusterVersion });
+
+  /** Runs a cron expression or an interval at midnight, and then sets the clock back to `backMs` before it. */
+  function setBack(clusterVersion: number, rule: string | number, backMs: number, startMs = MIDNIGHT_MS) {
+    const { clock, driver, apply, of } = leading(adopt(clusterVersion));
+    const setClock = (dateMs: number): void =>
+      apply({ kind: "correct-dates", offsetMs: dateMs - clock.nowMs() });
+    setClock(MIDNIGHT_MS - 500);
+    apply(
+      typeof rule === "string"
+        ? cronOf("t", "k", rule, MIDNIGHT_MS)
+        : delayOf("t", "k", { delayMs: 0, atMs: startMs, schedule: { everyMs: rule, startMs } }),
+    );
+    clock.advance(1_000);
+    expect(of("t")).toHaveLength(1);
+    setClock(MIDNIGHT_MS - backMs);
+    const correctedMs = clock.nowMs();
+    driver.checkpoint();
+    driver.restart();
+
+    /** Expects that the next run is both announced for and published at `afterMs` after the correction. */
+    const expectNextRun = (afterMs: number): void => {
+      const { machine } = driver;
+      const announced = (): number =>
+        nextRunMs(machine, machine.delays.find("t", "k")!, clock.nowMs()) - correctedMs;
+      expect(announced()).toBe(afterMs);
+      clock.advance(500);
+      expect(announced()).toBe(afterMs);
+      clock.advance(afterMs - 600);
+      expect(of("t")).toHaveLength(1);
+      clock.advance(200);
+      expect(of("t")).toHaveLength(2);
+    };
+    return { apply, expectNextRun };
+  }
+
+  describe.each([2 * HOUR, 4 * HOUR, 365 * DAY])("by %i ms", (backMs) => {
+    it.each([
+      ["*/2 * * * * *", 2_000],
+      ["* * * * *", MINUTE],
+      ["0-59/5 0-23 * * *", 5 * MINUTE],
+      ["0 * * * *", HOUR],
+      ["@HOURLY", HOUR],
+      [2_000, 2_000],
+      [HOUR, HOUR],
+    ])("the wildcard schedule %s keeps running", (rule, afterMs) => {
+      setBack(10, rule, backMs).expectNextRun(afterMs);
+    });
+  });
+
+  it.each([
+    ["0 0 * * *", DAY],
+    ["@daily", DAY],
+    ["0,30 0-1 * * *", 30 * MINUTE],
+    [DAY, DAY],
+  ])("the fixed time of %s does not run twice", (rule, afterMidnightMs) => {
+    setBack(10, rule, 2 * HOUR).expectNextRun(2 * HOUR + afterMidnightMs);
+  });
+
+  it.each(["@daily", DAY])("by a year, the fixed time of %s runs on the corrected date", (rule) => {
+    setBack(10, rule, 365 * DAY + HOUR).expectNextRun(HOUR);
+  });
+
+  it("by a few seconds, a wildcard schedule keeps the date of its next run", () => {
+    setBack(10, "* * * * *", 5_000).expectNextRun(5_000 + MINUTE);
+  });
+
+  it.each(["* * * * *", MINUTE])("at cluster version 9, %s pauses as in release 1.1.0", (rule) => {
+    setBack(9, rule, 2 * HOUR).expectNextRun(2 * HOUR + MINUTE);
+  });
+
+  it.each(["* * * * *", MINUTE])("at cluster version 9, %s resumes with the upgrade", (rule) => {
+    const { apply, expectNextRun } = setBack(9, rule, 2 * HOUR, MIDNIGHT_MS - DAY);
+    apply(adopt(10));
+    expectNextRun(MINUTE);
   });
 });

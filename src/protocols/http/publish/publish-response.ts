@@ -1,10 +1,18 @@
 /** Writes the JSON response to a committed publish. The common cases are built by hand, for speed. */
 import type { Identity } from "../../../base/access/model.js";
+import { nextRunMs } from "../../../services/schedules/next-run.js";
 import { hasRates } from "../../../services/security/usage.js";
 import type { Delayed, Published } from "../../../state-machine/effects.js";
 import type { HttpContext } from "../context.js";
 import { scheduleJson } from "../request/delay.js";
 import type { PublishTarget } from "./publish-target.js";
+
+/** Returns the date of a delayed publish's next run. A replayed result keeps its time if the publish has moved on. */
+function dueDateOf({ broker }: HttpContext, { topic, key, dueMs }: Delayed): number {
+  const { state } = broker;
+  const waiting = state.delays.find(topic, key);
+  return state.calendar.dateOf(waiting?.dueMs === dueMs ? nextRunMs(state, waiting, broker.nowMs()) : dueMs);
+}
 
 export function responseText(
   context: HttpContext,
@@ -18,7 +26,7 @@ export function responseText(
     return JSON.stringify({
       topic: target.name,
       key: result.key,
-      due: broker.state.calendar.dateOf(result.dueMs),
+      due: dueDateOf(context, result),
       ...scheduleJson(target.delay?.schedule),
     });
   const timestamp = broker.state.calendar.dateOf(result.timestampMs);

@@ -6,6 +6,7 @@ import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
 import { TopN } from "../../../services/overview/top-n.js";
+import { nextRunMs } from "../../../services/schedules/next-run.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
 import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
@@ -82,10 +83,12 @@ async function firstAfter(
 ): Promise<readonly Found[]> {
   const permissions = gate.permissionsOf(identity);
   const first = new TopN<Found>(limit, byDueTime);
+  const nowMs = broker.nowMs();
   await systemScheduler.each(broker.state.delayed(selection.topic), (waiting) => {
-    const { number, dueMs, topic } = waiting;
-    if (byDueTime(waiting, after) <= 0 || !selection.has(waiting)) return;
-    if (permissions.mayWrite(topic) || permissions.mayRead(topic)) first.offer({ number, dueMs, waiting });
+    const { number, topic } = waiting;
+    const found = { number, dueMs: nextRunMs(broker.state, waiting, nowMs), waiting };
+    if (byDueTime(found, after) <= 0 || !selection.has(waiting)) return;
+    if (permissions.mayWrite(topic) || permissions.mayRead(topic)) first.offer(found);
   });
   return first.sorted();
 }

@@ -14,7 +14,7 @@ import { applyRecur, clusterVersionOfRecur, holdsDelays, type SchedulesView, sch
 interface DelayQueries {
   readonly delays: Pick<
     DelayedPublishes,
-    "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "nextNumber" | "tally"
+    "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "find" | "nextNumber" | "tally"
   >;
   /**
    * Returns the pending delayed publishes of one topic or of all topics, in no particular order. Log entries

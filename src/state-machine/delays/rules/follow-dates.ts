@@ -2,7 +2,7 @@
  * Reschedules delayed publishes after a clock correction. A publish that is due at a date follows the
  * corrected clock, and one that is due after a duration is unaffected.
  */
-import { MAJORITY_TIME_SINCE } from "../../cluster-version.js";
+import { MAJORITY_TIME_SINCE, WILDCARD_SCHEDULES_SINCE } from "../../cluster-version.js";
 import type { State } from "../../state.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";
@@ -48,7 +48,11 @@ export function waitsForDate({ calendar }: State, waiting: PendingPublish, stepM
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 
-function dueMsAfter({ timeMs, dateMs }: State, waiting: PendingPublish, stepMs: number): number {
+function dueMsAfter(
+  { timeMs, dateMs, clusterVersion }: State,
+  waiting: PendingPublish,
+  stepMs: number,
+): number {
   const dueMs = Math.max(UNTIMED + 1, waiting.dueMs - stepMs);
   if (!(waiting instanceof RepeatingPublish) || stepMs > -RETIMED_FROM_MS || dueMs <= timeMs) return dueMs;
   // The wall clock was set back, so compute the schedule's next run again. If the clock had been a year
@@ -57,5 +61,7 @@ function dueMsAfter({ timeMs, dateMs }: State, waiting: PendingPublish, stepMs: 
   const { startMs } = schedule;
   if (startMs > dateMs && !waiting.hasOccurred) return dueMs;
   if ("cron" in schedule) return UNTIMED;
-  return timeMs + nextOnGrid(startMs, schedule.everyMs, dateMs) - dateMs;
+  // A schedule that has begun does not wait for its start time again, even if that is now in the future.
+  const fromMs = clusterVersion >= WILDCARD_SCHEDULES_SINCE ? startMs % schedule.everyMs : startMs;
+  return timeMs + nextOnGrid(fromMs, schedule.everyMs, dateMs) - dateMs;
 }

@@ -2,13 +2,18 @@
  * Applies the command that publishes the messages of repeating schedules when they are due. The leader
  * proposes that command in src/services/schedules/schedule-keeper.ts.
  */
-import { LAST_OCCURRENCE_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../cluster-version.js";
+import {
+  LAST_OCCURRENCE_SINCE,
+  LATE_OCCURRENCES_SINCE,
+  SCHEDULES_SINCE,
+  WILDCARD_SCHEDULES_SINCE,
+} from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { Occurrence, RecurCommand } from "../commands.js";
 import { decodeBody } from "../delay-records.js";
 import type { RepeatingPublish } from "../delays.js";
-import { isLate, isRepeat, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.js";
+import { hasFixedTime, isLate, isRepeat, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { publishDue, publishWaiting } from "./delay-commands.js";
 import { waitsForDate } from "./follow-dates.js";
 
@@ -72,18 +77,25 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
  */
 function occur(state: State, waiting: RepeatingPublish, dueMs: number, effects: EffectList): void {
   const { clusterVersion, calendar, delays } = state;
-  const { schedule } = waiting;
-  // When the wall clock is set back, the code below keeps "daily at 09:00" from running twice. Exempt a plain
-  // interval such as "every 10 s", which must keep running. It is recognized by an initial delay (`startMs`)
-  // that equals its interval.
-  const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
-  if (clusterVersion >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
+  if (skipsRepeats(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);
     if (isRepeat(dateMs, waiting.lastDateMs)) return;
     waiting.lastDateMs = dateMs;
   }
   const isExpired = clusterVersion >= LATE_OCCURRENCES_SINCE && hasExpired(waiting, dueMs, state.timeMs);
   delays.tally[isExpired ? "expired" : publishWaiting(state, waiting, effects, dueMs)] += waiting.count;
+}
+
+/**
+ * Returns whether a schedule skips the occurrences that come again after the clocks are set back. "Daily at 09:00"
+ * must not run twice, whereas "every 10 s" must keep running. Cluster version 9 skipped those of wildcard schedules too.
+ */
+function skipsRepeats(state: State, waiting: RepeatingPublish): boolean {
+  const { schedule } = waiting;
+  if (state.clusterVersion < LAST_OCCURRENCE_SINCE) return false;
+  if (state.clusterVersion >= WILDCARD_SCHEDULES_SINCE && !hasFixedTime(schedule)) return false;
+  // An interval without a start time has itself as its initial delay, and does not follow the wall clock.
+  return "cron" in schedule || (schedule.startMs !== schedule.everyMs && waitsForDate(state, waiting));
 }
 
 function pendingOccurrenceOf(
@@ -150,6 +162,7 @@ export interface SchedulesView {
   takeDue(nowMs: number): RepeatingPublish | undefined;
   putBack(schedule: RepeatingPublish): void;
   exceedsBudget(schedule: RepeatingPublish): boolean;
+  skipsRepeats(schedule: RepeatingPublish): boolean;
   holdsDelays(): boolean;
 }
 
@@ -161,6 +174,7 @@ export function schedulesOf(state: State): SchedulesView {
     takeDue: (nowMs) => dueSchedules.take(nowMs),
     putBack: (schedule) => dueSchedules.changed(schedule),
     exceedsBudget: (schedule) => exceedsBudget(state, schedule),
+    skipsRepeats: (schedule) => skipsRepeats(state, schedule),
     holdsDelays: () => holdsDelays(state),
   };
 }
