@@ -381,21 +381,22 @@ function beyondBytes(messages: readonly StoredMessage[], policy: RetentionPolicy
   });
   return [...new Set(budgets)].flatMap((rule) => {
     const its = messages.filter((_, at) => budgets[at] === rule);
-    return rule?.whenFull === "refuse" ? [] : evicted(its, bytesOf(its) - (rule?.bytes ?? policy.bytesMax));
+    return rule?.whenFull === "refuse" ? [] : evicted(its, rule?.bytes ?? policy.bytesMax);
   });
 }
 
-/** The messages that eviction takes to free so many bytes (docs/retention.md), oldest first. None is exempt. */
-function evicted(messages: readonly StoredMessage[], bytes: number): StoredMessage[] {
+/** Returns the messages that are evicted from a pool of `capacity` bytes (docs/retention.md), oldest first. */
+function evicted(messages: readonly StoredMessage[], capacity: number): StoredMessage[] {
   const sizes = new Map<number, number>();
   const resize = ({ topic, payload }: StoredMessage, sign: 1 | -1): void =>
-    void sizes.set(topic.id, (sizes.get(topic.id) ?? 0) + sign * (payload.length + 32));
+    void sizes.set(topic.id, (sizes.get(topic.id) ?? 0) + sign * payload.length);
   for (const message of messages) resize(message, 1);
+  const exempt = new Set(head(messages.toReversed(), capacity / 8));
   const kept = new Set(messages);
-  for (let excess = bytes; excess > 0 && kept.size > 0; ) {
-    const threshold = Math.max(...sizes.values()) / 2;
+  let excess = bytesOf(messages) - capacity;
+  for (const threshold of [capacity / 4, capacity / 32, -1]) {
     for (const message of kept) {
-      if (excess <= 0 || (sizes.get(message.topic.id) ?? 0) <= threshold) continue;
+      if (excess <= 0 || exempt.has(message) || (sizes.get(message.topic.id) ?? 0) <= threshold) continue;
       kept.delete(message);
       resize(message, -1);
       excess -= message.payload.length;

@@ -412,8 +412,8 @@ export interface EarlyLoss extends EarlyCount {
   readonly retention: "node" | "topic" | "rule";
   readonly topics: number;
   /**
-   * The names of the topics that lost the most bytes. The largest topics are trimmed first, so these are also
-   * the ones that caused the size limit to be reached.
+   * The names of the topics that lost the most bytes. Large topics are evicted first, so these are usually
+   * also the ones that used up the space.
    */
   readonly names: readonly string[];
 }

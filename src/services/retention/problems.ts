@@ -63,7 +63,7 @@ function problemOf(
     return problem("rule_refusing", true, { subject, cause, remedy });
   }
   if (state === "cut_short") {
-    const cause = `${budget} (${formatBytes(bytes)}) removed messages early in the last hour, from its largest topics.`;
+    const cause = `${budget} (${formatBytes(bytes)}) removed messages early in the last hour.`;
     return problem("rule_cut_short", true, { subject, topics: [...evicted], cause, remedy });
   }
   const leftMs = Math.max(0, (budgetReachMs ?? 0) - (reachMs ?? 0));
@@ -105,7 +105,7 @@ export function* removalProblems(
     yield problem("removed_early", own.length > 0, {
       node,
       topics: (own.length > 0 ? own : recent).map(({ topic }) => topic),
-      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}, from the largest topics.`,
+      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}.`,
       remedy:
         "Raise `--retention-bytes`, give topics a budget (`jangada retention set`), or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
     });

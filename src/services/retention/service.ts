@@ -201,17 +201,17 @@ function createMaintenance(
       if (loss.retention === "node")
         logger.warn(
           loss,
-          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes; the largest topics lost them",
+          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes",
         );
       else if (loss.retention === "rule")
         logger.warn(
           loss,
-          "the budget of a retention rule is full, so its largest topics lost their oldest messages early; see jangada retention ls",
+          "the budget of a retention rule is full, so its topics lost their oldest messages early; see jangada retention ls",
         );
       else
         logger.warn(
           loss,
-          "topics with their own retention, or a rule without bytes, exceed --retention-bytes, so the largest of them lost messages; raise --retention-bytes, or shorten their retention",
+          "topics with their own retention, or a rule without bytes, exceed --retention-bytes, so they lost messages; raise --retention-bytes, or shorten their retention",
         );
     },
     onDamaged: () =>

@@ -53,10 +53,7 @@ export interface StoredTopicState extends TopicQos {
 /** The bytes that `uncompressedSizeOf` adds per message, so that messages with empty payloads count too. */
 const MESSAGE_SIZE = 32;
 
-/**
- * Returns the uncompressed size of a set of messages, by which eviction compares topics. `bytes` is the size
- * of their payloads.
- */
+/** Returns the uncompressed size of a set of messages. `bytes` is the size of their payloads. */
 export function uncompressedSizeOf({
   messages,
   bytes,

@@ -11,7 +11,7 @@ import type { StoredMessage } from "../../state-machine/effects.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import { messagesAbove } from "../messages/block-reader.js";
 import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segment-catalog.js";
-import { type StoredTopicState, uncompressedSizeOf } from "../messages/topic-table.js";
+import type { StoredTopicState } from "../messages/topic-table.js";
 import { diskBytesOfPart, visitTopics } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
@@ -27,11 +27,11 @@ interface CutQuery {
   readonly segment: Segment;
   /**
    * The topics that are to lose their oldest messages to free disk space. Their remaining messages must all
-   * be in the file being searched (`segment`) or in newer files. The next field, `threshold`, is the size in
-   * bytes at which a topic stops losing messages.
+   * be in the file being searched (`segment`) or in newer files.
    */
   readonly topics: readonly StoredTopicState[];
-  readonly threshold: number;
+  /** Returns the last position that a topic may lose. */
+  readonly limitOf: (state: StoredTopicState) => number;
   readonly excessBytes: number;
   /** How many bytes of `segment` count against the disk limit that has been exceeded. */
   readonly bytes: number;
@@ -132,22 +132,19 @@ export class CutSearch {
     read: (block: BlockEntry, floor: number) => Promise<readonly StoredMessage[] | null>,
   ): Promise<void> {
     const floor = this.#plan.floorOf(state);
-    let surplus = this.#plan.sizeOf(state) - this.query.threshold;
-    const note = (position: number, size: number, diskBytes: number): void => {
-      if (position > this.#through || surplus <= 0) return;
-      surplus -= size;
+    const through = Math.min(this.#through, this.query.limitOf(state));
+    const note = (position: number, diskBytes: number): void => {
+      if (position > through) return;
       this.#positions.push(position);
       this.#bytes.push(diskBytes);
     };
     for (const block of blocks) {
-      if (block.firstPosition > this.#through || surplus <= 0) break;
+      if (block.firstPosition > through) break;
       if (block.lastPosition <= floor) continue;
       const messages = block.messages === 1 ? null : await read(block, floor);
-      if (messages === null) note(block.lastPosition, uncompressedSizeOf(block), diskBytesOf(block, floor));
-      for (const { position, payload } of messages ?? []) {
-        const part = { messages: 1, bytes: payload.length };
-        note(position, uncompressedSizeOf(part), diskBytesOfPart(block, part));
-      }
+      if (messages === null) note(block.lastPosition, diskBytesOf(block, floor));
+      for (const { position, payload } of messages ?? [])
+        note(position, diskBytesOfPart(block, { messages: 1, bytes: payload.length }));
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
   }

@@ -1,21 +1,26 @@
 /**
- * Plans which messages to evict when a set of topics exceeds its shared disk limit. The largest topics lose
- * their oldest messages first, until the disk usage fits; see docs/retention.md.
- *
- * Topics are ranked by uncompressed size, which is known without reading the disk. Sizes within a factor of
- * two count as equal. Similar topics thus lose their old messages together, which empties whole segment
- * files.
+ * Plans which messages to evict when a set of topics exceeds its shared disk limit. The oldest messages go
+ * first, but topics that use a large part of the limit go before the others; see docs/retention.md.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import { type StoredTopicState, uncompressedSizeOf } from "../messages/topic-table.js";
+import type { StoredTopicState } from "../messages/topic-table.js";
 import { CutSearch, findCuts } from "./cut-search.js";
+import { NewestBytes } from "./newest-bytes.js";
 import type { SegmentDiskUsage } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
 /**
- * The fraction of a disk limit that is reserved for the newest segments. Their messages are not evicted, so
- * that slow subscribers can catch up.
+ * Eviction makes one pass for each of these fractions of the disk limit, until the topics fit. A pass removes
+ * the oldest messages of the topics that use more than its fraction, so the last one covers all topics.
+ *
+ * Topics are not ranked against each other within a pass. A topic of readings looks much larger until its
+ * newest file is compressed, and would lose its whole history for that.
+ */
+const PASS_RATIOS = [1 / 4, 1 / 32, 0];
+/**
+ * The fraction of a disk limit that is reserved for the newest messages. They are not evicted, so that slow
+ * subscribers can catch up.
  */
 const EXEMPT_RATIO = 1 / 8;
 
@@ -30,11 +35,10 @@ export interface EvictionPool {
    */
   readonly bytesIn: (usage: SegmentDiskUsage) => number;
   /**
-   * How precisely old messages are evicted to meet the disk limit. With "message", eviction may stop in the
-   * middle of a segment file. With "segment", it continues to the end of the file, and so may free more than
-   * necessary.
+   * How far below `capacity` eviction may go to reach the end of a segment file. A whole file can be deleted,
+   * whereas freeing a part of it needs a rewrite.
    */
-  readonly stopsAt: "message" | "segment";
+  readonly slackBytes: number;
 }
 
 /** The disk usage of each segment, oldest segment first. */
@@ -52,7 +56,7 @@ export async function evict(
 ): Promise<void> {
   const { scheduler } = catalog;
   let usages = await plan.usages();
-  let evictions = Array.from(pools, ([pool, topics]) => new Eviction(scheduler, plan, pool, topics, usages));
+  let evictions = Array.from(pools, ([pool, topics]) => new Eviction(catalog, plan, pool, topics, usages));
   while (evictions.length > 0) {
     const steps = new Map<Eviction, Step>();
     for (const eviction of evictions) {
@@ -69,13 +73,13 @@ export async function evict(
   }
 }
 
-/**
- * One step of freeing disk space, which removes the messages of `topics` up to the position `end`. A topic
- * stops losing messages once it has shrunk to `threshold` bytes.
- */
+/** One step of freeing disk space, which removes the messages of `topics` up to the position `end`. */
 interface Step {
   readonly topics: readonly StoredTopicState[];
-  readonly threshold: number;
+  /** Returns the last position that a topic has to lose in order to shrink to the size of this pass. */
+  readonly surplusThrough: (state: StoredTopicState) => number;
+  /** The messages from this position on are too new to be evicted. */
+  readonly exemptFrom: number;
   /**
    * The stream position up to which old messages are to be evicted. It is always the end of a segment file.
    * If only part of that file needs to go, the next field, `search`, supplies an earlier position that
@@ -96,12 +100,17 @@ async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<S
       if (plan.firstOf(state) <= cutOf(step)) byTopic.set(state, step);
     });
   }
-  await plan.advance(byTopic.keys(), (portion, { state }) => {
+  await plan.advance(byTopic.keys(), ({ lastPosition, isIndivisible }, { state, floor }) => {
     const step = byTopic.get(state);
-    if (step === undefined || portion.lastPosition > cutOf(step)) return false;
-    const surplus = plan.sizeOf(state) - step.threshold;
-    return portion.isIndivisible ? surplus > 0 : surplus >= uncompressedSizeOf(portion);
+    if (step === undefined || lastPosition > cutOf(step) || lastPosition >= step.exemptFrom) return false;
+    return (isIndivisible ? floor + 1 : lastPosition) <= step.surplusThrough(state);
   });
+}
+
+/** One sweep over the segments, from the oldest to the newest, for one of `PASS_RATIOS`. */
+interface Pass extends Pick<Step, "topics" | "surplusThrough"> {
+  /** The end of the last segment that the pass has covered. */
+  doneThrough: number;
 }
 
 /**
@@ -109,34 +118,27 @@ async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<S
  * new instance is created each time that retention runs.
  */
 class Eviction {
-  readonly #scheduler: Scheduler;
+  readonly #catalog: SegmentCatalog;
   readonly #plan: TrimPlan;
   readonly #pool: EvictionPool;
   readonly #topics: readonly StoredTopicState[];
-  readonly #exemptAbove: number;
-  /** The topics from which no more messages can be evicted until a damaged file is repaired. */
-  readonly #blocked = new Set<StoredTopicState>();
-  #threshold = 0;
-  /**
-   * The topics that are currently losing old messages to free disk space: those larger than `#threshold`
-   * bytes. They should have no messages left up to the position `#trimmedThrough`. A topic that still has
-   * some is held up by a damaged file.
-   */
-  #largest: readonly StoredTopicState[] = [];
-  #trimmedThrough = 0;
+  readonly #ratiosLeft = [...PASS_RATIOS];
+  #pass: Pass | null = null;
+  readonly #exemptSegment: ExemptSegment | null;
+  #exemptFrom: number | null = null;
 
   constructor(
-    scheduler: Scheduler,
+    catalog: SegmentCatalog,
     plan: TrimPlan,
     pool: EvictionPool,
     topics: readonly StoredTopicState[],
     usages: Usages,
   ) {
-    this.#scheduler = scheduler;
+    this.#catalog = catalog;
     this.#plan = plan;
     this.#pool = pool;
     this.#topics = topics;
-    this.#exemptAbove = exemptAbove(pool, usages);
+    this.#exemptSegment = exemptSegment(pool, usages);
   }
 
   /**
@@ -144,96 +146,109 @@ class Eviction {
    * topics fit their shared disk limit, or if nothing more can be evicted.
    */
   async nextStep(usages: Usages): Promise<Step | null> {
-    const { capacity, bytesIn, stopsAt } = this.#pool;
+    const { capacity, bytesIn } = this.#pool;
     let usedBytes = 0;
     for (const usage of usages.values()) usedBytes += bytesIn(usage);
-    if (usedBytes <= capacity) return null;
-    let oldest = await this.#selectLargest(this.#largest);
-    if (this.#largest.length === 0) {
-      await this.#lowerThreshold();
-      oldest = await this.#selectLargest(this.#topics);
+    const excessBytes = usedBytes * (1 - (await this.#blockedRatio())) - capacity;
+    if (excessBytes <= 0) return null;
+    for (;;) {
+      const step = this.#pass && (await this.#stepOf(this.#pass, usages, excessBytes));
+      if (step !== null) return step;
+      const ratio = this.#ratiosLeft.shift();
+      if (ratio === undefined) return null;
+      this.#pass = await this.#beginPass(ratio * capacity);
     }
-    let excessBytes = usedBytes * (1 - (await this.#blockedRatio())) - capacity;
-    const targets = { topics: this.#largest, threshold: this.#threshold };
+  }
+
+  async #beginPass(topicBytesMax: number): Promise<Pass> {
+    if (topicBytesMax === 0)
+      return { topics: this.#topics, surplusThrough: () => Number.POSITIVE_INFINITY, doneThrough: 0 };
+    const large = await new NewestBytes(this.#catalog, this.#plan, topicBytesMax).ofEach(this.#topics);
+    return { topics: [...large.keys()], surplusThrough: (state) => large.get(state) ?? 0, doneThrough: 0 };
+  }
+
+  /** Returns the next step of a pass, or `null` if its topics have nothing more to lose. */
+  async #stepOf(pass: Pass, usages: Usages, excessBytes: number): Promise<Step | null> {
+    const { scheduler } = this.#catalog;
+    const { bytesIn, slackBytes } = this.#pool;
+    const { surplusThrough, doneThrough } = pass;
+    const topics: StoredTopicState[] = [];
+    let oldest = Number.POSITIVE_INFINITY;
+    await scheduler.each(pass.topics, (state) => {
+      const first = this.#plan.firstOf(state);
+      if (first <= doneThrough || first > surplusThrough(state)) return;
+      topics.push(state);
+      oldest = Math.min(oldest, first);
+    });
     let step: Step | null = null;
+    let leftBytes = excessBytes;
     for (const [segment, usage] of usages) {
       const end = segment.lastPosition;
       if (end < oldest) continue;
-      if (excessBytes <= 0 || end > this.#exemptAbove) break;
       const bytes = bytesIn(usage);
-      if (stopsAt === "message" && bytes > excessBytes) {
-        const query = { ...targets, segment, excessBytes, bytes };
-        step ??= { ...targets, end, search: new CutSearch(this.#scheduler, this.#plan, query) };
-        break;
+      const isPartial = bytes > leftBytes + slackBytes;
+      // A search needs the exact excess, which is known only after the earlier segments have been handled.
+      if (leftBytes <= 0 || (isPartial && step !== null)) break;
+      const exemptFrom = await this.#exemptFromIn(segment);
+      if (exemptFrom < oldest) break;
+      step = { topics, surplusThrough, exemptFrom, end };
+      pass.doneThrough = end;
+      if (isPartial) {
+        // The search counts the first exempt message, which can be of any size. If that message alone explains
+        // the excess, eviction ends there, instead of making the small topics pay for it.
+        const limitOf = (state: StoredTopicState): number => Math.min(surplusThrough(state), exemptFrom);
+        const query = { segment, topics, limitOf, excessBytes: leftBytes + slackBytes, bytes };
+        return { ...step, search: new CutSearch(scheduler, this.#plan, query) };
       }
-      step = { ...targets, end };
-      excessBytes -= bytes;
+      leftBytes -= bytes;
     }
-    this.#trimmedThrough = step?.end ?? 0;
     return step;
   }
 
   /**
-   * Chooses the topics to evict from, and stores them in `#largest`. They are those larger than `#threshold`
-   * bytes that still have removable messages. Returns the position of the oldest message among them.
+   * Returns the position from which messages are too new to be evicted, or Infinity if it is after `segment`.
+   * Finding it reads an index, and most evictions end long before they reach it.
    */
-  async #selectLargest(topics: readonly StoredTopicState[]): Promise<number> {
-    const largest: StoredTopicState[] = [];
-    let oldest = Number.POSITIVE_INFINITY;
-    await this.#scheduler.each(topics, (state) => {
-      if (this.#plan.sizeOf(state) <= this.#threshold || !this.#canLose(state)) return;
-      const first = this.#plan.firstOf(state);
-      if (first <= this.#trimmedThrough) this.#blocked.add(state);
-      else {
-        largest.push(state);
-        oldest = Math.min(oldest, first);
-      }
-    });
-    this.#largest = largest;
-    return oldest;
-  }
-
-  async #lowerThreshold(): Promise<void> {
-    let sizeMax = 0;
-    await this.#scheduler.each(this.#topics, (state) => {
-      if (this.#canLose(state)) sizeMax = Math.max(sizeMax, this.#plan.sizeOf(state));
-    });
-    this.#threshold = sizeMax / 2;
-    this.#trimmedThrough = 0;
-  }
-
-  #canLose(state: StoredTopicState): boolean {
-    const first = this.#plan.firstOf(state);
-    return first > 0 && first <= this.#exemptAbove && !this.#blocked.has(state);
+  async #exemptFromIn(segment: Segment): Promise<number> {
+    const exempt = this.#exemptSegment;
+    if (exempt === null || segment.lastPosition <= exempt.segment.basePosition)
+      return Number.POSITIVE_INFINITY;
+    const newest = new NewestBytes(this.#catalog, this.#plan, this.#pool.capacity * EXEMPT_RATIO);
+    this.#exemptFrom ??= await newest.startIn(exempt.segment, this.#topics, exempt.newerBytes);
+    return this.#exemptFrom;
   }
 
   /**
-   * Returns the fraction of the topics' data that should be evicted, but has to stay until a damaged file is
-   * repaired. The caller treats that data as already gone, so that healthy topics do not lose extra messages
-   * in its place.
+   * Estimates the fraction of the topics' data that cannot be evicted until a damaged file is repaired. The
+   * caller treats that data as already gone, so that healthy topics do not lose extra messages in its place.
    */
   async #blockedRatio(): Promise<number> {
-    if (this.#blocked.size === 0) return 0;
+    const { awaitingRepair } = this.#plan;
+    if (awaitingRepair.size === 0) return 0;
     let total = 0;
     let blocked = 0;
-    await this.#scheduler.each(this.#topics, (state) => {
+    await this.#catalog.scheduler.each(this.#topics, (state) => {
       const size = this.#plan.sizeOf(state);
       total += size;
-      if (this.#blocked.has(state)) blocked += Math.max(0, size - this.#threshold);
+      if (awaitingRepair.has(state)) blocked += size;
     });
-    return blocked / total;
+    return blocked / Math.max(1, total);
   }
 }
 
-/**
- * Returns the position above which messages are too new to be evicted. This protects as many of the newest
- * segments as fit in `EXEMPT_RATIO` of the disk limit `capacity`.
- */
-function exemptAbove({ capacity, bytesIn }: EvictionPool, usages: Usages): number {
-  let bytes = 0;
+/** The segment in which a pool's exempt messages begin, and the pool's bytes in all later segments. */
+interface ExemptSegment {
+  readonly segment: Segment;
+  readonly newerBytes: number;
+}
+
+/** Finds where the newest `EXEMPT_RATIO` of a pool begins. Returns `null` if it may keep nothing. */
+function exemptSegment({ capacity, bytesIn }: EvictionPool, usages: Usages): ExemptSegment | null {
+  if (capacity === 0) return null;
+  let newerBytes = 0;
   for (const [segment, usage] of [...usages].reverse()) {
-    bytes += bytesIn(usage);
-    if (bytes > capacity * EXEMPT_RATIO) return segment.lastPosition;
+    if (newerBytes + bytesIn(usage) > capacity * EXEMPT_RATIO) return { segment, newerBytes };
+    newerBytes += bytesIn(usage);
   }
-  return 0;
+  return null;
 }

@@ -280,7 +280,7 @@ export class RetentionRound implements RetentionOutcome {
       const protectedBytes = used.get(accountOf({ rule, isProtected: true })) ?? 0;
       const capacity = isProtected ? rule.bytes : ordinaryCapacity(rule.bytes, protectedBytes);
       const bytesIn = ({ accounts }: SegmentDiskUsage): number => accounts.get(account) ?? 0;
-      if (usedBytes > capacity) pools.set(account, { capacity, bytesIn, stopsAt: "message" });
+      if (usedBytes > capacity) pools.set(account, { capacity, bytesIn, slackBytes: 0 });
     }
     if (pools.size > 0) await this.#evict((account) => pools.get(account));
   }
@@ -291,10 +291,10 @@ export class RetentionRound implements RetentionOutcome {
     const protectedBytes = await this.#applyToTier("protected", {
       capacity: bytesMax,
       bytesIn: (usage) => usage.protected,
-      stopsAt: "message",
+      slackBytes: 0,
     });
     const capacity = ordinaryCapacity(bytesMax, protectedBytes);
-    await this.#applyToTier("ordinary", { capacity, bytesIn: ordinaryCost, stopsAt: "segment" });
+    await this.#applyToTier("ordinary", { capacity, bytesIn: ordinaryCost, slackBytes: capacity / 2 });
   }
 
   /**

@@ -70,6 +70,8 @@ export class TrimPlan {
    * entry too, which refreshes the position and time of its oldest message.
    */
   readonly trims = new Map<number, TopicTrim>();
+  /** The topics that cannot lose more messages until a damaged file is repaired. */
+  readonly awaitingRepair = new Set<StoredTopicState>();
   readonly #catalog: SegmentCatalog;
   readonly #usage: SegmentUsage;
   /**
@@ -175,7 +177,7 @@ export class TrimPlan {
       });
       await this.#catalog.suspects.unlessDamaged(reading);
       for (const trim of here.slice(done)) {
-        waitForRepair(trim);
+        this.#waitForRepair(trim);
         pending.delete(trim);
       }
     }
@@ -210,7 +212,7 @@ export class TrimPlan {
         (await suspects.unlessDamaged(partAbove(handle, block, trim.floor), segment.number)) ??
         (await this.#damagedPart(block, trim));
       if (part === null) {
-        waitForRepair(trim);
+        this.#waitForRepair(trim);
         return true;
       }
       const whole = { ...part, isIndivisible: !isExact || part.messages <= 1 };
@@ -245,20 +247,21 @@ export class TrimPlan {
     }
     return part && { ...block, ...part, firstPosition: Math.max(state.firstPosition, floor + 1) };
   }
+
+  /**
+   * Completes `trim`, retention's plan for one topic, when a damaged file keeps it from going further. The
+   * plan must state the position and timestamp of the oldest message that stays. That message cannot be read,
+   * so estimates are filled in until retention next runs.
+   */
+  #waitForRepair(trim: TopicTrim): void {
+    this.awaitingRepair.add(trim.state);
+    trim.firstPosition = Math.max(trim.state.firstPosition, trim.floor + 1);
+    trim.firstTimestampMs = trim.state.firstTimestampMs;
+  }
 }
 
 function mayHaveAbove(segment: Segment, { state, floor }: TopicTrim): boolean {
   return segment.lastPosition > floor && (segment.kind === "active" || segment.marks.mayHave(state.ref.id));
-}
-
-/**
- * Completes `trim`, retention's plan for one topic, when a damaged file keeps it from going further. The plan
- * must state the position and timestamp of the oldest message that stays. That message cannot be read, so
- * estimates are filled in until retention next runs.
- */
-function waitForRepair(trim: TopicTrim): void {
-  trim.firstPosition = Math.max(trim.state.firstPosition, trim.floor + 1);
-  trim.firstTimestampMs = trim.state.firstTimestampMs;
 }
 
 /**

@@ -17,7 +17,7 @@ function withCamera(more: Partial<Profile>): Conditions {
   });
 }
 
-export const FULL_NODE = withCamera({ retentionBytes: 10_000 });
+export const FULL_NODE = withCamera({ retentionBytes: 20_000 });
 export const FULL_BUDGETS = withCamera({ hasRules: true });
 export const OWN_RETENTION = withCamera({ topicRetention: true, publishers: 3 });
 export const MIXED_MEMBERS = withCamera({
@@ -30,13 +30,13 @@ export function withBacklog(sessionBacklogBytes: number): Conditions {
   return withCamera({ offlineSessions: 1, retentionBytes: 2_000, sessionBacklogBytes });
 }
 
-/** With a threshold of 0, all topics of a pool lose in the order of publication. */
-const OLDEST_FIRST = edit(EVICTION, "sizeMax / 2", "0");
+/** With only the last pass, all topics of a pool lose in the order of publication. */
+const OLDEST_FIRST = edit(EVICTION, "[1 / 4, 1 / 32, 0]", "[0]");
 
 export const LOSSES: readonly Mutant[] = [
   {
     name: "losses: the node's limit evicts the oldest messages of all topics",
-    rule: "docs/retention.md: the largest topics lose first",
+    rule: "docs/retention.md: large topics lose first",
     nodes: 1,
     conditions: FULL_NODE,
     edits: OLDEST_FIRST,
@@ -44,11 +44,19 @@ export const LOSSES: readonly Mutant[] = [
   },
   {
     name: "losses: a budget evicts the oldest messages of all topics",
-    rule: "docs/retention.md: the largest topics lose first",
+    rule: "docs/retention.md: large topics lose first",
     nodes: 1,
     conditions: FULL_BUDGETS,
     edits: OLDEST_FIRST,
     shows: UNFAIR,
+  },
+  {
+    name: "losses: eviction takes the newest messages of a large topic",
+    rule: "docs/retention.md: the newest eighth is never evicted",
+    nodes: 1,
+    conditions: withCamera({ retentionBytes: 3_000 }),
+    edits: edit(EVICTION, " || lastPosition >= step.exemptFrom", ""),
+    shows: /it is among the newest/,
   },
   {
     name: "losses: QoS 0 messages count in a persistent session's backlog",

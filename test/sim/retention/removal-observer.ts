@@ -84,6 +84,7 @@ export class RemovalObserver {
     return {
       settings: retentionSettingsOf(profile, id),
       hasFiles: profile.files !== null,
+      blockBytesMax: (profile.files?.messageSegmentBytes ?? 0) / 4,
       start: progressOf(replica.machine),
       end: progressOf(replica.machine),
       clockMs: Math.max(this.#clockMs, replica.machine.timeMs),

@@ -19,10 +19,13 @@ import {
 
 /** More than a message takes on disk beside its payload and properties, even alone in a file. */
 const OVERHEAD_BYTES_MAX = 500;
-/** These three are the figures of docs/retention.md#eviction. */
-const SIZE_PER_MESSAGE = 32;
+/** These four are the figures of docs/retention.md#eviction. */
+const PASS_SHARES = [1 / 4, 1 / 32, 0];
 const EXEMPT_SHARE = 1 / 8;
 const DEAD_SHARE_MAX = 1 / 8;
+const SECOND_POOL_SHARE_MIN = 1 / 10;
+/** The store estimates sizes within a block of messages, so they may be off by this factor. */
+const ESTIMATE_FACTOR = 1.25;
 /** The log's time runs this much faster while it catches up, and clocks this close count as equal. */
 const CLOCK_RATE_MAX = 1.05;
 const CLOCK_SLACK_MS = 2_000;
@@ -41,6 +44,8 @@ export interface Round {
   readonly settings: RetentionSettings;
   /** The store in memory counts only payloads, and has one pool for each limit. */
   readonly hasFiles: boolean;
+  /** An upper bound for the messages of a topic that are written together. */
+  readonly blockBytesMax: number;
   readonly start: Progress;
   end: Progress;
   /** The member's own reading of the log's time. */
@@ -132,27 +137,50 @@ export class RemovalRules {
     );
     const usedBytes = this.#diskBytesMax([...own, ...counted.flatMap((other) => this.#storedBefore(other))]);
     if (usedBytes <= limit) return { objection: `its pool has at most ${usedBytes} of ${limit} bytes` };
+    const preferred = counted.filter(
+      (other) => hasFiles && pool !== "first" && this.#poolOf(other) !== "second",
+    );
+    const preferredBytes = this.#diskBytesMax(preferred.flatMap((other) => this.#storedBefore(other)));
+    const capacityMin = Math.max(limit - preferredBytes, SECOND_POOL_SHARE_MIN * limit);
+    const newerBytes = this.#diskBytesMax(
+      [topic, ...counted]
+        .flatMap((it) => this.#storedBefore(it))
+        .filter((it) => it.position > message.position),
+    );
+    if (newerBytes * ESTIMATE_FACTOR < EXEMPT_SHARE * capacityMin)
+      return { objection: `it is among the newest ${newerBytes} of ${capacityMin} bytes` };
+    const ownBytes = this.#diskBytesMax(own);
+    const ownPass = passOf(ownBytes * ESTIMATE_FACTOR, capacityMin);
+    const exemptBytesMax = EXEMPT_SHARE * limit + (isRounded ? this.#round.blockBytesMax : 0);
     for (const other of neighbours) {
       if (pool === "either" || this.#poolOf(other) !== pool) continue;
-      const size = this.#comparedSize(other, limit);
-      if (sizeOf(own) <= size / 2)
-        return { objection: `its topic has a size of ${sizeOf(own)}, while ${other.name} keeps ${size}` };
+      const kept = this.#keptByEviction(other);
+      const bytes = this.#diskBytesMin(kept);
+      const pass = passOf(bytes / ESTIMATE_FACTOR, limit);
+      const isEvictable = this.#diskBytesMin(kept.slice(1)) / ESTIMATE_FACTOR > exemptBytesMax;
+      if (pass < ownPass && isEvictable)
+        return { objection: `its topic has a size of ${ownBytes}, while ${other.name} keeps ${bytes}` };
+      const older = (isRounded ? kept.at(-1) : kept[0])?.position ?? Number.POSITIVE_INFINITY;
+      if (pass <= ownPass && older < message.position)
+        return { objection: `${other.name} keeps the older message ${older}` };
     }
     return { reason: budget === undefined ? "the node's bytes" : "a rule's budget" };
   }
 
-  /** A lower bound of a topic's size after the round. It is 0 if the comparison may leave the topic out. */
-  #comparedSize(topic: Topic, limit: number): number {
-    const { after, start, end, cursors, hasFiles, packedThrough } = this.#round;
-    if (after === null || topic.goneAt <= end.index) return 0;
+  /** Returns the messages that eviction has left in a topic, or none if they may have stayed for another reason. */
+  #keptByEviction(topic: Topic): Message[] {
+    const { after, start, end, cursors } = this.#round;
+    if (after === null || topic.goneAt <= end.index) return [];
     const rule = ruleOf(this.#first, topic.name);
-    if (this.#policies.some((policy) => ruleOf(policy, topic.name) !== rule)) return 0;
+    if (this.#policies.some((policy) => ruleOf(policy, topic.name) !== rule)) return [];
     const floor = after.get(topic.id) ?? 0;
     const newest = messagesBetween(topic, floor, end.head).at(-1)?.position ?? 0;
-    if (cursors.some(({ filter, above }) => above < newest && matches(filter, topic.name))) return 0;
-    const kept = messagesBetween(topic, floor, start.head);
-    const diskBytesMin = payloadOf(kept.filter(({ position }) => position > packedThrough));
-    return hasFiles && diskBytesMin <= EXEMPT_SHARE * limit ? 0 : sizeOf(kept);
+    if (cursors.some(({ filter, above }) => above < newest && matches(filter, topic.name))) return [];
+    return messagesBetween(topic, floor, start.head);
+  }
+
+  #diskBytesMin(messages: readonly Message[]): number {
+    return payloadOf(messages.filter(({ position }) => position > this.#round.packedThrough));
   }
 
   #judgeBacklog(): Verdict {
@@ -204,6 +232,7 @@ function payloadOf(messages: readonly Message[]): number {
   return messages.reduce((sum, { payloadBytes }) => sum + payloadBytes, 0);
 }
 
-function sizeOf(messages: readonly Message[]): number {
-  return payloadOf(messages) + SIZE_PER_MESSAGE * messages.length;
+/** Returns the number of the first eviction pass that covers a topic of this size. */
+function passOf(bytes: number, capacity: number): number {
+  return PASS_SHARES.findIndex((share) => share === 0 || bytes > share * capacity);
 }

@@ -1,4 +1,5 @@
 /** Which topics lose messages when a byte limit or a budget is full (docs/retention.md, "Eviction"). */
+import { createCipheriv } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/store/message-store.js";
@@ -7,6 +8,7 @@ import {
   EMPTY_MARK,
   FOREVER,
   policy,
+  positions,
   readAll,
   rewriteAll,
   Stream,
@@ -52,58 +54,122 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
         await store.retain(limits);
         await rewriteAll(store);
         expect(store.stats(THERMOMETER).messages).toBe(100);
-        expect(store.stats(CAMERA).messages).toBeGreaterThan(bytes < 1_000_000 ? 90 : 25);
+        expect(store.stats(CAMERA).messages).toBeGreaterThan(bytes < 1_000_000 ? 90 : 45);
         expect(store.stats(CAMERA).messages).toBeLessThan(bytes < 1_000_000 ? 101 : 128);
       }
     },
   );
 
-  it("lose messages only if they are more than half as large as any other", async () => {
-    const burst = fc.tuple(fc.integer({ min: 1, max: 6 }), fc.integer({ min: 1, max: 9 }), fc.nat(3));
-    const bursts = fc.array(burst, { minLength: 20, maxLength: 40 });
-    const property = fc.asyncProperty(bursts, fc.boolean(), async (all, mayPack) => {
-      const { store, stream, publish } = await started(8_000);
-      const capacity = mayPack ? 3_000 : 20_000;
-      const limits = limitedTo(capacity);
-      const sizes = () =>
-        [1, 2, 3, 4, 5, 6]
-          .map((id) => store.stats(id))
-          .map((it) => ({ ...it, size: it.bytes + 32 * it.messages }));
-      for (const [topicId, count, digits] of all) {
-        await publish(topicId, count, 10 ** digits);
-        const before = sizes();
-        const isFull = store.bytes() + 40 * stream.all.length > capacity;
-        await store.retain(limits);
-        const after = sizes();
-        const oldest = Math.min(
-          ...after.map(({ firstPosition }) => firstPosition || Number.POSITIVE_INFINITY),
-        );
-        // A compressed topic of any size may be exempt. It is not if it is older than an evicted message.
-        const evictedThrough = store.trimmedThrough({ accepts: () => true }, oldest);
-        const rivals = after.filter(
-          (it) => it.firstPosition < evictedThrough || (!mayPack && it.bytes > capacity / 8),
-        );
-        for (const [at, { size }] of before.entries()) {
-          if (after[at]?.size === size) continue;
-          expect(isFull).toBe(true);
-          for (const rival of rivals) expect(size).toBeGreaterThan(rival.size / 2);
-        }
-        await rewriteAll(store, undefined, { mayCompress: mayPack });
-        expect(store.bytes()).toBeLessThan(capacity + 8_000);
-      }
-      expect((await readAll(store)).messages.length).toBe(sizes().reduce((sum, it) => sum + it.messages, 0));
-    });
-    await fc.assert(property, { seed: 1, numRuns: 12, endOnFailure: true });
+  it("keep their readings beside twenty cameras", async () => {
+    const { store, publish } = await started(100_000);
+    await publish(THERMOMETER, 100, 5);
+    for (let round = 0; round < 20; round += 1) {
+      for (let id = 10; id < 30; id += 1) await publish(id, 1, 5_000);
+      await store.retain(limitedTo(1_000_000));
+    }
+    expect(store.stats(THERMOMETER).messages).toBe(100);
+    expect(store.stats(10).messages).toBeLessThan(11);
   });
 
-  it("keep their newest messages for slow subscribers, even the largest", async () => {
-    const { store, publish } = await started(4_000);
-    for (let id = 10; id < 110; id += 1) await publish(id, 1, 1_000);
-    await publish(CAMERA, 50, 1_000);
-    await store.retain(limitedTo(100_000));
-    expect(store.stats(CAMERA).messages).toBeGreaterThan(5);
-    expect(store.stats(CAMERA).bytes).toBeLessThan(100_000 / 8);
+  it("keep a fifth of the capacity beside one camera", async () => {
+    const { store, publish } = await started(100_000);
+    await publish(THERMOMETER, 200, 1_000);
+    await publish(CAMERA, 200, 10_000);
+    await store.retain(limitedTo(1_000_000));
+    expect(store.stats(THERMOMETER).messages).toBe(200);
   });
+
+  it("keep their readings beside a picture that is larger than the capacity", async () => {
+    const { store, publish } = await started(20_000);
+    await publish(THERMOMETER, 100, 5);
+    await publish(CAMERA, 2, 150_000);
+    await store.retain(limitedTo(100_000));
+    expect([THERMOMETER, CAMERA].map((id) => store.stats(id).messages)).toEqual([100, 1]);
+  });
+
+  it.each([
+    ["all readings once they are compressed", true, 1_500],
+    ["readings as long as pictures before they are compressed", false, 900],
+  ])("keep %s", async (_, mayCompress, readingsMin) => {
+    const { store, stream } = await started(100_000);
+    const cipher = createCipheriv("aes-128-ctr", Buffer.alloc(16), Buffer.alloc(16));
+    for (let i = 0; i < 1_500; i += 1) {
+      const payload = JSON.stringify({ power: i % 7, name: "plug".repeat(35) });
+      store.append([stream.message(THERMOMETER, { payload })]);
+      if (i % 7 === 0)
+        store.append([stream.message(10 + (i % 20), { payload: cipher.update(Buffer.alloc(5_000)) })]);
+    }
+    await store.sync();
+    await rewriteAll(store, undefined, { mayCompress });
+    await store.retain(limitedTo(1_000_000));
+    expect(store.trimmedThrough({ ids: [10] })).toBeGreaterThan(0);
+    expect(store.stats(THERMOMETER).messages).toBeGreaterThanOrEqual(readingsMin);
+  });
+
+  it("lose their oldest rooms, and nothing of a busy room", async () => {
+    const { store, publish } = await started(64_000);
+    for (let id = 10; id < 210; id += 1) await publish(id, 2, 200);
+    await publish(1, 40, 200);
+    await store.retain(limitedTo(100_000));
+    const kept = Array.from({ length: 200 }, (_, at) => store.stats(10 + at).messages);
+    expect(store.stats(1).messages).toBe(40);
+    expect([kept[0], kept.at(-1)]).toEqual([0, 2]);
+    expect(kept).toEqual(kept.toSorted());
+  });
+
+  it.each([4_000, 10_000_000])("keep the newest eighth of a flood, in files of %i bytes", async (bytes) => {
+    const { store, publish } = await started(bytes);
+    for (let id = 10; id < 110; id += 1) await publish(id, 1, 1_000);
+    for (let i = 0; i < 50; i += 1) await publish(CAMERA, 1, 1_000);
+    await store.retain(limitedTo(100_000));
+    expect(store.stats(CAMERA).messages).toBeOneOf([11, 12, 13]);
+  });
+});
+
+it("evicts from a budget exactly the messages that the manual's rule selects", async () => {
+  const message = fc.record({
+    id: fc.oneof(fc.constant(1), fc.integer({ min: 2, max: 6 }), fc.integer({ min: 7, max: 60 })),
+    bytes: fc.integer({ min: 200, max: 900 }),
+  });
+  const messages = fc.array(message, { minLength: 100, maxLength: 100 });
+  const capacities = fc.integer({ min: 5_000, max: 60_000 });
+  const property = fc.asyncProperty(messages, capacities, async (all, capacity) => {
+    const { store, publish } = await started(8_000);
+    const kept = new Set<{ id: number; position: number; size: number }>();
+    const total = (list = [...kept]) => list.reduce((sum, { size }) => sum + size, 0);
+    for (const { id, bytes } of all) {
+      await publish(id, 1, bytes);
+      const [survey] = await store.survey([budget(1e9, false)]);
+      kept.add({ id, position: store.lastPosition, size: survey!.rules.get("#")!.diskBytes - total() });
+    }
+    const old = [...kept].filter((_, at, list) => total(list.slice(at + 1)) > capacity / 8);
+    const firstExempt = [...kept][old.length];
+    passes: for (const threshold of [capacity / 4, capacity / 32, 0]) {
+      for (const next of [...kept].filter((it) => it.position <= firstExempt!.position)) {
+        if (total([...kept].filter(({ id }) => id === next.id)) <= threshold) continue;
+        if (total() - next.size < capacity) break passes;
+        if (next !== firstExempt) kept.delete(next);
+      }
+    }
+    await store.retain(budget(capacity, false));
+    expect(positions(await readAll(store))).toEqual([...kept].map(({ position }) => position));
+  });
+  await fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true });
+});
+
+it("rewrites less than it stores when the topics' rates follow Zipf's law", async () => {
+  const { store, stream } = await started(64_000);
+  const bytesMax = 272_000;
+  let rewritten = 0;
+  for (let tick = 0; tick < 600; tick += 1) {
+    for (let id = 1; id <= 2_000; id += 1)
+      if ((tick + Math.floor(id * ((id * Math.SQRT2) % 1))) % id === 0)
+        store.append([stream.message(id, { payload: Buffer.alloc(200) })]);
+    if (tick % 8 !== 0) continue;
+    await store.retain(policy({ bytesMax }));
+    rewritten += await rewriteAll(store, undefined, { bytesMax });
+  }
+  expect(rewritten).toBeLessThan(200 * stream.all.length);
 });
 
 it("drops whole files of a uniform fleet, and rewrites none", async () => {
