@@ -74,6 +74,12 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     summary: "a rolling upgrade from the last release under load",
     short: ["--only rollback", "--old 1.0.0 --only leader-first"],
   },
+  compatibility: {
+    file: "load/campaigns/compatibility/main.js",
+    summary: "short user programs on each 1.x release and on this build; needs Linux and Chromium",
+    // It is a part of its own there, which runs all the programs.
+    short: { test: ".ci/full" },
+  },
   backup: {
     file: "load/campaigns/backup/main.js",
     summary: "restore and recovery of a cluster under load",

@@ -1,0 +1,26 @@
+/** The ways in which programs count their outcomes. */
+
+import type { Jangada } from "../../../clients/js/src/index.js";
+import { waitUntil } from "../../lib/support.js";
+import { PATIENCE_MS } from "./stage.js";
+
+export function times<Item>(count: number, make: (index: number) => Item): Item[] {
+  return Array.from({ length: count }, (_, index) => make(index));
+}
+
+export async function succeeded(calls: readonly Promise<unknown>[]): Promise<number> {
+  return (await Promise.allSettled(calls)).filter(({ status }) => status === "fulfilled").length;
+}
+
+/** Counts the messages in all topics whose names start with `prefix`. */
+export async function stored(client: Jangada, prefix: string): Promise<number> {
+  let count = 0;
+  for await (const { messages } of client.topics.list(prefix)) count += messages;
+  return count;
+}
+
+/** Like `stored`, but waits for `expected` messages, and counts no more than that. */
+export async function storedSoon(client: Jangada, prefix: string, expected: number): Promise<number> {
+  await waitUntil(async () => (await stored(client, prefix)) >= expected, PATIENCE_MS, 200);
+  return Math.min(expected, await stored(client, prefix));
+}

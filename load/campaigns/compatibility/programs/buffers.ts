@@ -1,0 +1,91 @@
+/** Healthy clients that together transfer more than a small node's limit on connection buffers. */
+
+import { randomBytes } from "node:crypto";
+import { generate } from "mqtt-packet";
+import { letters } from "../../../lib/noise.js";
+import type { Server } from "../../../lib/server.js";
+import { openSse } from "../../../lib/sse-stream.js";
+import { delay, waitUntil } from "../../../lib/support.js";
+import { storedSoon, times } from "../counting.js";
+import type { Program, Stage } from "../stage.js";
+import { bad, type Count, good } from "../verdict.js";
+
+export const BUFFERS: Readonly<Record<string, Program>> = {
+  "simultaneous-uploads": simultaneousUploads,
+  "qos-0-uploads": qos0Uploads,
+  "slow-readers": slowReaders,
+};
+
+const CLIENTS = 50;
+const PICTURE_BYTES = 900_000;
+
+/** Cameras upload a picture each at the same moment over slow links, with QoS 1, and reconnect if necessary. */
+async function simultaneousUploads(stage: Stage): Promise<Count[]> {
+  const node = await smallNode(stage);
+  const link = await stage.link(node.mqtt);
+  link.throttle(500_000);
+  const cameras = await Promise.all(
+    times(CLIENTS, () => stage.device(link.address, { reconnectPeriod: 1_000 })),
+  );
+  let acknowledged = 0;
+  for (const [index, camera] of cameras.entries()) {
+    camera.publish(`cameras/${index}`, randomBytes(PICTURE_BYTES), { qos: 1 }, (error) => {
+      if (!error) acknowledged += 1;
+    });
+  }
+  await waitUntil(() => acknowledged === CLIENTS, 60_000);
+  return [good("acknowledged, of 50", acknowledged)];
+}
+
+/** The cameras use QoS 0. All uploads are nearly complete at the same time, and then finish one by one. */
+async function qos0Uploads(stage: Stage): Promise<Count[]> {
+  const node = await smallNode(stage);
+  const client = stage.client(node.http);
+  const payload = randomBytes(PICTURE_BYTES);
+  const packet = generate({ cmd: "publish", topic: "pictures", payload, qos: 0, dup: false, retain: false });
+  const cameras = await Promise.all(times(CLIENTS, () => stage.device(node.mqtt, { keepalive: 0 })));
+  for (const part of [packet.subarray(0, -1_000), packet.subarray(-1_000)]) {
+    for (const { stream } of cameras) {
+      stream.write(part);
+      // Waiting for a commit keeps the cameras from outrunning the node.
+      await client.publish("thermometer", "21");
+    }
+  }
+  const reason =
+    "Above its buffer limit, here 32 MiB, a node closes connections so that it cannot run out of memory.";
+  const allowances = { tolerance: 0.15, deliberate: { release: "1.0.0", reason } };
+  return [good("stored, of 50", await storedSoon(client, "pictures", CLIENTS), allowances)];
+}
+
+/** Pages replay a camera's pictures, and are too busy to read at first. They resume as an `EventSource` does. */
+async function slowReaders(stage: Stage): Promise<Count[]> {
+  const node = await smallNode(stage);
+  const client = stage.client(node.http);
+  for (let picture = 0; picture < 6; picture++) await client.publish("camera", letters(PICTURE_BYTES));
+  let delivered = 0;
+  let disconnects = 0;
+  const read = async (busyMs: number, lastId: string | null): Promise<void> => {
+    const stream = await openSse(node.http, "/stream?topic=camera&from=earliest", lastId, {
+      onEvent: ({ id, data }) => {
+        lastId = id ?? lastId;
+        if (data.length >= PICTURE_BYTES) delivered += 1;
+      },
+      onClose: () => {
+        disconnects += 1;
+        // This fails once the program has ended and its node is gone.
+        read(0, lastId).catch(() => undefined);
+      },
+    });
+    stream.pause();
+    await delay(busyMs);
+    stream.resume();
+  };
+  await Promise.all(times(CLIENTS, () => read(5_000, null)));
+  await waitUntil(() => delivered >= 6 * CLIENTS, 60_000);
+  return [good("delivered, of 300", delivered), bad("disconnects", disconnects)];
+}
+
+/** Starts a node that sizes itself for a container of 256 MiB. 1.0.0 has no `--memory`, and a cgroup needs root. */
+function smallNode(stage: Stage): Promise<Server> {
+  return stage.node({ nodeArgs: ["--import", "data:text/javascript,process.constrainedMemory=()=>2**28"] });
+}

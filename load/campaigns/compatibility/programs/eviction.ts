@@ -1,0 +1,107 @@
+/** Workloads that exceed a budget or `--retention-bytes`. Random payloads keep their size on disk. */
+
+import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
+import type { Jangada } from "../../../../clients/js/src/index.js";
+import { delay, inParallel, seededRandom } from "../../../lib/support.js";
+import { until } from "../../harness/campaign.js";
+import { stored, times } from "../counting.js";
+import type { Program, Stage } from "../stage.js";
+import { bad, type Count, good } from "../verdict.js";
+
+export const EVICTION: Readonly<Record<string, Program>> = {
+  "plug-and-pictures": plugAndPictures,
+  "camera-and-thermometer": cameraAndThermometer,
+  "busy-room": busyRoom,
+  "zipf-topics": zipfTopics,
+};
+
+/** A little longer than the interval at which a node applies retention. */
+const RETENTION_PASS_MS = 11_000;
+/** What a node keeps depends on where its files end, and on whether it has compressed them yet. */
+const ROUGHLY = { tolerance: 0.15 };
+
+/** A plug's readings are the largest topic before compression, and the smallest after it. */
+async function plugAndPictures(stage: Stage): Promise<Count[]> {
+  const client = stage.client((await stage.node()).http);
+  await client.retention.set("house/#", { bytes: "100MiB" });
+  for (let round = 0; round < 50; round++) {
+    await client.publishBatch(
+      "house/plug",
+      times(3_000, (index) => plugReading(round * 3_000 + index)),
+    );
+    await Promise.all(times(20, (camera) => client.publish(`house/camera/${camera}`, randomBytes(110_000))));
+  }
+  await untilEvicted(client, 151_000);
+  return [good("readings kept, of 150,000", await stored(client, "house/plug"), ROUGHLY)];
+}
+
+/** One camera sends one and a half times what the store can hold. */
+async function cameraAndThermometer(stage: Stage): Promise<Count[]> {
+  const flags = ["--retention-bytes", "100MiB", "--message-segment-bytes", "17MiB"];
+  const client = stage.client((await stage.node({ flags })).http);
+  for (let round = 0; round < 200; round++) {
+    await client.publish("house/thermometer", { celsius: 20 + (round % 5) });
+    await client.publish("house/camera", randomBytes(750_000));
+  }
+  await untilEvicted(client, 400);
+  return [
+    good("readings kept, of 200", await stored(client, "house/thermometer")),
+    good("pictures kept, of 200", await stored(client, "house/camera"), ROUGHLY),
+  ];
+}
+
+/** Finished chat rooms fill a budget, and one room then becomes larger than any of them. */
+async function busyRoom(stage: Stage): Promise<Count[]> {
+  const { http, mqtt } = await stage.node();
+  const client = stage.client(http);
+  const device = await stage.device(mqtt);
+  await client.retention.set("rooms/#", { bytes: "100MiB" });
+  await inParallel(5_300, 50, async (room) => {
+    await device.publishAsync(`rooms/finished/${room}`, randomBytes(20_000), { qos: 1 });
+  });
+  await client.publishBatch(
+    "rooms/busy",
+    times(2_000, () => randomBytes(150).toString("base64")),
+  );
+  await untilEvicted(client, 7_300);
+  return [
+    good("new messages kept, of 2,000", await stored(client, "rooms/busy")),
+    good("finished rooms kept, of 5,300", await stored(client, "rooms/finished/"), ROUGHLY),
+  ];
+}
+
+/** A full store keeps receiving messages for 2,000 topics, whose rates follow Zipf's law. */
+async function zipfTopics(stage: Stage): Promise<Count[]> {
+  const flags = ["--retention-bytes", "272MiB", "--message-segment-bytes", "17MiB"];
+  const { http, mqtt, child } = await stage.node({ flags });
+  const device = await stage.device(mqtt);
+  const random = seededRandom(1);
+  const publishMib = (mib: number): Promise<void> =>
+    inParallel(mib * 64, 100, async () => {
+      await device.publishAsync(`fleet/${Math.floor(2_001 ** random())}`, randomBytes(16_384), { qos: 1 });
+    });
+  const writtenMib = (): number =>
+    Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${child.pid}/io`, "utf8"))?.[1]) / 2 ** 20;
+  await publishMib(272);
+  const whenFull = writtenMib();
+  for (let pass = 0; pass < 3; pass++) {
+    await publishMib(34);
+    await delay(RETENTION_PASS_MS);
+  }
+  return [
+    bad("bytes written per byte published", (writtenMib() - whenFull) / (3 * 34), { tolerance: 0.3 }),
+    good("messages kept", await stored(stage.client(http), "fleet/"), ROUGHLY),
+  ];
+}
+
+function plugReading(index: number): object {
+  const Time = new Date(Date.UTC(2026, 0, 1) + index * 10_000).toISOString();
+  return { Time, ENERGY: { Total: index / 1_000, Power: 40 + (index % 7), Voltage: 228 + (index % 5) } };
+}
+
+/** Waits until retention has seen all `published` messages, and has removed some. */
+async function untilEvicted(client: Jangada, published: number): Promise<void> {
+  await delay(RETENTION_PASS_MS);
+  await until("messages are evicted", async () => (await stored(client, "")) < published);
+}

@@ -1,0 +1,160 @@
+/** Back ends that publish with the JavaScript client. */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { randomBytes, randomUUID } from "node:crypto";
+import { SignJWT } from "jose";
+import type { Jangada } from "../../../../clients/js/src/index.js";
+import { Administrator } from "../../../lib/accounts.js";
+import type { Address } from "../../../lib/server.js";
+import { delay } from "../../../lib/support.js";
+import type { TcpProxy } from "../../../lib/tcp-proxy.js";
+import { stored, storedSoon, succeeded, times } from "../counting.js";
+import { PATIENCE_MS, type Program, type Stage } from "../stage.js";
+import { bad, type Count, good } from "../verdict.js";
+
+export const PUBLISHING: Readonly<Record<string, Program>> = {
+  "expired-session": expiredSession,
+  "rate-limited-user": rateLimitedUser,
+  "twenty-users": twentyUsers,
+  "fresh-tokens": freshTokens,
+  "custom-fetch": customFetch,
+  "unawaited-order": unawaitedOrder,
+};
+
+const ROOM = "rooms/1";
+const KEY = randomBytes(32);
+const USERS = times(20, (index) => `user-${index}`);
+
+/** One user's token function throws, and other users then publish to the same room. */
+async function expiredSession(stage: Stage): Promise<Count[]> {
+  const { http } = await startChat(stage);
+  const say = await sharedClient(stage, http, USERS);
+  void succeeded([say("expired")]);
+  return [
+    good("others' calls that succeed, of 20", await succeeded(USERS.map((user) => say(user, PATIENCE_MS)))),
+  ];
+}
+
+/** One user sends far more than the rate limit allows, and other users then publish to the same room. */
+async function rateLimitedUser(stage: Stage): Promise<Count[]> {
+  const { http, admin } = await startChat(stage);
+  await admin.limits.set("@chat", { publishesPerSecond: 1 });
+  const say = await sharedClient(stage, http, ["hasty", ...USERS]);
+  void succeeded(times(25, () => say("hasty")));
+  await delay(500);
+  return [
+    good("others' calls that succeed, of 20", await succeeded(USERS.map((user) => say(user, PATIENCE_MS)))),
+  ];
+}
+
+/** The link holds back all responses, so a call that waits for another user's round trip is not stored. */
+async function twentyUsers(stage: Stage): Promise<Count[]> {
+  const { http, admin } = await startChat(stage);
+  const link = await stage.link(http);
+  const say = await sharedClient(stage, link.address, USERS);
+  link.pause("client");
+  void succeeded(USERS.map((user) => say(user)));
+  return [good("stored in one round trip, of 20", await storedSoon(admin, ROOM, USERS.length))];
+}
+
+/** The token function signs a new JWT for each call. */
+async function freshTokens(stage: Stage): Promise<Count[]> {
+  const { http, admin } = await startChat(stage);
+  const link = await unevenLink(stage, http);
+  return publishAndClose(stage.client(link.address, { token: () => sign("ana") }), admin);
+}
+
+/** The client has a `fetch` of its own, as it does for tracing. */
+async function customFetch(stage: Stage): Promise<Count[]> {
+  const { http } = await stage.node();
+  const link = await unevenLink(stage, http);
+  const client = stage.client(link.address, { fetch: (url, init) => fetch(url, init) });
+  return publishAndClose(client, stage.client(http));
+}
+
+/** An AI answer is published token by token without awaiting, while a page reads it. */
+async function unawaitedOrder(stage: Stage): Promise<Count[]> {
+  const { http } = await stage.node();
+  const link = await unevenLink(stage, http);
+  const client = stage.client(link.address);
+  const page = await stage.client(http).subscribe(ROOM, { until: "end" });
+  await publishNumbers(client, ROOM, 300);
+  await client.publish(ROOM, "done", { end: true });
+  return [
+    good("delivered in order, of 300", await inOrder(page)),
+    // Batching makes unawaited publishes fast, and shows in the bytes on any machine.
+    bad("request bytes per message", link.bytes.server / 300, { tolerance: 1 }),
+  ];
+}
+
+/** A link of 100 ms whose first connection stalls, as after a lost packet, so concurrent requests overtake it. */
+async function unevenLink(stage: Stage, to: Address): Promise<TcpProxy> {
+  let connections = 0;
+  const link = await stage.link(() => {
+    connections += 1;
+    if (connections > 1) return { to };
+    let isStalled = true;
+    setTimeout(() => {
+      isStalled = false;
+      link.resume();
+    }, 500);
+    return { to, isPaused: () => isStalled };
+  }, 100);
+  return link;
+}
+
+/** Publishes one burst and waits for it. Then publishes another, and closes the client at once. */
+async function publishAndClose(client: Jangada, reader: Jangada): Promise<Count[]> {
+  await publishNumbers(client, "rooms/first", 30);
+  void publishNumbers(client, "rooms/last", 30);
+  await client.close();
+  return [
+    good("stored in order, of 30", await inOrder(reader.history("rooms/first"))),
+    good("stored by close(), of 30", await stored(reader, "rooms/last")),
+  ];
+}
+
+function publishNumbers(client: Jangada, topic: string, count: number): Promise<number> {
+  return succeeded(times(count, (index) => client.publish(topic, String(index))));
+}
+
+/** Counts the messages of `publishNumbers` that are in their place. */
+async function inOrder(messages: AsyncIterable<{ text(): string }>): Promise<number> {
+  const texts: string[] = [];
+  for await (const message of messages) texts.push(message.text());
+  return texts.filter((text, index) => text === String(index)).length;
+}
+
+/** Starts a node that lets the tokens of `sign` publish to all rooms. */
+async function startChat(stage: Stage): Promise<{ http: Address; admin: Jangada }> {
+  const { http } = await stage.node();
+  const { name, password } = (await Administrator.first(http)).account;
+  const admin = stage.client(http, { user: name, password });
+  const keys = [{ kty: "oct", k: KEY.toString("base64url") }];
+  await admin.issuers.set("app", { audience: "jangada", algorithms: ["HS256"], keys, groupsClaim: "groups" });
+  await admin.grants.add("@chat", "write", "rooms/#");
+  return { http, admin };
+}
+
+function sign(user: string): Promise<string> {
+  return new SignJWT({ iss: "app", aud: "jangada", sub: user, groups: ["chat"], jti: randomUUID() })
+    .setProtectedHeader({ alg: "HS256" })
+    .setExpirationTime("1h")
+    .sign(KEY);
+}
+
+/** Returns a function that publishes as a user, through one client whose token function reads the current session. */
+async function sharedClient(
+  stage: Stage,
+  http: Address,
+  loggedIn: readonly string[],
+): Promise<(user: string, timeoutMs?: number) => Promise<unknown>> {
+  const tokens = new Map<string, string>();
+  for (const user of loggedIn) tokens.set(user, await sign(user));
+  const session = new AsyncLocalStorage<string | undefined>();
+  const client = stage.client(http, {
+    token: () => session.getStore() ?? Promise.reject(new Error("the session has expired")),
+  });
+  return (user, timeoutMs = 60_000) =>
+    session.run(tokens.get(user), () => client.publish(ROOM, `hello from ${user}`, { timeoutMs }));
+}
