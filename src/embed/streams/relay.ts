@@ -194,7 +194,8 @@ class Relay {
       const nothingLeft = event.includes('"nothingLeft":true') || undefined;
       this.#addGap({ reason: "retention", nothingLeft }, progress.signedId);
       if (nothingLeft && this.#parts.options.dataOnly) this.#endExpired();
-    } else if (name === "end") this.#addNotice(name, "{}", this.#parts.ids.ended);
+    } else if (name === "end")
+      this.#addNotice(name, sent === "deleted" ? '{"deleted":true}' : "{}", this.#parts.ids.ended);
     else if (name === "deleted") this.#addNotice(name, "{}", progress.signedId);
     else if (hasMoved || isRenewal) this.#addNotice("position", "", progress.signedId);
     this.#isOver ||= isRenewal || name === "end" || name === "deleted";

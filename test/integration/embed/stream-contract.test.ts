@@ -264,11 +264,11 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     }
   });
 
-  it("stops waiting for the final message of a deleted topic", async () => {
+  it("stops waiting for the final message of a deleted topic, and says why", async () => {
     await say(a, "before");
     const reader = await host.open({ topics: a, until: "end" });
     await broker.client.topics.delete(a);
-    expect(names(await reader.ended())).toEqual(["end"]);
+    expect(seen(await reader.ended())).toEqual(['end {"deleted":true}']);
     await expect(host.open({ topics: a, until: "end" }, leave(reader))).rejects.toThrow(/^204/);
   });
 
