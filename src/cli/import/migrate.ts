@@ -199,7 +199,7 @@ async function applyToNode(
   const isWaiting = await applyBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
   // Import users and permissions last, because creating the first user makes the node require credentials.
   // The import may be running without any, so its later requests could be rejected.
-  await applyAccess(run, plan.auth);
+  await applyAccess(run, plan.auth, file.path);
   if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
     await say("nothing to change");
   if (isWaiting && !isOwnNode)

@@ -30,7 +30,7 @@ export const mosquittoOptions = {
   },
   replace: {
     kind: toggle(),
-    help: "overwrite passwords, bridges and retained messages on the node if mosquitto's differ",
+    help: "overwrite passwords, bridges and retained messages on the node if mosquitto's differ, and restore removed users and grants",
   },
   "mosquitto-version": {
     kind: oneOf(["1.6", "2.0", "2.1"]),

@@ -1,5 +1,5 @@
 /** The import against a running node: what it adds, what it leaves alone, and what it says of a bridge that cannot connect. */
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -32,6 +32,32 @@ it("ends no login in a second run, and keeps a password that was changed here", 
   await clientOf({ ...bob, password: "two" });
   await ann.publishAsync("still/here", "", { qos: 1 });
   expect(ann.connected).toBe(true);
+});
+
+it("adds new users and grants in a second run, but restores removed ones only with --replace", async ({
+  skip,
+}) => {
+  mosquittoOr(skip);
+  const acl = "user ann\ntopic read a/#\ntopic write door\nuser bob\ntopic read b/#\n";
+  const site = new Site({ "mosquitto.conf": "listener 1883\npassword_file @/passwd\nacl_file @/acl\n", acl });
+  site.addUsers({ ann: "one", bob: "two" });
+  const { admin } = await nodeOf(site);
+  await site.import();
+  await admin("revoke ann write door");
+  await admin("user rm bob");
+  site.addUsers({ eve: "three" }, "more");
+  site.write("passwd", ["passwd", "more"].map((name) => readFileSync(site.path(name), "utf8")).join(""));
+  site.write("acl", `${acl}user ann\ntopic read window\n`);
+  const again = await site.import();
+  const rules = await admin("access export");
+  expect(rules).toMatch(/eve.*window/s);
+  expect(rules).not.toMatch(/door|\bbob\b/);
+  expect(again.notes).toMatch(/"user bob", "grant ann write door".*--replace/);
+  rmSync(site.path("jangada.yaml.imported"));
+  expect((await site.import()).notes).toContain('"grant ann write door"');
+  expect(await admin("access export")).toBe(rules);
+  await site.import(["--replace"]);
+  expect(await admin("access export")).toMatch(/\bbob\b.*door/s);
 });
 
 it("closes a node whose clients have only certificates", async () => {

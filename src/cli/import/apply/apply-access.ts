@@ -1,16 +1,21 @@
-/** Imports the mosquitto users and grants that a node does not have yet. */
+/** Imports the mosquitto users and grants that a node does not have yet, except those that were removed there. */
 
-import { ADMINS } from "../../../base/access/model.js";
-import { addUser, importAccess } from "../../access/api.js";
+import { type AccessGrant, ADMINS } from "../../../base/access/model.js";
+import type { MosquittoFiles } from "../../../services/security/mosquitto-files.js";
+import { addUser, formatGrant, importAccess } from "../../access/api.js";
 import { noteClosed } from "../../access/warnings.js";
 import { counted, noteWarning } from "../../base/output.js";
 import { clientOf } from "../../remote/api.js";
 import { isOpen } from "../../remote/node-facts.js";
 import type { AuthPlan } from "../plan/auth.js";
-import { ADMINISTRATOR, filesOf, passwordLines, translated } from "../plan/rules.js";
+import { ADMINISTRATOR, filesOf, NO_PERMISSIONS, passwordLines, translated } from "../plan/rules.js";
+import { AccessRecord } from "./access-record.js";
 import { abbreviateNames, type ImportRun } from "./run.js";
 
-export async function applyAccess(run: ImportRun, auth: AuthPlan): Promise<void> {
+const userEntry = (name: string): string => `user ${name}`;
+const grantEntry = (grant: Record<keyof AccessGrant, string>): string => `grant ${formatGrant(grant)}`;
+
+export async function applyAccess(run: ImportRun, auth: AuthPlan, settingsPath: string): Promise<void> {
   const { base, isDry } = run;
   const present = await clientOf(base).access.export();
   if (auth.isOpen) {
@@ -21,23 +26,33 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan): Promise<void>
     return;
   }
   const hashes = new Map(present.users.map(({ name, passwordHash }) => [name, passwordHash]));
-  const others = [...passwordLines(auth)].filter(
-    ([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim(),
-  );
-  const kept = run.replaces ? [] : others.filter(([name]) => hashes.has(name));
-  const fresh = run.replaces ? others : others.filter(([name]) => !hashes.has(name));
   const hasGrants = present.grants.length + present.issuers.length > 0;
-  const body = filesOf(
-    auth,
-    fresh.map(([, line]) => line),
-    hasGrants,
+  const lines = passwordLines(auth);
+  const { changes } = translated(filesOf(auth, [...lines.values()], hasGrants), hashes.keys());
+  const allGrants = changes.filter((one) => one.op === "grant");
+  const entries = [...Array.from(lines.keys(), userEntry), ...allGrants.map(grantEntry)];
+  const existing = new Set([...Array.from(hashes.keys(), userEntry), ...present.grants.map(grantEntry)]);
+  const others = [...lines].filter(([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim());
+  const record = new AccessRecord(settingsPath);
+  // A record may stem from another cluster, so look for traces of an import on this one. Hashes are salted, so
+  // an identical one is such a trace.
+  const isRepeat =
+    others.length < lines.size ||
+    hashes.has(ADMINISTRATOR) ||
+    record.entries?.some((one) => existing.has(one));
+  // Without a record, anything that is missing may have been removed on purpose, and the user has to decide.
+  const earlier = new Set(isRepeat ? (record.entries ?? entries) : []);
+  const removed = new Set(
+    run.replaces ? [] : entries.filter((one) => earlier.has(one) && !existing.has(one)),
   );
-  const key = ({ to, right, filter }: Record<"to" | "right" | "filter", string>): string =>
-    `${to}\0${right}\0${filter}`;
-  const granted = new Set(present.grants.map(key));
-  const grants = translated(body, hashes.keys()).changes.filter(
-    (one) => one.op === "grant" && !granted.has(key(one)),
-  );
+  const isNew = (entry: string): boolean => !existing.has(entry) && !removed.has(entry);
+  const kept = run.replaces ? [] : others.filter(([name]) => hashes.has(name));
+  const fresh = run.replaces ? others : others.filter(([name]) => isNew(userEntry(name)));
+  const grants = allGrants.filter((one) => isNew(grantEntry(one)));
+  if (removed.size > 0)
+    noteWarning(
+      `skipped what may have been removed on the node since an earlier import: ${abbreviateNames([...removed])}; --replace imports it`,
+    );
   if (kept.length > 0)
     noteWarning(
       `the node has another password for ${abbreviateNames(kept.map(([name]) => name))}, which stays; --replace takes mosquitto's`,
@@ -47,16 +62,32 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan): Promise<void>
       "mosquitto has no ACL file and this cluster has grants, so the new users get only those; jangada grant gives more",
     );
   if (fresh.length + grants.length > 0) {
-    if (!isDry) await noteClosed(base, await importAccess(base, body));
+    const body = filesOf(
+      auth,
+      fresh.map(([, line]) => line),
+      hasGrants,
+    );
+    if (!isDry) await (removed.size === 0 ? importAll(base, body) : importSome(base, body, grants));
     await run.did(
       `${isDry ? "would import" : "imported"} ${counted(fresh.length, "user")} and ${counted(grants.length, "grant")}`,
     );
   }
+  if (!isDry) record.add(entries);
   if (present.users.length + fresh.length === 0) await close(run);
   else if (fresh.length > 0 && !present.users.some(({ groups }) => groups?.includes(ADMINS)))
     await run.say(
       `commands that can read the node's data directory administer it; for the dashboard or another machine: jangada user add NAME --groups ${ADMINS}`,
     );
+}
+
+async function importAll(base: URL, files: MosquittoFiles): Promise<void> {
+  await noteClosed(base, await importAccess(base, files));
+}
+
+/** Imports the users, and only these grants. They are added one by one, because a node takes an ACL file whole. */
+async function importSome(base: URL, files: MosquittoFiles, grants: readonly AccessGrant[]): Promise<void> {
+  if (files.passwords !== undefined) await importAll(base, { ...files, acl: NO_PERMISSIONS });
+  for (const { to, right, filter } of grants) await clientOf(base).grants.add(to, right, filter);
 }
 
 /**

@@ -21,7 +21,7 @@ export const ADMINISTRATOR = "jangada-admin";
  * The text of a mosquitto ACL file that grants nothing: it names a user, but no topics. An empty file cannot
  * be used for this, because `POST /access/import` rejects it. Omitting the file would grant everything.
  */
-const NO_PERMISSIONS = `user ${ADMINISTRATOR}\n`;
+export const NO_PERMISSIONS = `user ${ADMINISTRATOR}\n`;
 
 const isEntry = (line: string): boolean => /^\s*[^#\s]/.test(line);
 const hasEntries = ({ text }: RulesFile): boolean => text.split("\n").some(isEntry);
