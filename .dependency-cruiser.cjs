@@ -76,11 +76,11 @@ module.exports = {
     rule("the-node-needs-no-client", { path: PRODUCT, pathNot: "^src/(cli|embed)/" }, { path: "^clients/" }),
     rule("the-product-needs-no-test", { path: PRODUCT }, { path: "^(load|test)/" }),
 
-    rule("one-file-knows-the-engine", { pathNot: "^cluster/engine\\.ts" }, { path: "@coaty/consensus" }),
+    rule("one-folder-knows-the-engine", { pathNot: "^cluster/engine/" }, { path: "@coaty/consensus" }),
     rule(
       "the-engine-is-behind-raft-core",
-      { pathNot: "^cluster/(raft-core|election-clock|log-sender|own-removal)\\.ts" },
-      { path: "^cluster/engine\\.ts" },
+      { pathNot: "^cluster/engine/" },
+      { path: "^cluster/engine/", pathNot: "/raft-core\\.ts" },
     ),
     rule("one-file-knows-lmdb", { pathNot: "/lmdb-state-store\\.ts" }, { path: "^(node_modules/)?lmdb" }),
     // An import that is not resolved would escape all other rules.

@@ -4,9 +4,9 @@
  */
 
 import type { LogIndex, NodeId } from "./base/types.js";
+import type { CoreStatus } from "./engine/raft-core.js";
 import type { LogStore } from "./log/log-store.js";
 import { isCount, objectFields } from "./log/snapshot-meta.js";
-import type { CoreStatus } from "./raft-core.js";
 import type { SnapshotSender } from "./snapshot-sender.js";
 
 export interface MemberCatchUp {

@@ -15,8 +15,8 @@
  */
 import type { LogIndex, NodeId, PeerMessage } from "./base/types.js";
 import type { Calls } from "./calls.js";
+import type { RaftCore } from "./engine/raft-core.js";
 import { isCount, objectFields } from "./log/snapshot-meta.js";
-import type { RaftCore } from "./raft-core.js";
 
 /**
  * How a lack of disk space affects a member:

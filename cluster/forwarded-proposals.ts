@@ -5,7 +5,7 @@
 
 import type { RateLimitedLog } from "../common/rate-limited-log.js";
 import type { NodeId } from "./base/types.js";
-import type { RaftCore } from "./raft-core.js";
+import type { RaftCore } from "./engine/raft-core.js";
 
 export interface ForwardedProposalsOptions {
   readonly core: Pick<RaftCore, "isLeader" | "canAppend" | "append">;

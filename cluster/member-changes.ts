@@ -15,10 +15,10 @@ import {
   type RosterMember,
 } from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
+import type { CoreStatus } from "./engine/raft-core.js";
 import type { MetPeer } from "./known-peers.js";
 import { MemberReplacements } from "./member-replacements.js";
 import type { RaftMembership } from "./membership.js";
-import type { CoreStatus } from "./raft-core.js";
 import type { CallParams } from "./transport/transport.js";
 
 export interface MemberChangesOptions {

@@ -12,9 +12,9 @@
  */
 import { isReplacementId, isSameOrReplacementId, nextReplacementId } from "./base/replacement-ids.js";
 import type { MembershipChange, NodeId, Roster } from "./base/types.js";
+import type { CoreStatus } from "./engine/raft-core.js";
 import type { PeerRefusal } from "./known-peers.js";
 import type { RaftMembership } from "./membership.js";
-import type { CoreStatus } from "./raft-core.js";
 import type { HandshakeRefusalCode, PeerIdentity, ProbeResult } from "./transport/handshake.js";
 
 interface MemberReplacementsOptions {

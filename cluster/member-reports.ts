@@ -7,8 +7,8 @@ import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";
 import type { Calls } from "./calls.js";
 import { type CatchUps, type MemberCatchUp, parseCatchUp } from "./catch-ups.js";
+import type { CoreStatus } from "./engine/raft-core.js";
 import { isCount, objectFields } from "./log/snapshot-meta.js";
-import type { CoreStatus } from "./raft-core.js";
 
 export interface MemberReport {
   /** The highest log index known to be on the member's disk. */

@@ -10,8 +10,8 @@
 import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
+import type { CoreStatus } from "./engine/raft-core.js";
 import { isCount } from "./log/snapshot-meta.js";
-import type { CoreStatus } from "./raft-core.js";
 
 export interface ReadsOptions {
   readonly id: NodeId;

@@ -23,11 +23,11 @@ import {
   type RaftEntry,
 } from "./base/types.js";
 import type { DiskPressure } from "./disk-pressure.js";
+import type { CoreReady, RaftCore } from "./engine/raft-core.js";
 import { changeOf } from "./log/change-data.js";
 import type { LogStore, SyncTiming } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { RaftMembership } from "./membership.js";
-import type { CoreReady, RaftCore } from "./raft-core.js";
 import type { SnapshotKeeper } from "./snapshot-keeper.js";
 import type { StateMachine } from "./state-machine.js";
 

@@ -4,15 +4,7 @@
  */
 import { assertInvariant, DAMAGE_REMEDY } from "../common/errors.js";
 import { ClusterError } from "./base/errors.js";
-import {
-  type ConfState,
-  EntryKind,
-  type HardState,
-  type LogIndex,
-  type NodeId,
-  type Roster,
-  type SnapshotMeta,
-} from "./base/types.js";
+import type { ConfState, HardState, LogIndex, NodeId, Roster, SnapshotMeta } from "./base/types.js";
 import { changeOf } from "./log/change-data.js";
 import type { LogStore, RecoveredLog } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
@@ -175,8 +167,6 @@ function adoptMembership(
   return newest.index;
 }
 
-const PAGE_BYTES = 1024 * 1024;
-
 /**
  * Searches the Raft log after index `from` for each member's address (`peer`) and the random id of its data
  * directory (`tag`). A member that later presents a different id has lost its disk. Uncommitted entries count
@@ -191,14 +181,9 @@ export function tagsInLog(
 ): ReadonlyMap<NodeId, { readonly tag: string; readonly peer: string }> {
   const tags = new Map<NodeId, { readonly tag: string; readonly peer: string }>();
   if (Object.values(roster.members).every(({ tag }) => tag !== "")) return tags;
-  const last = log.lastIndex();
-  for (let lo = Math.max(from + 1, log.firstIndex()); lo <= last; ) {
-    const entries = log.entries(lo, last + 1, PAGE_BYTES);
-    for (const entry of entries) {
-      const change = entry.kind === EntryKind.ConfChange ? changeOf(entry) : null;
-      if (change?.member != null && change.member.tag !== "") tags.set(change.id, change.member);
-    }
-    lo += entries.length;
+  for (const index of log.membershipChanges(from + 1, log.lastIndex() + 1)) {
+    const [change] = log.entries(index, index + 1, 0).map(changeOf);
+    if (change?.member != null && change.member.tag !== "") tags.set(change.id, change.member);
   }
   return tags;
 }

@@ -12,10 +12,10 @@ import { asError, systemCode } from "../common/errors.js";
 import { asJob } from "../common/job-notes.js";
 import type { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.js";
+import type { CoreStatus } from "./engine/raft-core.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { RaftMembership } from "./membership.js";
-import type { CoreStatus } from "./raft-core.js";
 import type { StateMachine } from "./state-machine.js";
 
 export interface SnapshotKeeperOptions {

@@ -6,8 +6,8 @@
 import type { ClockPoll, LeaderTime, TimeBounds } from "../common/log-time.js";
 import type { NodeId, Ticker } from "./base/types.js";
 import type { Calls } from "./calls.js";
+import type { RaftCore } from "./engine/raft-core.js";
 import { isCount, objectFields } from "./log/snapshot-meta.js";
-import type { RaftCore } from "./raft-core.js";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS_MIN = 1_000;

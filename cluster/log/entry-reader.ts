@@ -2,17 +2,34 @@
  * Reads Raft log entries that are no longer in memory from the log's files. Reads are synchronous when this
  * node replays its own log, and asynchronous when it serves a lagging follower. Every read verifies the
  * checksums, so that data corrupted since startup is never sent to a follower.
+ *
+ * Only the requested entries are read, however large the records that contain them. The read buffers are not
+ * reused, so the entries' payloads stay valid after later reads.
  */
+import { crc32 } from "node:zlib";
+import { readFully, readFullySync } from "../../common/disk.js";
 import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
 import type { LogIndex, RaftEntry } from "../base/types.js";
 import type { EntryIndex } from "./entry-index.js";
-import { FrameReader } from "./frame-reader.js";
-import { type RecordView, readRecord } from "./record.js";
 import type { SegmentFile } from "./segment-file.js";
 
-const WINDOW_BYTES_MIN = 64 * 1024;
-const WINDOW_BYTES_MAX = 1024 * 1024;
+/** The maximum size of one synchronous read, unless a single entry is larger. */
+const READ_BYTES_MAX = 1024 * 1024;
+
+/** An entry without its data, but with the data's file offsets and CRC-32. */
+interface LocatedEntry extends Omit<RaftEntry, "data"> {
+  readonly start: number;
+  readonly end: number;
+  readonly checksum: number;
+}
+
+/** The part of a log file that one read covers, and the consecutive entries in it. */
+interface Span {
+  readonly start: number;
+  readonly bytes: number;
+  readonly entries: readonly LocatedEntry[];
+}
 
 /**
  * Limits the total payload bytes of the entries in one read. The first entry is always allowed, whatever its
@@ -42,35 +59,25 @@ export class ByteBudget {
 /**
  * Reads the Raft log entries in `range` (`hi` is exclusive) from the log files `segments`, and appends them
  * to `out`. Returns false if it stopped early at the size limit `budget`. Throws `log_corrupt`.
- *
- * The read buffers are not reused, so the entries' payloads stay valid after later reads.
  */
 export function readEntries(
   index: EntryIndex,
   segments: readonly SegmentFile[],
   range: { readonly lo: LogIndex; readonly hi: LogIndex },
-  windowBytes: number,
   budget: ByteBudget,
   out: RaftEntry[],
 ): boolean {
-  let reader: FrameReader | null = null;
-  let segment: SegmentFile | undefined;
-  for (let at = range.lo; at < range.hi; ) {
-    const number = index.segment(at);
-    if (segment?.number !== number || reader === null) {
-      segment = openSegment(segments, number);
-      reader = newReader(segment, windowBytes);
-    }
-    const offset = index.offset(at);
-    const record = recordAt(reader, segment, offset);
-    const end = endOfFrame(index, record, at, range.hi);
-    for (const entry of record.entries(at - record.firstIndex, end - record.firstIndex)) {
-      if (!budget.take(entry.data.byteLength)) return false;
-      out.push(entry);
-    }
-    at = end;
+  let hi = range.lo;
+  while (hi < range.hi && budget.take(index.dataEnd(hi) - index.dataStart(hi))) hi += 1;
+  for (let at = range.lo; at < hi; ) {
+    const segment = openSegment(segments, index.segment(at));
+    const span = spanOf(index, at, hi, READ_BYTES_MAX);
+    const buffer = Buffer.allocUnsafeSlow(span.bytes);
+    const read = readFullySync(segment.file, buffer, span.start);
+    for (const entry of verifiedEntries(span, buffer.subarray(0, read), segment)) out.push(entry);
+    at += span.entries.length;
   }
-  return true;
+  return hi === range.hi;
 }
 
 export function openSegment(segments: readonly SegmentFile[], number: number): SegmentFile {
@@ -80,9 +87,8 @@ export function openSegment(segments: readonly SegmentFile[], number: number): S
 }
 
 /**
- * Asynchronously reads Raft log entries from the log file `segment`, starting at index `lo`. `bytes` is an
- * approximate size limit: entries are stored in batches, and the last batch is always read whole. Rejects
- * with `log_corrupt` if the file is damaged.
+ * Asynchronously reads entry `lo` from the log file `segment`, and the following entries that lie within
+ * `bytes` of its start. Rejects with `log_corrupt` if they are damaged.
  */
 export async function loadEntries(
   index: EntryIndex,
@@ -90,59 +96,43 @@ export async function loadEntries(
   lo: LogIndex,
   bytes: number,
 ): Promise<RaftEntry[]> {
-  const start = index.offset(lo);
-  let { end } = segment;
-  // Look up the file offsets of all wanted entries before the asynchronous read, because the log's in-memory
-  // index may change while it runs.
-  const frames: { readonly offset: number; readonly lo: LogIndex; hi: LogIndex }[] = [];
-  for (let at = lo; at < index.next && index.segment(at) === segment.number; at += 1) {
-    const offset = index.offset(at);
-    if (offset - start > bytes) {
-      end = offset;
-      break;
-    }
-    const last = frames.at(-1);
-    if (last?.offset === offset) last.hi += 1;
-    else frames.push({ offset, lo: at, hi: at + 1 });
+  // Locate the entries before the asynchronous read, because the index may change while it runs.
+  const span = spanOf(index, lo, index.next, bytes);
+  const buffer = Buffer.allocUnsafeSlow(span.bytes);
+  const read = await readFully(segment.file, buffer, span.start);
+  return verifiedEntries(span, buffer.subarray(0, read), segment);
+}
+
+/** Locates entry `lo`, and the following entries before `hi` that lie within `bytesMax` in the same file. */
+function spanOf(index: EntryIndex, lo: LogIndex, hi: LogIndex, bytesMax: number): Span {
+  const segment = index.segment(lo);
+  const start = index.dataStart(lo);
+  const entries: LocatedEntry[] = [];
+  let bytes = 0;
+  for (let at = lo; at < hi && index.segment(at) === segment; at += 1) {
+    const end = index.dataEnd(at);
+    if (at > lo && end - start > bytesMax) break;
+    bytes = end - start;
+    entries.push({
+      term: index.term(at),
+      index: at,
+      kind: index.kind(at),
+      start: index.dataStart(at),
+      end,
+      checksum: index.checksum(at),
+    });
   }
-  const reader = new FrameReader(segment.file, segment.seed, { end, windowBytes: 0, reuse: false });
-  await reader.load(start);
-  return frames.flatMap((frame) => {
-    const record = recordAt(reader, segment, frame.offset);
-    return record.entries(frame.lo - record.firstIndex, frame.hi - record.firstIndex);
+  return { start, bytes, entries };
+}
+
+/** Returns the entries of `span` with their data, which are views of `buffer`. Throws `log_corrupt`. */
+function verifiedEntries(span: Span, buffer: Buffer, { path }: SegmentFile): RaftEntry[] {
+  return span.entries.map(({ term, index, kind, start, end, checksum }) => {
+    const data = buffer.subarray(start - span.start, end - span.start);
+    if (data.byteLength === end - start && crc32(data) === checksum) return { term, index, kind, data };
+    throw new ClusterError(
+      "log_corrupt",
+      `${path}: a frame that was good at the start is damaged (offset ${start}); ${DAMAGE_REMEDY}`,
+    );
   });
-}
-
-function newReader(segment: SegmentFile, windowBytes: number): FrameReader {
-  return new FrameReader(segment.file, segment.seed, {
-    end: segment.end,
-    windowBytes: Math.min(WINDOW_BYTES_MAX, Math.max(WINDOW_BYTES_MIN, windowBytes)),
-    reuse: false,
-  });
-}
-
-function recordAt(reader: FrameReader, segment: SegmentFile, offset: number): RecordView {
-  const frame = reader.frame(offset);
-  const record = frame === null ? null : readRecord(frame.body);
-  if (record !== null) return record;
-  throw new ClusterError(
-    "log_corrupt",
-    `${segment.path}: a frame that was good at the start is damaged (offset ${offset}); ${DAMAGE_REMEDY}`,
-  );
-}
-
-/**
- * Returns the log index just past the last entry to read from `record`, a batch of entries on disk. Reading
- * starts at `from`, and stops before `hi` or at the first outdated entry.
- *
- * For example, if the batch holds entries 10 to 19 and a new leader has replaced those from 15 on, the result
- * is at most 15.
- */
-function endOfFrame(index: EntryIndex, record: RecordView, from: LogIndex, hi: LogIndex): LogIndex {
-  const limit = Math.min(hi, record.firstIndex + record.count);
-  const segment = index.segment(from);
-  const offset = index.offset(from);
-  let end = from + 1;
-  while (end < limit && index.offset(end) === offset && index.segment(end) === segment) end += 1;
-  return end;
 }

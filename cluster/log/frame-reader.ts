@@ -2,11 +2,10 @@
  * Reads frames from a file of the Raft log, and verifies their checksums. A frame is the stored form of one
  * append.
  *
- * The returned frames point into the read buffer instead of being copied. Startup recovery keeps no frames,
- * so it reuses one buffer. A caller that keeps the entries needs a new buffer for each read, or the next read
- * would overwrite them.
+ * The returned frames point into the read buffer instead of being copied. They are valid only until the next
+ * read, which reuses that buffer.
  */
-import { type DiskFile, readFully, readFullySync } from "../../common/disk.js";
+import { type DiskFile, readFullySync } from "../../common/disk.js";
 import { FRAME_HEADER_BYTES, FRAME_MAGIC, isBodyIntact, readFrameHeader } from "./frame.js";
 import { ALIGNMENT } from "./record.js";
 
@@ -22,8 +21,6 @@ export interface FrameReaderOptions {
   /** The file offset at which reading stops (exclusive). */
   readonly end: number;
   readonly windowBytes: number;
-  /** Whether to reuse the read buffer. If true, a returned view is valid only until the next read. */
-  readonly reuse: boolean;
 }
 
 export class FrameReader {
@@ -37,16 +34,6 @@ export class FrameReader {
     this.#file = file;
     this.#seed = seed;
     this.#options = options;
-  }
-
-  /**
-   * Asynchronously buffers the file from `position` to the reader's end, so that reading those frames needs
-   * no blocking I/O.
-   */
-  async load(position: number): Promise<void> {
-    const target = Buffer.allocUnsafeSlow(this.#options.end - position);
-    this.#window = target.subarray(0, await readFully(this.#file, target, position));
-    this.#from = position;
   }
 
   /** Returns the frame at file offset `position`, or `null` if there is no complete, valid frame there. */
@@ -143,10 +130,11 @@ export class FrameReader {
   #fill(position: number, length: number): void {
     const whole = this.#window.buffer;
     const target =
-      this.#options.reuse && whole.byteLength >= length
-        ? Buffer.from(whole, 0, length)
-        : Buffer.allocUnsafeSlow(length);
-    this.#window = target.subarray(0, readFullySync(this.#file, target, position));
+      whole.byteLength >= length ? Buffer.from(whole, 0, length) : Buffer.allocUnsafeSlow(length);
+    // Keep the bytes from `position` on that are already buffered, so that they are not read twice.
+    const kept = position < this.#from ? 0 : this.#window.subarray(position - this.#from).copy(target);
+    const read = readFullySync(this.#file, target.subarray(kept), position + kept);
+    this.#window = target.subarray(0, kept + read);
     this.#from = position;
   }
 }

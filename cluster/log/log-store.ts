@@ -122,6 +122,12 @@ export interface LogStore {
   entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly RaftEntry[];
 
   /**
+   * Returns the indexes of the log's membership changes in [`lo`, `hi`), in ascending order, without disk
+   * access. The range may extend beyond the log.
+   */
+  membershipChanges(lo: LogIndex, hi: LogIndex): readonly LogIndex[];
+
+  /**
    * Returns whether the entries from `index` onwards are in memory, so that reading them needs no disk
    * access.
    */

@@ -18,7 +18,6 @@ import {
   type LogIndex,
   type RaftEntry,
   type SnapshotMeta,
-  type Term,
 } from "../base/types.js";
 import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
@@ -148,9 +147,9 @@ export class RecordView {
     this.installs = fields.installs;
   }
 
-  /** Returns the term of the record's `nth` entry, counting from 0. */
-  term(nth: number): Term {
-    return this.#body.readDoubleLE(this.#heads + nth * ENTRY_BYTES);
+  /** The encoded size of the record's metadata, which precedes the entries' data. */
+  get headBytes(): number {
+    return this.#heads + this.count * ENTRY_BYTES;
   }
 
   /**
@@ -159,7 +158,7 @@ export class RecordView {
    */
   entries(from: number, to: number): RaftEntry[] {
     const entries: RaftEntry[] = [];
-    let at = this.#heads + this.count * ENTRY_BYTES;
+    let at = this.headBytes;
     for (let nth = 0; nth < to; nth += 1) {
       const head = this.#heads + nth * ENTRY_BYTES;
       const bytes = this.#body.readUInt32LE(head + 9);

@@ -20,6 +20,7 @@ import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError, toDiskError } from "../base/errors.js";
 import type { GroupId } from "../base/types.js";
 import { END_MARK_NAME, readEndMark } from "./end-mark.js";
+import { FRAME_HEADER_BYTES } from "./frame.js";
 import { FrameReader } from "./frame-reader.js";
 import { LogState } from "./log-state.js";
 import { UNSYNCED_MARK_NAME } from "./log-syncer.js";
@@ -191,7 +192,7 @@ class Scan {
     const { capacity, recycled, headerBytes, seed } = header;
     const known = { ...segment, capacity, recycled, headerBytes, seed, end: headerBytes };
     this.segments[this.segments.length - 1] = known;
-    const reader = new FrameReader(file, seed, { end: capacity, windowBytes: WINDOW_BYTES, reuse: true });
+    const reader = new FrameReader(file, seed, { end: capacity, windowBytes: WINDOW_BYTES });
     const unsyncedOffset = this.#readFrames(known, reader);
     if (!last) return;
     const later = reader.findLaterFrame(known.end, this.nextSequence);
@@ -308,7 +309,8 @@ class Scan {
       throw logCorrupt(segment.path, segment.end, why);
     }
     state.cutFrom(firstIndex);
-    for (let nth = 0; nth < count; nth += 1) state.index.push(record.term(nth), segment.number, segment.end);
+    const dataStart = segment.end + FRAME_HEADER_BYTES + record.headBytes;
+    state.index.pushRecord(record.entries(0, count), segment.number, segment.end, dataStart);
     segment.indexMax = Math.max(segment.indexMax, state.lastIndex);
   }
 }

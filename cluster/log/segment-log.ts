@@ -4,7 +4,7 @@
  * sync. Appends and compactions run one at a time, so only the last frame can be incomplete.
  * log-syncer.ts handles the other settings.
  *
- * The newest entries are cached in memory. For older entries, memory holds only the term and file location.
+ * The newest entries are cached in memory. For older entries, memory holds only an index (entry-index.ts).
  */
 
 import { join } from "node:path";
@@ -28,7 +28,7 @@ import type {
 } from "./log-store.js";
 import { LogSyncer } from "./log-syncer.js";
 import { RecentEntries } from "./recent-entries.js";
-import { type LogRecord, measureRecord } from "./record.js";
+import { type LogRecord, type MeasuredRecord, measureRecord } from "./record.js";
 import { recoverLog } from "./recovery.js";
 import { isLogSegmentIntact } from "./segment-check.js";
 import {
@@ -176,7 +176,7 @@ export class SegmentLog implements LogStore {
     const budget = new ByteBudget(bytesMax);
     const cached = Math.min(hi, Math.max(lo, this.#recent.first));
     if (lo < cached) {
-      if (!this.#readOld({ lo, hi: cached }, bytesMax, budget, entries)) return entries;
+      if (!this.#readOld({ lo, hi: cached }, budget, entries)) return entries;
     }
     for (let index = cached; index < hi; index += 1) {
       const entry = this.#recent.at(index);
@@ -193,15 +193,18 @@ export class SegmentLog implements LogStore {
    */
   #readOld(
     range: { readonly lo: LogIndex; readonly hi: LogIndex },
-    bytesMax: number,
     budget: ByteBudget,
     entries: RaftEntry[],
   ): boolean {
     try {
-      return readEntries(this.#state.index, this.#segments, range, bytesMax, budget, entries);
+      return readEntries(this.#state.index, this.#segments, range, budget, entries);
     } catch (error) {
       throw toDiskError(error, `reading the log in ${this.#options.dir}`);
     }
+  }
+
+  membershipChanges(lo: LogIndex, hi: LogIndex): readonly LogIndex[] {
+    return this.#state.index.membershipChanges(lo, hi);
   }
 
   isCached(index: LogIndex): boolean {
@@ -409,13 +412,13 @@ export class SegmentLog implements LogStore {
     } catch (error) {
       throw this.#fail(error, `appending to the log in ${this.#options.dir}`);
     }
-    this.#take(record, segment);
+    this.#take(measured, segment);
     segment.end += bytes;
     this.#nextSequence += 1;
     if (timing === "now") this.#endMark?.writeSoon(this.#syncer.synced);
   }
 
-  #take(record: LogRecord, segment: SegmentFile): void {
+  #take({ record, headBytes }: MeasuredRecord, segment: SegmentFile): void {
     const { entries, hardState, marker } = record;
     if (hardState !== undefined) this.#state.hardState = hardState;
     if (marker !== undefined && record.installs === true) {
@@ -429,10 +432,9 @@ export class SegmentLog implements LogStore {
     if (first === undefined) return;
     this.#state.cutFrom(first);
     this.#recent.cutFrom(first);
-    for (const entry of entries) {
-      this.#state.index.push(entry.term, segment.number, segment.end);
-      this.#recent.push(entry);
-    }
+    const dataStart = segment.end + FRAME_HEADER_BYTES + headBytes;
+    this.#state.index.pushRecord(entries, segment.number, segment.end, dataStart);
+    for (const entry of entries) this.#recent.push(entry);
     segment.indexMax = Math.max(segment.indexMax, this.#state.lastIndex);
   }
 

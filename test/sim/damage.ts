@@ -166,7 +166,6 @@ function framesOf(
   const reader = new FrameReader(handle, header.seed, {
     end: file.size,
     windowBytes: file.size,
-    reuse: false,
   });
   const marked = provenSequence(files);
   const proven: number[] = [];

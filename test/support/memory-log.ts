@@ -6,6 +6,7 @@ import { toDiskError } from "../../cluster/base/errors.js";
 import {
   EMPTY_HARD_STATE,
   type HardState,
+  isCommand,
   type LogIndex,
   type RaftEntry,
   type SnapshotMeta,
@@ -82,6 +83,12 @@ export class MemoryLog implements LogStore {
     const wanted = this.#image.entries.slice(lo - first, hi - first);
     const over = wanted.findIndex((entry) => !budget.take(entry.data.byteLength));
     return over < 0 ? wanted : wanted.slice(0, over);
+  }
+
+  membershipChanges(lo: LogIndex, hi: LogIndex): readonly LogIndex[] {
+    return this.#image.entries
+      .filter((entry) => entry.index >= lo && entry.index < hi && !isCommand(entry))
+      .map(({ index }) => index);
   }
 
   isCached(_index: LogIndex): boolean {

@@ -7,10 +7,10 @@ import {
   type Roster,
   type RosterMember,
 } from "../../cluster/base/types.js";
+import type { CoreStatus, MemberProgress } from "../../cluster/engine/raft-core.js";
 import type { MetPeer } from "../../cluster/known-peers.js";
 import { MemberChanges } from "../../cluster/member-changes.js";
 import { RaftMembership } from "../../cluster/membership.js";
-import type { CoreStatus, MemberProgress } from "../../cluster/raft-core.js";
 import type { CallingPeers } from "./calling-peers.js";
 import { type HandTicker, turnOfLoop } from "./memory-group.js";
 

@@ -6,10 +6,10 @@
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { EMPTY_CONF_STATE, isNodeId } from "../../../cluster/base/types.js";
 import { Calls } from "../../../cluster/calls.js";
+import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";
 import { RaftMembership } from "../../../cluster/membership.js";
-import type { CoreStatus } from "../../../cluster/raft-core.js";
 import { Reads } from "../../../cluster/reads.js";
 import {
   decodeFrame,

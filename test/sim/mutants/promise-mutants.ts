@@ -96,7 +96,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: an entry keeps the date of its origin",
     rule: TIME,
     nodes: 3,
-    edits: edit("dist/cluster/raft-core.js", "dating.dated(payload, time)", "payload"),
+    edits: edit("dist/cluster/engine/raft-core.js", "dating.dated(payload, time)", "payload"),
     conditions: withLulls({ mishaps: ["cut", "outage"] }, { movers: 0, writers: 0 }),
     shows: EARLY,
   },

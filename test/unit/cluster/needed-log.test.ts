@@ -1,6 +1,6 @@
 /** What of a leader's log others still need. */
 import { expect, test } from "vitest";
-import type { CoreStatus, MemberProgress } from "../../../cluster/raft-core.js";
+import type { CoreStatus, MemberProgress } from "../../../cluster/engine/raft-core.js";
 import { neededFrom } from "../../../cluster/snapshot-keeper.js";
 
 const at = (match: number, awaitsSnapshot = false): MemberProgress => ({ match, awaitsSnapshot });

@@ -1,7 +1,7 @@
 /** Linearizable reads: on the leader, through a call, after silence and elections; and never an answer from before the question. */
 import { beforeEach, describe, expect, test } from "vitest";
 import type { ClusterError } from "../../../cluster/base/errors.js";
-import type { CoreStatus } from "../../../cluster/raft-core.js";
+import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
 import { Reads } from "../../../cluster/reads.js";
 import { CallingPeers } from "../../support/calling-peers.js";
 import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.js";

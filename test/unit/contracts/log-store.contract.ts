@@ -128,6 +128,20 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       });
     });
 
+    it("lists the membership changes that are not overwritten, compacted or replaced by a snapshot", async () => {
+      const { log, again } = await bootstrapped();
+      const entries = [2, 3, 4, 5].map((index) => ({ ...entry(index, 1), kind: EntryKind.ConfChange }));
+      await log.append({ entries });
+      expect(log.membershipChanges(3, 5)).toEqual([3, 4]);
+      await log.append({ entries: [entry(5, 2)] });
+      await log.compact(marker(2, 1));
+      expect(log.membershipChanges(0, 9)).toEqual([3, 4]);
+      const { log: reopened } = await again();
+      expect(reopened.membershipChanges(0, 9)).toEqual([3, 4]);
+      await reopened.append({ entries: [], snapshot: marker(3, 3) });
+      expect(reopened.membershipChanges(0, 9)).toEqual([]);
+    });
+
     it("gives back what was appended, before and after it is opened again", async () => {
       const { log, again } = await bootstrapped();
       const change: RaftEntry = { index: 4, term: 2, kind: EntryKind.ConfChange, data: Buffer.from("{}") };

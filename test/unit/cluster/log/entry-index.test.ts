@@ -7,6 +7,8 @@ import { entry } from "../../contracts/log-store.contract.js";
 
 type Step = { readonly do: "push" | "cut" | "drop"; readonly part: number };
 
+const DATA = Buffer.from("abc");
+
 const steps = fc.array(
   fc.record({
     do: fc.constantFrom("push" as const, "push" as const, "cut" as const, "drop" as const),
@@ -27,7 +29,7 @@ describe("the entry index", () => {
           if (step.do === "push") {
             for (let nth = 0; nth < step.part * 83; nth += 1) {
               term += 1;
-              index.push(term, term % 1000, term * 8);
+              index.pushRecord([entry(index.next, term, DATA)], term % 1000, term * 8, 0);
               list.push(term);
             }
           } else {
@@ -61,7 +63,8 @@ describe("the entry index", () => {
 
   it("holds places far into a large segment", () => {
     const index = new EntryIndex(1);
-    index.push(1, 2 ** 32 - 1, 2 ** 30);
+    index.pushRecord([entry(1, 1, DATA)], 2 ** 32 - 1, 2 ** 30, 2 ** 30 + 53);
+    expect([index.dataStart(1), index.dataEnd(1)]).toEqual([2 ** 30 + 53, 2 ** 30 + 56]);
     expect([index.segment(1), index.offset(1)]).toEqual([2 ** 32 - 1, 2 ** 30]);
   });
 });

@@ -72,7 +72,7 @@ describe("a frame", () => {
         expect(read.sequence).toBe(sequence);
         const { count } = read.record;
         expect(plain(read.record.entries(0, count))).toEqual(plain(record.entries));
-        expect(record.entries.map((_, nth) => read.record.term(nth))).toEqual(
+        expect(record.entries.map((_, nth) => read.record.entries(nth, nth + 1)[0]?.term)).toEqual(
           record.entries.map(({ term }) => term),
         );
         expect(read.record.hardState).toEqual(record.hardState ?? null);

@@ -54,7 +54,7 @@ test.each([1, 1_500, 1e6])(
 
 test("a load finishes although its segment is compacted meanwhile", async () => {
   const { log } = await filled(() => nodeDisk.idle(50));
-  const expected = plain(log.entries(1, 3, 1e6));
+  const expected = plain(log.entries(1, 2, 1e6));
   const [loaded] = await Promise.all([log.load(1, 1), log.compact(marker(39, 39))]);
   expect(plain(loaded)).toEqual(expected);
   await expect(log.load(1, 1)).rejects.toMatchObject({ code: "log_compacted" });

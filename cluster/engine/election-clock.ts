@@ -8,7 +8,7 @@
  * The timeout is counted in timer ticks, not elapsed time. No ticks occur while this process is frozen, so a
  * freeze does not trigger an election.
  */
-import type { NodeId, Term } from "./base/types.js";
+import type { NodeId, Term } from "../base/types.js";
 import type { Engine } from "./engine.js";
 
 const SPEEDUP = 4;

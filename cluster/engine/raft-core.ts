@@ -28,18 +28,18 @@
  * 8. Use the durable log as the engine's storage. Never return "snapshot temporarily unavailable", which
  *    makes the engine throw (engine.ts).
  * 9. Load a lagging member's entries asynchronously, and limit their bytes in flight. The engine reads them
- *    synchronously, and has no such limit (log-sender.ts).
+ *    synchronously, and has no such limit (log-sender.ts, send-window.ts).
  * 10. Limit the number of entries in a proposal (forwarded-proposals.ts) and in an append (engine.ts),
  *     because the engine spreads them as arguments.
  * 11. The engine limits the committed entries in a Ready by their size, however much work they cause. Return
- *     the entries that cannot be applied yet to the engine (ready-loop.ts).
+ *     the entries that cannot be applied yet to the engine (apply-pause.ts).
  * 12. Include the sender's commit index in a pre-vote request, with that entry's term as `rejectHint`.
  *     Otherwise only a leader announces commits, and a learner that has the longest log but missed the commit
  *     of its promotion would neither campaign nor grant its vote.
  */
 
-import { assertInvariant } from "../common/errors.js";
-import type { LogTime, TermTime } from "../common/log-time.js";
+import { assertInvariant } from "../../common/errors.js";
+import type { LogTime, TermTime } from "../../common/log-time.js";
 import {
   type ConfState,
   EMPTY_HARD_STATE,
@@ -53,7 +53,12 @@ import {
   type RaftEntry,
   type SnapshotMeta,
   type Term,
-} from "./base/types.js";
+} from "../base/types.js";
+import { changeOf } from "../log/change-data.js";
+import type { LogStore } from "../log/log-store.js";
+import type { Transport } from "../transport/transport.js";
+import { ApplyPause } from "./apply-pause.js";
+import { patchCampaignCheck } from "./campaign-check.js";
 import { ElectionClock } from "./election-clock.js";
 import {
   checkMembershipChange,
@@ -67,7 +72,6 @@ import {
   fromEngineEntry,
   fromEngineMessage,
   fromEngineSnapshot,
-  holdCommitted,
   LogStorage,
   pb,
   SnapshotFailure,
@@ -79,11 +83,9 @@ import {
   toEngineEntry,
   toEngineMessage,
 } from "./engine.js";
-import { changeOf } from "./log/change-data.js";
-import type { LogStore } from "./log/log-store.js";
 import { LogSender } from "./log-sender.js";
 import { OwnRemoval } from "./own-removal.js";
-import type { Transport } from "./transport/transport.js";
+import { patchSendWindow } from "./send-window.js";
 
 /**
  * Adds a timestamp to each batch of commands as the leader appends it to the Raft log. A timestamp from the
@@ -177,6 +179,7 @@ export class RaftCore {
   readonly #electionClock = new ElectionClock();
   #logSender: LogSender | null = null;
   #ownRemoval: OwnRemoval | null = null;
+  #applyPause: ApplyPause | null = null;
   #loadedHardState = EMPTY_HARD_STATE;
   #followedTerm = 0;
   #wasOpened = false;
@@ -200,8 +203,11 @@ export class RaftCore {
       ...this.#loaded,
       input: (task) => this.#input(task),
     });
-    this.#ownRemoval = new OwnRemoval(this.#engine);
-    if (this.#options.isHeld) holdCommitted(this.#engine, this.#options.isHeld);
+    // The window wraps the log sender, so that nothing is read for a follower whose window is full.
+    patchSendWindow(this.#engine, this.#options);
+    patchCampaignCheck(this.#engine, this.#options.log);
+    this.#ownRemoval = new OwnRemoval(this.#engine, this.#options.log);
+    this.#applyPause = new ApplyPause(this.#engine, this.#options.isHeld ?? (() => false));
   }
 
   open(): void {
@@ -513,7 +519,8 @@ export class RaftCore {
     const ready = this.#pending;
     this.#pending = null;
     const { committedEntries } = ready;
-    while ((committedEntries.at(-1)?.index ?? 0) > applied) committedEntries.pop();
+    const appliedCount = committedEntries.findLastIndex(({ index }) => index <= applied) + 1;
+    if (appliedCount < committedEntries.length) this.#applyPause?.keep(committedEntries.splice(appliedCount));
     this.#engine.advance(ready);
   }
 

@@ -1,15 +1,18 @@
 /**
- * Lets the leader send a lagging follower old log entries, which must be read from disk. The Raft library
- * would block the event loop to read them, and would not limit the unacknowledged bytes. This module reads
- * them asynchronously, one read at a time per follower, and then lets the library send them.
+ * Patch: the leader reads a lagging follower's entries from disk asynchronously, one read at a time per
+ * follower, and then lets the engine send them.
+ *
+ * Without it, the engine blocks the event loop for these reads.
+ *
+ * Upstream fix: none.
  */
 
-import { isDamage } from "../common/errors.js";
-import type { LogIndex, NodeId, RaftEntry, Term } from "./base/types.js";
-import { type Engine, type EngineOptions, type LogStorage, StateLeader, StateReplicate } from "./engine.js";
-import type { LogStore } from "./log/log-store.js";
+import { isDamage } from "../../common/errors.js";
+import type { LogIndex, NodeId, RaftEntry, Term } from "../base/types.js";
+import type { LogStore } from "../log/log-store.js";
+import { type Engine, type EngineOptions, type LogStorage, StateLeader } from "./engine.js";
 
-export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax" | "inflightMessagesMax"> {
+export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax"> {
   readonly engine: Engine;
   readonly storage: LogStorage;
   readonly log: LogStore;
@@ -53,21 +56,13 @@ export class LogSender {
    * entries.
    */
   #append(to: NodeId, sendIfEmpty: boolean): boolean {
-    const { log, storage, messageBytesMax, inflightMessagesMax } = this.#options;
+    const { storage } = this.#options;
     const progress = this.#raft.prs.progress.get(to);
     if (progress === undefined || !this.#isOnlyOnDisk(progress.next) || progress.IsPaused())
       return this.#engineAppend(to, sendIfEmpty);
-    const { state, match, next } = progress;
-    // Count the bytes that this follower has not acknowledged yet, in order to limit them. The Raft library's
-    // limit on the number of messages is not enough, because one large entry can make a message very big.
-    const inflightBytes = state === StateReplicate ? log.bytes(match + 1) - log.bytes(next) : 0;
-    // If too many bytes are unacknowledged, send the follower only empty appends. These detect loss: if an
-    // earlier append never arrived, the follower rejects the empty one, and the leader resends the entries.
-    const isFull = inflightBytes >= messageBytesMax * inflightMessagesMax;
-    const entries = isFull ? [] : this.#unsent(to);
-    if (isFull || entries.length > 0)
-      return storage.serving(entries, () => this.#engineAppend(to, sendIfEmpty));
-    if (!this.#reading.has(to)) void this.#load(to, next);
+    const entries = this.#unsent(to);
+    if (entries.length > 0) return storage.serving(entries, () => this.#engineAppend(to, sendIfEmpty));
+    if (!this.#reading.has(to)) void this.#load(to, progress.next);
     return false;
   }
 
@@ -102,7 +97,7 @@ export class LogSender {
       }
       if (raft.state !== StateLeader || !raft.prs.progress.has(to)) return;
       this.#loaded.set(to, { term, entries: read.value });
-      while (this.#append(to, false));
+      while (raft.maybeSendAppend(to, false));
     });
   }
 }

@@ -17,9 +17,9 @@ import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
 import engineStorage from "@coaty/consensus.raft/ported/storage.js";
 import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
 import engineUtil from "@coaty/consensus.raft/ported/util.js";
-import { assertInvariant, invariantError } from "../common/errors.js";
-import { ClusterError } from "./base/errors.js";
-import type { EngineLimits } from "./base/types.js";
+import { assertInvariant, invariantError } from "../../common/errors.js";
+import { ClusterError } from "../base/errors.js";
+import type { EngineLimits } from "../base/types.js";
 import {
   type ConfState,
   EntryKind,
@@ -31,12 +31,12 @@ import {
   type PeerMessage,
   type RaftEntry,
   type SnapshotMeta,
-} from "./base/types.js";
-import type { LogStore } from "./log/log-store.js";
+} from "../base/types.js";
+import type { LogStore } from "../log/log-store.js";
 
 export { pb };
 export const { StateLeader, StateFollower } = engineRaft.StateType;
-export const { StateReplicate, StateSnapshot } = engineTracker.ProgressStateType;
+export const { StateProbe, StateReplicate, StateSnapshot } = engineTracker.ProgressStateType;
 export const { SnapshotFinish, SnapshotFailure } = engineNode.SnapshotStatus;
 
 export interface EngineOptions extends EngineLimits {
@@ -349,17 +349,6 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
 }
 
 /**
- * Patches the Raft library so that it hands over no committed entries while `isHeld` returns true. This lets
- * the state machine take a break when applying entries has kept it busy. The library itself can only limit
- * the bytes per batch, which is not enough: even a small entry can take long to apply.
- */
-export function holdCommitted({ raft: { raftLog } }: Engine, isHeld: () => boolean): void {
-  const { hasNextEnts, nextEnts } = raftLog;
-  raftLog.hasNextEnts = () => !isHeld() && hasNextEnts.call(raftLog);
-  raftLog.nextEnts = () => (isHeld() ? [] : nextEnts.call(raftLog));
-}
-
-/**
  * Throws `invariant` if a change is invalid for the current membership. Call this before proposing or
  * applying a change, because the Raft engine would swallow the error and install an empty membership.
  */
@@ -373,7 +362,7 @@ interface Sized {
 }
 
 /** Returns the size of an entry's payload in bytes, or 0 for a membership change or an empty entry. */
-function payloadSize(entry: Sized): number {
+export function payloadSize(entry: Sized): number {
   return entry.data instanceof Uint8Array ? entry.data.byteLength : 0;
 }
 

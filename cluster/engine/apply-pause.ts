@@ -1,0 +1,32 @@
+/**
+ * Patch: the state machine can pause in the middle of a batch of committed entries. The engine hands over no
+ * entries during the pause, and continues with the rest of that batch afterwards.
+ *
+ * Without it, only the bytes of a batch can be limited, although even a small entry can take long to apply.
+ * The engine would offer the unapplied entries again at once, and read them from disk each time.
+ *
+ * Upstream fix: none.
+ */
+import type { Engine, EngineEntry } from "./engine.js";
+
+export class ApplyPause {
+  #unapplied: EngineEntry[] = [];
+
+  /** `isHeld` returns whether the state machine is paused. */
+  constructor({ raft: { raftLog } }: Engine, isHeld: () => boolean) {
+    const { hasNextEnts, nextEnts } = raftLog;
+    raftLog.hasNextEnts = () => !isHeld() && hasNextEnts.call(raftLog);
+    raftLog.nextEnts = () => {
+      if (isHeld()) return [];
+      const unapplied = this.#unapplied.splice(0);
+      // Committed entries never change, but a snapshot may have superseded them.
+      const next = Math.max(raftLog.applied + 1, raftLog.firstIndex());
+      return unapplied[0]?.index === next ? unapplied : nextEnts.call(raftLog);
+    };
+  }
+
+  /** Keeps the rest of a batch for the next Ready after the pause. */
+  keep(unapplied: EngineEntry[]): void {
+    this.#unapplied = unapplied;
+  }
+}
