@@ -369,6 +369,7 @@ export class Front {
       consumers: serving.consumers.pulls,
       presences: serving.presences,
       requests: serving.requests,
+      memoryBounds: ownBounds(config),
       waitingRequestsMax: Math.min(limits.waitingRequestsMax, waitingRequestsWithin(givenMemory())),
       checkDestination: (url: string, field: string) =>
         checkDestination(url, systemAddresses(config.pushNetworks), field),

@@ -204,13 +204,14 @@ export function feedLimits(config: Pick<ServeConfig, "electionTimeoutMs" | "work
  */
 export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config" | "sockets">) {
   const feed = feedLimits(config);
+  const bounds = ownBounds(config);
   const outward = { ...systemAddresses(config.pushNetworks), dial: systemDial, sockets };
   return {
     limits: {
       ...limits,
       feed,
-      submit: { ...limits, submitTimeoutMs: feed.timeoutMs },
-      fanout: { ...limits, recentBatchBytesMax: ownBounds(config).recentBatchBytes },
+      submit: { ...limits, submitBytesMax: bounds.submitBytes, submitTimeoutMs: feed.timeoutMs },
+      fanout: { ...limits, recentBatchBytesMax: bounds.recentBatchBytes, fanoutBytesMax: bounds.fanoutBytes },
       stopTimeoutMs: STOP_TIMEOUT_MS,
       stopDeadlineMs: limits.shutdownMs - CLOSING_MS,
     },

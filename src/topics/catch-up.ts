@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "../base/runtime/clock.js";
+import { BoundedCaches } from "./bounded-caches.js";
 import { FlushTimer } from "./flush-timer.js";
 import { type CatchUpPage, PageReader, type PageSource } from "./page-reader.js";
 import { RecentBatches } from "./recent-batches.js";
@@ -53,6 +54,7 @@ export class SubscriberCatchUp implements PageSource {
   readonly topics: PresentTopics;
   readonly limits: CatchUpOptions["limits"];
   readonly budget: RecentBatches;
+  readonly selections: PageSource["selections"];
   /**
    * The timer that paces catch-up work. It is separate from the timer for live delivery, so that live
    * subscribers never wait for replays.
@@ -66,6 +68,8 @@ export class SubscriberCatchUp implements PageSource {
   #isQueued = false;
   #readsInFlight = 0;
   #bytesInFlight = 0;
+  /** The size of the pages that have been read, and that wait for their subscribers' turn. */
+  #bytesLanded = 0;
 
   constructor({ store, topics, clock, limits }: CatchUpOptions, flusher: Flusher) {
     this.store = store;
@@ -73,6 +77,7 @@ export class SubscriberCatchUp implements PageSource {
     this.limits = limits;
     this.#clock = clock;
     this.budget = new RecentBatches(limits.recentBatchBytesMax * PAGES_RATIO);
+    this.selections = new BoundedCaches(flusher.shares.cacheBytes);
     const turn = (): void => {
       this.#isQueued = false;
       flusher.run(() => this.turn());
@@ -124,7 +129,7 @@ export class SubscriberCatchUp implements PageSource {
 
   get canRead(): boolean {
     const bytesMax = FULL_PAGES_IN_FLIGHT_MAX * this.limits.catchUpPageBytesMax;
-    return this.#readsInFlight < READS_IN_FLIGHT_MAX && this.#bytesInFlight < bytesMax;
+    return this.#readsInFlight < READS_IN_FLIGHT_MAX && this.#bytesInFlight + this.#bytesLanded < bytesMax;
   }
 
   readBegan(bytes: number): void {
@@ -139,6 +144,14 @@ export class SubscriberCatchUp implements PageSource {
   readEnded(bytes: number): void {
     this.#readsInFlight -= 1;
     this.#bytesInFlight -= bytes;
+    // The page stays in memory until its subscribers have had their turn, so its release queues behind them.
+    this.#bytesLanded += bytes;
+    this.#runnable.add({
+      pump: () => {
+        this.#bytesLanded -= bytes;
+        return "done";
+      },
+    });
     const [first] = this.#blocked;
     if (first !== undefined) {
       this.#blocked.delete(first);

@@ -4,9 +4,12 @@
  */
 
 import { firstIndex } from "../../common/search.js";
-import { limits } from "../base/limits/limits.js";
+import { limits, memoryBounds } from "../base/limits/limits.js";
+import { givenMemory } from "../base/runtime/given-memory.js";
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
+import { BoundedCaches } from "./bounded-caches.js";
+import { fanoutShares } from "./fanout-memory.js";
 
 /** A topic filter with its subscription options. Protocols without QoS use 0 and omit the other options. */
 export interface Filter {
@@ -54,6 +57,14 @@ export interface Match {
  * whole cache is cleared.
  */
 const CACHED_MATCHES_MAX = 1_024;
+const CACHED_MATCH_BYTES = 128;
+
+/**
+ * Caches each filter set's delivery options by topic name, or `null` if no filter matches. No Local can give the
+ * subscriber's own messages a different result, so those are cached under the name prefixed with NUL. It is
+ * created on first use, when the node's memory is known.
+ */
+let cachedMatches: BoundedCaches<FilterSet, Map<string, Match | null>> | undefined;
 
 /** The number of filters from which an indexed lookup is faster than testing each filter. */
 const SEARCHED_MIN = 16;
@@ -96,12 +107,6 @@ export class FilterSet {
    */
   readonly #uniform: Match | null;
   readonly #isUniformlyNoLocal: boolean;
-  /**
-   * Caches the delivery options for each topic name, or `null` if no filter matches. No Local can give the
-   * subscriber's own messages a different result, so those are cached under the name prefixed with NUL. The
-   * map is created on first use, because most subscribers never need it.
-   */
-  #byTopic: Map<string, Match | null> | null = null;
   /**
    * A trie for finding which of the subscriber's filters match a topic, built on first use. It yields indexes
    * into `asked`, the sorted list of those filters. A filter without wildcards is normally left out, because
@@ -169,12 +174,15 @@ export class FilterSet {
   matchFor(topic: string, publisher = 0): Match | null {
     const isOwn = publisher !== 0 && publisher === this.excluding;
     const key = isOwn ? `\0${topic}` : topic;
-    this.#byTopic ??= new Map();
-    let match = this.#byTopic.get(key);
+    cachedMatches ??= new BoundedCaches(
+      fanoutShares(memoryBounds(givenMemory().totalBytes).fanoutBytes).cacheBytes,
+    );
+    const byTopic = cachedMatches.get(this) ?? new Map<string, Match | null>();
+    let match = byTopic.get(key);
     if (match === undefined) {
       match = combined(this.#matching(topic).filter(({ noLocal }) => !(isOwn && noLocal === true)));
-      if (this.#byTopic.size === CACHED_MATCHES_MAX) this.#byTopic.clear();
-      this.#byTopic.set(key, match);
+      if (byTopic.size === CACHED_MATCHES_MAX) byTopic.clear();
+      cachedMatches.set(this, byTopic.set(key, match), CACHED_MATCH_BYTES);
     }
     return match;
   }

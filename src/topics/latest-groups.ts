@@ -9,12 +9,16 @@ import type { Cancel } from "../base/runtime/clock.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { FilterSet } from "./filter-set.js";
+import { LatestLists, type ListUser } from "./latest-lists.js";
 import { LatestRound } from "./latest-round.js";
 import { ChangedTopicSearch, type ChangedTopics, type Steps } from "./latest-search.js";
 import type { Fanout } from "./live-subscription.js";
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** The number of changed topics that a group notes. If more change, a round searches all topics instead. */
+/**
+ * The number of changed topics that a group notes. If more change, or if all groups together have noted too
+ * many, a round searches the topics instead.
+ */
 const NOTED_TOPICS_MAX = 4_096;
 /** The approximate size of a `Map` entry, including spare capacity. */
 const BYTES_PER_NOTED_TOPIC = 48;
@@ -26,7 +30,7 @@ const TICKS_PER_INTERVAL = 10;
 const TICK_MS_MAX = 100;
 
 /** A subscription as seen by its group. */
-export interface LatestMember {
+export interface LatestMember extends ListUser {
   /** The position after which the subscriber's next round will start, or a lower one. */
   readonly deliveredThrough: number;
   /** The monotonic time from which the next round may start. It is Infinity during a round. */
@@ -71,7 +75,8 @@ export class LatestGroup {
     const { topic, position } = message;
     this.#search.note(message);
     this.#noted.set(topic.id, position);
-    if (this.#noted.size > NOTED_TOPICS_MAX) this.#dropNoted(position);
+    this.#countNoted();
+    if (this.#noted.size > NOTED_TOPICS_MAX || this.#groups.hasNotedTooMany) this.#dropNoted(position);
     else this.#changedAt(position);
   }
 
@@ -83,6 +88,7 @@ export class LatestGroup {
 
   #dropNoted(position: number): void {
     this.#noted.clear();
+    this.#countNoted();
     this.#notedAbove = position;
     this.#changedAt(position);
   }
@@ -101,7 +107,7 @@ export class LatestGroup {
       limit === NEVER && after >= this.#notedAbove
         ? this.#notedAfter(after, through())
         : this.#search.find({ filters, after, limit, through });
-    return new LatestRound({ source: catchUp, usage: this.#groups, filters, choose });
+    return new LatestRound({ source: catchUp, lists: this.#groups.lists, filters, choose });
   }
 
   close(): void {
@@ -123,7 +129,6 @@ export class LatestGroup {
   }
 
   #changedAt(position: number): void {
-    this.#countNoted();
     this.newestPosition = position;
     this.#tickAt(this.#idleDueMs);
     this.#idleDueMs = NEVER;
@@ -174,17 +179,20 @@ export class LatestGroup {
 /** All groups of a node. */
 export class LatestGroups {
   readonly fanout: Fanout;
-  /** The memory that the position lists of the rounds in progress use. */
-  listBytes = 0;
+  readonly lists: LatestLists;
   /** The memory that the groups use to note changed topics. */
   notedBytes = 0;
-  /** The search of many topics that is in progress. */
-  search: Steps<void> | null = null;
   readonly #byKey = new Map<string, LatestGroup>();
   readonly #trie = new TopicTrie<LatestGroup>();
 
   constructor(fanout: Fanout) {
+    const { options, shares } = fanout.flusher;
     this.fanout = fanout;
+    this.lists = new LatestLists(options.clock, shares.listBytes, () => this.members());
+  }
+
+  get hasNotedTooMany(): boolean {
+    return this.notedBytes > this.fanout.flusher.shares.notedBytes;
   }
 
   all(): Iterable<LatestGroup> {

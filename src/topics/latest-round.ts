@@ -10,6 +10,7 @@ import { assertInvariant } from "../base/errors.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { ReadPage, ReadQuery } from "../store/message-store.js";
 import type { FilterSet } from "./filter-set.js";
+import type { LatestLists } from "./latest-lists.js";
 import { type ChangedTopics, type Steps, TOPICS_PER_STEP } from "./latest-search.js";
 import type { CatchUpPage, PageSource } from "./page-reader.js";
 import { BatchCache } from "./recent-batches.js";
@@ -19,18 +20,13 @@ import { DeliveryBatch } from "./subscriber.js";
 const READ_DISTANCE_MAX = 8;
 /** The maximum number of concurrent store reads for one page. */
 const READS_MAX = 16;
-/**
- * The memory for the position lists of all rounds. Beyond it, a round takes only its oldest
- * `SHORT_ROUND_TOPICS` topics, and leaves the others to later rounds.
- */
-const LIST_BYTES_MAX = 64 * 1024 * 1024;
-const SHORT_ROUND_TOPICS = 4_096;
+/** A round of up to this many topics is small: it neither counts towards `LatestLists` nor waits for it. */
+const SMALL_ROUND_TOPICS = 64;
 const BYTES_PER_TOPIC = 2 * Float64Array.BYTES_PER_ELEMENT;
 
 export interface LatestRoundOptions {
   readonly source: PageSource;
-  /** What all rounds share: the memory of their position lists, and the one search that is in progress. */
-  readonly usage: { listBytes: number; search: Steps<void> | null };
+  readonly lists: LatestLists;
   readonly filters: FilterSet;
   /** Chooses the round's messages. It is called when they are first needed, and again after a `null`. */
   readonly choose: () => ChangedTopics | Steps<ChangedTopics> | null;
@@ -58,6 +54,9 @@ export class LatestRound {
   #through = Number.POSITIVE_INFINITY;
   #endedThrough = 0;
   #subscribers = 0;
+  #listBytes = 0;
+  /** Whether the round is known to be large, so that it need not choose again while the memory is full. */
+  #isLarge = false;
   #search: Steps<void> | null = null;
   /** The number of concurrent reads for the next page. It stays low if the messages are large. */
   #readsAtOnce = 1;
@@ -71,6 +70,11 @@ export class LatestRound {
     return this.#through;
   }
 
+  /** The memory that the round counts towards `LatestLists`. */
+  get listBytes(): number {
+    return this.#listBytes;
+  }
+
   retain(): void {
     this.#subscribers += 1;
   }
@@ -80,12 +84,16 @@ export class LatestRound {
     if (this.#subscribers > 0) return;
     this.#search?.return();
     this.cache.close();
-    this.#options.usage.listBytes -= this.#positions.length * BYTES_PER_TOPIC;
+    this.#options.lists.free(this.#listBytes);
   }
 
-  /** Returns the page with the next messages after `cursor`, or "full" if the caller must retry later. */
-  pageAfter(cursor: number): CatchUpPage | Promise<CatchUpPage> | "full" {
-    if (this.#through === Number.POSITIVE_INFINITY && !this.#choose()) return "full";
+  /**
+   * Returns the page with the next messages after `cursor`. Returns "full" if the caller must retry later, and
+   * "no-memory" if it must wait for `LatestLists`.
+   */
+  pageAfter(cursor: number): CatchUpPage | Promise<CatchUpPage> | "full" | "no-memory" {
+    if (this.#through === Number.POSITIVE_INFINITY && !this.#choose())
+      return this.#lacksMemory && this.#options.lists.search === null ? "no-memory" : "full";
     const cached = this.cache.find(cursor);
     if (cached !== null) {
       if (this.#options.source.topics.hasAllTopicsOf(cached)) return cached;
@@ -94,34 +102,38 @@ export class LatestRound {
     return this.#reads.get(cursor) ?? this.#read(cursor);
   }
 
+  get #lacksMemory(): boolean {
+    return this.#isLarge && this.#listBytes === 0 && this.#options.lists.isFull;
+  }
+
   /** Chooses the round's messages, or takes one step towards that. Returns whether they are chosen. */
   #choose(): boolean {
-    const { choose, usage } = this.#options;
-    if (this.#search === null) {
+    const { choose, lists } = this.#options;
+    if (this.#search === null && !this.#lacksMemory) {
       const changed = choose();
       if (changed === null) return false;
+      this.#isLarge = !("positions" in changed) || changed.positions.size > SMALL_ROUND_TOPICS;
+      if (this.#lacksMemory) return false;
       this.#search = this.#list(changed);
       if ("positions" in changed && this.#search.next().done) return true;
     }
     // One search runs at a time, which bounds their memory. Every waiting round advances it, because the
     // subscribers of its own round may have stopped reading.
-    usage.search ??= this.#search;
-    if (usage.search.next().done) usage.search = null;
+    if (!this.#lacksMemory) lists.search ??= this.#search;
+    if (lists.search?.next().done) lists.search = null;
     return this.#through !== Number.POSITIVE_INFINITY;
   }
 
   /** Lists the changed topics in the order of their positions. */
   *#list(source: ChangedTopics | Steps<ChangedTopics>): Steps<void> {
-    const { usage } = this.#options;
     const changed = "positions" in source ? source : yield* source;
-    const sorted = new Float64Array([...changed.positions.values()]).sort();
-    const isShort = usage.listBytes > LIST_BYTES_MAX && sorted.length > SHORT_ROUND_TOPICS;
-    this.#positions = isShort ? sorted.slice(0, SHORT_ROUND_TOPICS) : sorted;
-    this.#topicIds = new Float64Array(this.#positions.length);
-    usage.listBytes += this.#positions.length * BYTES_PER_TOPIC;
-    const through = isShort ? this.#positionAt(SHORT_ROUND_TOPICS - 1) : changed.through;
+    const { positions, through } = changed;
+    this.#positions = new Float64Array([...positions.values()]).sort();
+    this.#topicIds = new Float64Array(positions.size);
+    if (positions.size > SMALL_ROUND_TOPICS) this.#listBytes = positions.size * BYTES_PER_TOPIC;
+    this.#options.lists.add(this.#listBytes);
     let count = 0;
-    for (const [topicId, position] of changed.positions) {
+    for (const [topicId, position] of positions) {
       if (count > 0 && count % TOPICS_PER_STEP === 0) yield;
       count += 1;
       if (position <= through) this.#topicIds[this.#indexAbove(position - 1)] = topicId;

@@ -38,6 +38,8 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
    */
   #upToDateAt = 0;
   #gapReportedThrough = 0;
+  /** Whether delivery has stopped until `resume` is called. */
+  #isPaused = false;
   #isClosed = false;
 
   constructor(groups: LatestGroups, sink: SubscriberSink, timeline: FilterTimeline, intervalMs: number) {
@@ -70,6 +72,7 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
   }
 
   resume(): void {
+    this.#isPaused = false;
     if (this.#round !== null) this.#groups.fanout.catchUp.wake(this);
   }
 
@@ -116,7 +119,21 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
   }
 
   pump(): "more" | "full" | "done" {
-    return this.#guard(() => this.#step()) ?? "done";
+    const outcome = this.#guard(() => this.#step()) ?? "done";
+    this.#isPaused = outcome === "done";
+    return outcome;
+  }
+
+  retryRound(nowMs: number): void {
+    this.#startedMs = nowMs;
+    this.resume();
+  }
+
+  endStalledRound(startedByMs: number): void {
+    const waitsForClient = this.#isPaused && this.#page === null;
+    if (!waitsForClient || !this.#round?.listBytes || this.#startedMs > startedByMs) return;
+    this.#setRound(null);
+    this.#group.schedule(this);
   }
 
   dropCached(): void {
@@ -154,8 +171,9 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
       if (this.#groups.fanout.catchUp.topics.remaining(messages).length === messages.length) return landed;
     }
     const page = round.pageAfter(this.deliveredThrough);
-    if (!(page instanceof Promise)) return page;
-    void this.#await(page);
+    if (page === "no-memory") this.#groups.lists.wait(this);
+    else if (page instanceof Promise) void this.#await(page);
+    else return page;
     return "done";
   }
 
@@ -207,6 +225,7 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
   }
 
   #setRound(round: LatestRound | null): void {
+    this.#groups.lists.stopWaiting(this);
     round?.retain();
     this.#round?.release();
     this.#round = round;

@@ -5,10 +5,22 @@
 
 import { assertInvariant } from "../base/errors.js";
 import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
+import type { BoundedCaches } from "./bounded-caches.js";
+import { REFERENCE_BYTES } from "./fanout-memory.js";
 import { FilterSet } from "./filter-set.js";
 import type { BatchCache, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 import { type PresentTopics, selectTopics } from "./topic-selection.js";
+
+/**
+ * The topics that match `filters`. `at` records how many topics had been created when they were selected. If
+ * more have been created since, a list of topics may be incomplete and is computed again.
+ */
+interface CachedSelection {
+  readonly filters: FilterSet;
+  readonly topics: TopicSelection;
+  readonly at: number;
+}
 
 /**
  * What all `PageReader` objects of a node share: the message store, the existing topics, and the limits on
@@ -23,6 +35,7 @@ export interface PageSource {
    * subscribers.
    */
   readonly budget: RecentBatches;
+  readonly selections: BoundedCaches<PageReader, CachedSelection>;
   /** Whether another store read may start. It is false while too many are in flight. */
   readonly canRead: boolean;
   readBegan(bytes: number): void;
@@ -55,12 +68,6 @@ export class PageReader {
   readonly #cache: BatchCache;
   /** The subscribers waiting for each read in flight, keyed by the cursor at which the read starts. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
-  /**
-   * Caches which topics match `filters`. `at` records how many topics had been created when the cache was
-   * filled. If more have been created since, a cached list of topics may be incomplete and is computed again.
-   */
-  #selection: { readonly filters: FilterSet; readonly topics: TopicSelection; readonly at: number } | null =
-    null;
   /**
    * The subscribers' topic filters without those subscribed at QoS 0. They are used to read what a persistent
    * session missed while offline, because a QoS 0 subscription receives none of that. It is `null` until a
@@ -132,14 +139,16 @@ export class PageReader {
    * later, because the sorted list of topic names needed for wildcards is still being built.
    */
   #select(filters: FilterSet): TopicSelection | null {
-    const { topics } = this.#source;
-    const known = this.#selection;
+    const { topics, selections } = this.#source;
+    const known = selections.get(this);
     // Reuse the cached selection of matching topics if it is still valid. A predicate always is, but a list
     // of topic ids is stale once a topic has been created.
     if (known?.filters === filters && ("accepts" in known.topics || known.at === topics.arrivals))
       return known.topics;
     const selected = selectTopics(filters, topics);
-    this.#selection = selected && { filters, topics: selected, at: topics.arrivals };
+    if (selected === null) return null;
+    const bytes = "ids" in selected ? selected.ids.length * REFERENCE_BYTES : 0;
+    selections.set(this, { filters, topics: selected, at: topics.arrivals }, bytes);
     return selected;
   }
 

@@ -14,6 +14,7 @@ import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import type { Effect, StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { MessageStore, TopicSelection } from "../store/message-store.js";
 import { type CatchUpOptions, SubscriberCatchUp } from "./catch-up.js";
+import { REFERENCE_BYTES } from "./fanout-memory.js";
 import type { FilterSet } from "./filter-set.js";
 import { LatestGroups } from "./latest-groups.js";
 import { LatestSubscription } from "./latest-subscription.js";
@@ -80,6 +81,10 @@ export class TopicBrokers {
    * topic filters on every publish.
    */
   readonly #byTopic = new Map<string, readonly TopicBroker[]>();
+  /** The size of the lists that were added to `#byTopic` since it was last emptied. */
+  #byTopicBytes = 0;
+  /** The newest list in `#byTopic`. Topics that match the same wildcard filters share it. */
+  #lastMatched = NONE;
 
   constructor(options: TopicBrokersOptions) {
     const common = {
@@ -87,6 +92,7 @@ export class TopicBrokers {
       limits: options.limits ?? {
         ...limits,
         recentBatchBytesMax: memoryBounds(Number.POSITIVE_INFINITY).recentBatchBytes,
+        fanoutBytesMax: memoryBounds(Number.POSITIVE_INFINITY).fanoutBytes,
       },
     };
     const slices = new Slices();
@@ -114,7 +120,7 @@ export class TopicBrokers {
    * position lists of latest-value delivery.
    */
   get filterBytes(): number {
-    return this.#fanout.filterBytes + this.#latest.listBytes;
+    return this.#fanout.filterBytes + this.#latest.lists.bytes;
   }
 
   /** The memory that latest-value subscriptions use to note changed topics. */
@@ -284,6 +290,7 @@ export class TopicBrokers {
   stop(): void {
     this.#flusher.stop();
     this.#catchUp.timer.stop();
+    this.#latest.lists.stopTimer();
     for (const member of this.#latest.members()) member.close();
     for (const broker of [...this.#byKey.values()]) {
       for (const subscription of [...broker.members]) subscription.close();
@@ -292,7 +299,7 @@ export class TopicBrokers {
 
   #forgetTopics(): void {
     this.#topics.replaced();
-    this.#byTopic.clear();
+    this.#clearMatches();
   }
 
   /** Returns the single topic of a filter set, if it existed before a snapshot and is now gone. */
@@ -311,14 +318,23 @@ export class TopicBrokers {
   }
 
   #matching(name: string): readonly TopicBroker[] {
-    let brokers = this.#byTopic.get(name);
-    if (brokers === undefined) {
-      brokers = [...this.#trie.match(name)];
-      if (brokers.length === 0) brokers = NONE;
-      if (this.#byTopic.size === CACHED_TOPICS_MAX) this.#byTopic.clear();
-      this.#byTopic.set(name, brokers);
+    const cached = this.#byTopic.get(name);
+    if (cached !== undefined) return cached;
+    if (this.#byTopic.size === CACHED_TOPICS_MAX || this.#byTopicBytes > this.#flusher.shares.cacheBytes)
+      this.#clearMatches();
+    const matched = this.#trie.match(name);
+    if (matched.size !== this.#lastMatched.length || !this.#lastMatched.every((it) => matched.has(it))) {
+      this.#lastMatched = matched.size === 0 ? NONE : [...matched];
+      this.#byTopicBytes += matched.size * REFERENCE_BYTES;
     }
-    return brokers;
+    this.#byTopic.set(name, this.#lastMatched);
+    return this.#lastMatched;
+  }
+
+  #clearMatches(): void {
+    this.#byTopic.clear();
+    this.#byTopicBytes = 0;
+    this.#lastMatched = NONE;
   }
 
   #add(filters: FilterSet): TopicBroker {
@@ -337,12 +353,12 @@ export class TopicBrokers {
       this.#trie.remove(filter, broker);
       this.#uncache(filter);
     }
-    if (this.#byKey.size === 0) this.#byTopic.clear();
+    if (this.#byKey.size === 0) this.#clearMatches();
     broker.close();
   }
 
   #uncache(filter: string): void {
-    if (isWildcard(filter)) this.#byTopic.clear();
+    if (isWildcard(filter)) this.#clearMatches();
     else this.#byTopic.delete(filter);
   }
 }

@@ -15,6 +15,7 @@ import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { DurationHistogram } from "../base/runtime/metrics.js";
 import { SmallSet } from "../base/topic-names/small-set.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
+import { type FanoutShares, fanoutShares, REFERENCE_BYTES } from "./fanout-memory.js";
 import type { FilterSet } from "./filter-set.js";
 import { FlushTimer } from "./flush-timer.js";
 import type { PageReader } from "./page-reader.js";
@@ -27,6 +28,9 @@ import type { DeliveryBatch } from "./subscriber.js";
  * messages to save socket writes, and to cache the batches to avoid encoding them again.
  */
 export const FEW_READERS = 8;
+
+/** A queue of up to this many messages is kept even if the memory for all queues is full. */
+const SHORT_QUEUE_MESSAGES = 64;
 
 /**
  * A subscription as seen by its `TopicBroker`, the message queue that it shares with all subscriptions that
@@ -45,8 +49,8 @@ export interface BrokerMember {
    */
   moved(): void;
   /**
-   * Notifies the subscription that a snapshot added messages that were never queued, so it has to read them
-   * from the store.
+   * Notifies the subscription that it has to read messages from the store, because they came in a snapshot or
+   * the queue had no memory for them. It does not call the sink.
    */
   skipped(): void;
   topicDeleted(): void;
@@ -148,6 +152,13 @@ export class TopicBroker implements FlushedBroker {
    */
   enqueue(message: StoredMessage, isForMany: boolean, nowMs: number): void {
     const flusher = this.#flusher;
+    // After `#spill`, the rest of the same publish is read from the store too.
+    if (message.position <= this.flushedThrough) return;
+    if (this.#queue.length >= SHORT_QUEUE_MESSAGES && flusher.areQueuesFull && this.#flushingAbove === null) {
+      this.#spill();
+      return;
+    }
+    flusher.queuedMessages += 1;
     const wasFull = this.#isFull;
     if (this.#queue.length === 0) {
       const isRecent = this.isPaused || nowMs - this.#sinceMs < flusher.options.limits.flushDelayMsMax;
@@ -215,15 +226,29 @@ export class TopicBroker implements FlushedBroker {
    * Delivers the topic's queued messages, and then closes the subscriptions.
    */
   topicDeleted(topic: TopicRef): void {
-    this.#queue = this.#queue.filter((message) => message.topic.id === topic.id);
+    const kept = this.#queue.filter((message) => message.topic.id === topic.id);
+    this.#flusher.queuedMessages -= this.#queue.length - kept.length;
+    this.#queue = kept;
     this.flush();
     for (const subscription of [...this.members]) subscription.topicDeleted();
   }
 
   close(): void {
+    this.#emptyQueue();
+    this.cache.close();
+  }
+
+  /** Frees the queue, and has the subscribers read its messages from the store instead. */
+  #spill(): void {
+    for (const subscription of this.members) subscription.skipped();
+    this.#emptyQueue();
+    this.flushedThrough = this.#flusher.publishedThrough;
+  }
+
+  #emptyQueue(): void {
+    this.#flusher.queuedMessages -= this.#queue.length;
     this.#queue = EMPTY;
     this.#queueBytes = 0;
-    this.cache.close();
   }
 
   get #isFull(): boolean {
@@ -245,8 +270,7 @@ export class TopicBroker implements FlushedBroker {
   #beginFlush(): QueueFlush {
     const flush = new QueueFlush(this, this.#flusher, this.#queue, this.#queueBytes, this.#sinceMs);
     this.#flushingAbove = (this.#queue[0]?.position ?? 0) - 1;
-    this.#queue = EMPTY;
-    this.#queueBytes = 0;
+    this.#emptyQueue();
     return flush;
   }
 
@@ -263,7 +287,12 @@ export interface FlusherOptions {
   readonly clock: Clock;
   readonly limits: Readonly<
     Record<
-      "flushBytesMax" | "flushMessagesMax" | "flushReadersMax" | "flushDelayMsMax" | "recentBatchBytesMax",
+      | "flushBytesMax"
+      | "flushMessagesMax"
+      | "flushReadersMax"
+      | "flushDelayMsMax"
+      | "recentBatchBytesMax"
+      | "fanoutBytesMax",
       number
     >
   >;
@@ -287,6 +316,9 @@ export class Flusher {
   readonly options: FlusherOptions;
   readonly recent: RecentBatches;
   readonly timer: FlushTimer;
+  readonly shares: FanoutShares;
+  /** The total length of all queues. */
+  queuedMessages = 0;
   /**
    * The stream position of the newest message that subscribers can receive, either from their queues or from
    * the store. When a snapshot adds messages, this is raised only after `onSkipped` has told the subscribers
@@ -318,6 +350,7 @@ export class Flusher {
   constructor(options: FlusherOptions) {
     const { clock, limits } = options;
     this.options = options;
+    this.shares = fanoutShares(limits.fanoutBytesMax);
     this.recent = new RecentBatches(limits.recentBatchBytesMax, () => clock.monotonicMs());
     this.timer = new FlushTimer({
       clock,
@@ -332,6 +365,10 @@ export class Flusher {
       // cannot grow without bound.
       urgentTurn: () => this.run(() => flushEach(this.#full)),
     });
+  }
+
+  get areQueuesFull(): boolean {
+    return this.queuedMessages * REFERENCE_BYTES >= this.shares.queueBytes;
   }
 
   /**

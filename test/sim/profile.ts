@@ -149,7 +149,11 @@ function fanoutOf(chance: Chance): FanoutLimits {
     catchUpPageBytesMax: chance.pick([60, 2_000]),
     catchUpPageMessagesMax: chance.pick([2, 20]),
   };
-  return { ...limits, flushReadersMax: limits.flushMessagesMax < 10 ? 1 : 512 };
+  return {
+    ...limits,
+    flushReadersMax: limits.flushMessagesMax < 10 ? 1 : 512,
+    fanoutBytesMax: limits.recentBatchBytesMax,
+  };
 }
 
 /** Voters that a group begins with. */

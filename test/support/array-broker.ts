@@ -43,7 +43,7 @@ export abstract class ArrayBroker extends LocalBroker {
 
   constructor(
     { machine, store, clock }: Parts,
-    fanout: FanoutLimits = { ...limits, recentBatchBytesMax: 2 ** 25 },
+    fanout: FanoutLimits = { ...limits, recentBatchBytesMax: 2 ** 25, fanoutBytesMax: 2 ** 28 },
   ) {
     const accessEvents = new AccessEvents();
     const ids = new EventIds(0, { streamTag: "test", formerTags: [] });

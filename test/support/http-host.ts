@@ -25,6 +25,9 @@ import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";
 
+/** The host's memory for request bodies, and for responses. */
+export const HTTP_BUDGET_BYTES = 64 * 2 ** 20;
+
 /** Routes reach pulls and acknowledgements only through a consumer. */
 const NO_CONSUMERS = { byName: () => undefined, all: () => [] } as unknown as HttpServerOptions["consumers"];
 
@@ -95,6 +98,7 @@ export async function startHttpHost(
     consumers: NO_CONSUMERS,
     presences: new PresenceService({ broker, autoCreate: true, clock, logger }),
     requests: new Requests(broker, clock),
+    memoryBounds: { httpBodyBytes: HTTP_BUDGET_BYTES, httpResponseBytes: HTTP_BUDGET_BYTES },
     waitingRequestsMax: 100,
     checkDestination: async () => undefined,
     gate: plainGate(broker, clock),

@@ -5,6 +5,7 @@
  */
 
 import { assertInvariant } from "../errors.js";
+import { memoryBounds } from "./memory.js";
 
 export * from "./fair-quota.js";
 export * from "./memory.js";
@@ -218,11 +219,10 @@ const consumerLimits = {
    */
   reasonLengthMax: 500,
   /**
-   * The limits on the number and total body size of the deliveries, such as webhook requests, that one node
-   * pushes to other servers at a time. Further deliveries are queued.
+   * The maximum number of deliveries, such as webhook requests, that one node pushes to other servers at a
+   * time. Further deliveries are queued.
    */
   pushesMax: 1_024,
-  pushBytesMax: 64 * MIB,
   /**
    * The maximum size of the message bodies that one bridge has read and that the remote broker has not
    * acknowledged yet.
@@ -345,11 +345,6 @@ const httpLimits = {
    */
   bodyEntriesMax: 10_000,
   /**
-   * The maximum total size of the HTTP request bodies that a node holds in memory while it processes their
-   * requests. Small bodies, up to `managementBodyBytesMax` each, are not counted.
-   */
-  httpBodyBytesHeldMax: 64 * MIB,
-  /**
    * The default number of requests that one HTTP GET route handles concurrently. Further requests are queued
    * for up to `httpTurnWaitMs`.
    */
@@ -384,11 +379,6 @@ const httpLimits = {
    */
   propertyHeaderBytesMax: 4 * KIB,
   /**
-   * The maximum total size of partially received HTTP publish bodies across all connections, so that slow
-   * senders cannot exhaust memory.
-   */
-  httpBodyBytesUnderWayMax: 64 * MIB,
-  /**
    * The slowest rate at which a client may upload an HTTP request body: 4 kbit/s, below any real network. An
    * upload that stays slower for `httpBodyTimeoutMs` is aborted. There is no limit on its total duration.
    */
@@ -400,8 +390,6 @@ const httpLimits = {
    * moment would be lost and not retried.
    */
   httpKeepAliveMs: 620_000,
-  /** The maximum total size of large responses that clients have not read yet, across all connections. */
-  httpResponseBytesMax: 64 * MIB,
   /**
    * The limits on HTTP requests that publish a message and wait for a reply: how many may wait in one
    * process, and for how long. The longest wait is four minutes, because a caller that uses Node's `fetch`
@@ -776,9 +764,9 @@ export const limits = Object.freeze({
   proposalsInFlightMax: 4,
   /**
    * The maximum total size and number of commands, such as publishes, that wait on one node for a Raft
-   * commit. Beyond these limits, publishers are slowed down and then rejected.
+   * commit. Beyond these limits, publishers are slowed down and then rejected. A small node has a lower size.
    */
-  submitBytesMax: 32 * MIB,
+  submitBytesMax: memoryBounds(Number.POSITIVE_INFINITY).submitBytes,
   submitCommandsMax: 100_000,
   /**
    * How long a node waits for Raft to commit and apply a command, such as a publish, before it reports a
@@ -911,11 +899,11 @@ assertInvariant(
   "a batch must fit into a message segment",
 );
 assertInvariant(
-  limits.historyBytesMax < limits.httpResponseBytesMax / 2,
+  limits.historyBytesMax < memoryBounds(0).httpResponseBytes / 2,
   "a history page must fit into the limit on unread responses",
 );
 assertInvariant(
-  limits.batchBytesMax < limits.submitBytesMax,
+  limits.batchBytesMax < memoryBounds(0).submitBytes,
   "a batch must fit into what may wait for commit",
 );
 assertInvariant(limits.inflightMax < limits.unsettledMax, "a window must fit into what may be unsettled");

@@ -48,7 +48,7 @@ export type MemoryBounds = ReturnType<typeof memoryBounds>;
 
 /**
  * Returns the sizes of the heap, caches and buffers for a node with `totalBytes` of memory. Caches and
- * buffers grow in proportion to `totalBytes`, and reach their maximum sizes on a node with about 2 GiB.
+ * buffers grow in proportion to `totalBytes`, and most reach their maximum sizes by about 2 GiB.
  */
 export function memoryBounds(totalBytes: number) {
   const part = (mibMax: number, divisor: number): number =>
@@ -100,6 +100,22 @@ export function memoryBounds(totalBytes: number) {
     seriesResponseBytes: part(24, 100),
     /** The maximum bytes of stored messages that are compressed together as one group on disk. */
     compressionGroupBytes: part(12, 64),
+    /** The total for all that grows with subscribers times topics. topics/fanout-memory.ts divides it. */
+    fanoutBytes: part(1024, 12),
+    /**
+     * The total size of the commands that wait for their commit. Publishers are slowed down from half of it,
+     * and rejected beyond it. The minimum leaves room for other commands beside the largest batch.
+     */
+    submitBytes: Math.max(12 * MIB, part(32, 24)),
+    /**
+     * The total size of partially received HTTP request bodies. From half of it, large uploads take turns.
+     * Complete bodies that wait to be processed may use another half.
+     */
+    httpBodyBytes: Math.max(20 * MIB, part(128, 12)),
+    /** The total size of large HTTP responses that are being built, or that clients have not read yet. */
+    httpResponseBytes: Math.max(20 * MIB, part(64, 12)),
+    /** The total body size of the webhook requests in flight. Further deliveries wait. */
+    pushBytes: part(64, 16),
   };
 }
 

@@ -4,7 +4,6 @@
  */
 import type { ServerResponse } from "node:http";
 import { JangadaError } from "../../base/errors.js";
-import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 /**
@@ -52,7 +51,7 @@ export class ResponseBudget {
    */
   #cancelRetry: Cancel = () => undefined;
 
-  constructor(clock: Clock, bytesMax: number = limits.httpResponseBytesMax) {
+  constructor(clock: Clock, bytesMax: number) {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
   }

@@ -25,7 +25,7 @@ import { Throttle } from "./throttle.js";
 /** The maximum rate at which waiting messages are grouped by alarm rule. Each scan may sort thousands. */
 const SCANS_PER_SECOND = 10;
 /** The maximum total size of the messages that are read for one notification, unless it has only one. */
-const BATCH_BYTES_MAX = limits.pushBytesMax / 8;
+const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 /** The maximum number of commands in flight that requeue a failed job. */
 const REQUEUES_MAX = 1_000;
 

@@ -1,4 +1,5 @@
 /** Publishing over real sockets: one message, batches, acknowledgements, refusals. */
+import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ERROR_CODES, type ErrorCode } from "../../../src/base/errors.js";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -6,7 +7,7 @@ import { STATUS_BY_CODE } from "../../../src/protocols/http/problem.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { callsTo, postMessage } from "../../support/http-calls.js";
-import { type HttpHost, startHttpHost } from "../../support/http-host.js";
+import { HTTP_BUDGET_BYTES, type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
 let host: HttpHost;
@@ -334,7 +335,7 @@ it("bodies that do not end share one budget: past it the next is 503, and what i
   const part = Buffer.alloc(limits.batchBytesMax - 1, "x");
   const senders: RawConnection[] = [];
   const isOver = () => senders.some(({ text }) => text.includes("503"));
-  for (let i = 0; i <= limits.httpBodyBytesUnderWayMax / part.length; i += 1) {
+  for (let i = 0; i <= HTTP_BUDGET_BYTES / part.length; i += 1) {
     const raw = await RawConnection.open(host.port);
     senders.push(raw.sendHead(...head).send(part));
   }
@@ -345,6 +346,26 @@ it("bodies that do not end share one budget: past it the next is 503, and what i
   const body = `"${"x".repeat(90_000)}"\n`.repeat(80);
   const batch = () => post("budget", body, "", { "content-type": "application/x-ndjson" });
   await expect.poll(async () => (await batch()).status, { timeout: 10_000 }).toBe(201);
+});
+
+it("when a compressed publish has another pipelined behind it, submits them in order", async () => {
+  const request = (topic: string, coding: string, body: Buffer): Buffer[] => [
+    Buffer.from(
+      `POST /topics/${topic}/messages HTTP/1.1\r\nHost: x\r\nContent-Encoding: ${coding}\r\nContent-Length: ${body.length}\r\n\r\n`,
+    ),
+    body,
+  ];
+  const before = host.broker.commands.length;
+  const raw = await RawConnection.open(host.port);
+  raw.send(
+    Buffer.concat([
+      ...request("first", "gzip", gzipSync("a")),
+      ...request("second", "identity", Buffer.from("b")),
+    ]),
+  );
+  await expect.poll(() => host.broker.commands.length).toBe(before + 2);
+  raw.close();
+  expect(host.broker.commands.slice(before)).toMatchObject([{ topic: "first" }, { topic: "second" }]);
 });
 
 it("a client that goes away in the middle of a body leaves nothing behind", async () => {

@@ -4,7 +4,7 @@ import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
-import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
+import { HTTP_BUDGET_BYTES, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
@@ -247,7 +247,7 @@ it("pages that nobody reads: past the ceiling the next waits, then is 503, other
     raws.push(raw.sendHead("GET /topics/large/messages?limit=1000 HTTP/1.1", "Host: x", "Connection: close"));
     return raw;
   };
-  const standing = Math.floor(limits.httpResponseBytesMax / limits.historyBytesMax) - 1;
+  const standing = Math.floor(HTTP_BUDGET_BYTES / limits.historyBytesMax) - 1;
   for (let i = 0; i < standing; i += 1) {
     const raw = await ask();
     await raw.until((text) => text !== "");

@@ -4,12 +4,17 @@ import { Socket } from "node:net";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { systemClock } from "../../../src/base/runtime/clock.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
+const BYTES_MAX = 64 * 2 ** 20;
+
+function newReader(clock = new ManualClock()): BodyReader {
+  return new BodyReader(clock, { saturated: false, onceDrained: () => undefined }, BYTES_MAX);
+}
+
 /** A chunked request whose pieces come as the test gives them. */
-function request(reader = new BodyReader(systemClock)): {
+function request(reader = newReader()): {
   readonly reader: BodyReader;
   readonly give: (piece: Buffer) => void;
   /** Gives the body; `undefined` when it was not taken. */
@@ -71,11 +76,11 @@ it("of many small pieces holds none of them: a body in chunks of one byte costs 
 
 describe("when slow senders have taken all the room", () => {
   const half = Buffer.alloc(limits.batchBytesMax / 2);
-  const crowdSize = limits.httpBodyBytesUnderWayMax / half.length;
+  const crowdSize = BYTES_MAX / half.length;
 
   it("the slowest gives its place up, whoever comes next", () => {
     const clock = new ManualClock();
-    const reader = new BodyReader(clock);
+    const reader = newReader(clock);
     const crowd = Array.from({ length: crowdSize }, (_, i) => {
       const body = request(reader);
       // The first ones have been at it for longest.
@@ -90,11 +95,11 @@ describe("when slow senders have taken all the room", () => {
     expect(late.end()).toHaveLength(1_000);
     expect(crowd[0]?.end(), "it is over").toBeUndefined();
     expect(crowd[1]?.end()).toHaveLength(half.length);
-    expect(reader.bytesUnderWay).toBeLessThanOrEqual(limits.httpBodyBytesUnderWayMax);
+    expect(reader.bytesUnderWay).toBeLessThanOrEqual(BYTES_MAX);
   });
 
   it("those who have only just begun keep theirs", () => {
-    const reader = new BodyReader(new ManualClock());
+    const reader = newReader();
     const crowd = Array.from({ length: crowdSize }, () => request(reader));
     for (const body of crowd) body.give(half);
     const late = request(reader);

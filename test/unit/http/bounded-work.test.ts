@@ -85,8 +85,12 @@ it("a body for which the heap has no room is refused with the remedy", () => {
 });
 
 it("a complete body has its room until it is answered, and one user cannot take all room", () => {
-  const bodies = new BodyReader(new ManualClock());
-  const half = limits.httpBodyBytesHeldMax / 2;
+  const half = 1_000_000;
+  const bodies = new BodyReader(
+    new ManualClock(),
+    { saturated: false, onceDrained: () => undefined },
+    4 * half,
+  );
   const first = response();
   expect(bodies.reserve("a", first, half)).toBe(true);
   expect([..."abc"].map((user) => bodies.reserve(user, response(), half))).toEqual([false, true, false]);

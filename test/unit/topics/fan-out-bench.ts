@@ -19,6 +19,7 @@ export const ROOMY: FanoutLimits = {
   flushReadersMax: 512,
   flushDelayMsMax: 50,
   recentBatchBytesMax: 10_000_000,
+  fanoutBytesMax: 100_000_000,
   catchUpPageBytesMax: 100_000,
   catchUpPageMessagesMax: 100,
 };

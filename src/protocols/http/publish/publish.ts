@@ -25,7 +25,7 @@ import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { propertiesOf } from "../message/properties.js";
 import { type HttpProblem, problemOf, problemOfError } from "../problem.js";
-import { announcedLength, sendContinue } from "../request/body.js";
+import { announcedLength, mayBeOvertaken, sendContinue } from "../request/body.js";
 import { toDelayCommand } from "../request/delay.js";
 import { checkedKey, storedIdempotencyKey } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
@@ -182,8 +182,9 @@ export class PublishRoute {
       // Send a pipelined publish through the connection's queue (`#readLater`), to keep publishes in order.
       // If its body is empty, it could otherwise overtake an earlier publish whose body is still being read.
       // A pipelined request is recognizable by its response having no socket yet.
-      const identity =
-        response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
+      const mustQueue =
+        response.socket === null || head.requested !== null || mayBeOvertaken(request, length);
+      const identity = mustQueue ? undefined : this.#guard.admitNow(exchange);
       if (identity === undefined) this.#readLater(exchange);
       else this.#read(exchange, identity);
     } catch (error) {

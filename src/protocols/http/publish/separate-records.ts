@@ -56,7 +56,17 @@ export async function publishSeparately(
       "batch_too_large",
       `?separate=true takes at most ${LINES_MAX} lines; send several`,
     );
-  const results = await Promise.all(submitLines(context, exchange, identity, lines));
+  // An `await` here would keep the body in memory until the commit.
+  return responseTo(context, identity, target, submitLines(context, exchange, identity, lines));
+}
+
+async function responseTo(
+  context: HttpContext,
+  identity: Identity,
+  target: PublishTarget,
+  pending: readonly Promise<CommandResult>[],
+): Promise<string> {
+  const results = await Promise.all(pending);
   const texts = finalResults(results).map((result) => {
     if (result.kind === "published") return responseText(context, identity, target, "message", result);
     if (result.kind !== "failed") throw new Error(`a publish had the result ${result.kind}`);

@@ -1,7 +1,7 @@
 /**
  * Reads request bodies. Most arrive in one chunk and are passed on without a copy. An oversized body is
- * rejected as early as possible. All incomplete bodies share one memory budget, and when it runs out the
- * slowest upload is dropped.
+ * rejected as early as possible. All incomplete bodies share one memory budget. As it fills, large uploads
+ * take turns (upload-queue.ts), and if it still runs out, the slowest upload is dropped.
  *
  * Compressed bodies (RFC 9110, 8.4) are decompressed with bounded output and concurrency, so that a
  * decompression bomb exhausts neither memory nor the thread pool that writes the log.
@@ -11,8 +11,8 @@ import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
 import { systemCode } from "../../../../common/errors.js";
 import { FairQueue } from "../../../../common/fair-queue.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
+import { UploadQueue, type WriteQueue } from "./upload-queue.js";
 
 /** Receives a complete request body. The bytes are valid only during the call, so copy them to keep them. */
 export type BodyTaken = (body: Buffer) => void;
@@ -20,6 +20,9 @@ export type BodyRefused = (reason: unknown) => void;
 
 /** The age after which an unfinished upload counts as slow, and may be dropped to free memory for others. */
 const SLOW_AFTER_MS = 10_000;
+
+/** An upload is never paused before more than this has arrived, so small requests do not wait. */
+const UNPAUSED_BYTES_MAX = 64 * 1024;
 
 const EMPTY = Buffer.alloc(0);
 
@@ -30,6 +33,15 @@ const EMPTY = Buffer.alloc(0);
 export function announcedLength(request: IncomingMessage): number | undefined {
   const header = request.headers["content-length"];
   return header === undefined ? undefined : Number(header);
+}
+
+/** Whether a body may be paused or decompressed, so that a pipelined request behind it could complete first. */
+export function mayBeOvertaken({ headers }: IncomingMessage, length: number): boolean {
+  return (
+    length > UNPAUSED_BYTES_MAX ||
+    headers["transfer-encoding"] !== undefined ||
+    headers["content-encoding"] !== undefined
+  );
 }
 
 /** Whether the client waits for 100 Continue before it sends its body (RFC 9110, 10.1.1: not in HTTP/1.0). */
@@ -117,6 +129,8 @@ interface Upload {
 
 export class BodyReader {
   readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #bytesMax: number;
+  readonly #queue: UploadQueue;
   readonly #decompressions = new FairQueue(AT_ONCE_MAX);
   readonly #uploads = new Set<Upload>();
   #bytesUnderWay = 0;
@@ -124,8 +138,11 @@ export class BodyReader {
   readonly #heldByUser = new Map<string, number>();
   readonly #reservations = new WeakMap<ServerResponse, { readonly user: string; readonly bytes: number }>();
 
-  constructor(clock: Pick<Clock, "monotonicMs">) {
+  /** `bytesMax` limits the total size of incomplete bodies. Complete ones may use another half of it. */
+  constructor(clock: Clock, writes: WriteQueue, bytesMax: number) {
     this.#clock = clock;
+    this.#bytesMax = bytesMax;
+    this.#queue = new UploadQueue(clock, writes, () => this.#bytesUnderWay > bytesMax / 2);
   }
 
   /** The total size of the request bodies that are still being received or decompressed. */
@@ -180,8 +197,8 @@ export class BodyReader {
   reserve(user: string, response: ServerResponse, bytes: number): boolean {
     // One user's request bodies, including this one, may total at most as much memory as is still free. A
     // user who sends many bodies is thus stopped at about half of the limit, which leaves space for other
-    // users.
-    const freeBytes = limits.httpBodyBytesHeldMax - this.#bytesHeld;
+    // users. A single body may exceed the limit, because its route has a limit of its own.
+    const freeBytes = this.#bytesHeld === 0 ? bytes : this.#bytesMax / 2 - this.#bytesHeld;
     // Also refuse if the client has already disconnected. The reservation is released by the response's
     // `close` event, which will not fire again, so it would leak.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
@@ -232,6 +249,7 @@ export class BodyReader {
       this.#uploads.delete(upload);
       this.#bytesUnderWay -= counted;
       request.off("data", take).off("end", end).off("close", settle);
+      this.#queue.ended(request);
     };
     const giveUp = (): void => {
       settle();
@@ -249,7 +267,11 @@ export class BodyReader {
       if (pieces.length > bytesMax) {
         settle();
         refused(new JangadaError("payload_too_large"));
-      } else if (this.#bytesUnderWay > limits.httpBodyBytesUnderWayMax) this.#slowest(upload).giveUp();
+        return;
+      }
+      // A single body may exceed the total, because its route has a limit of its own.
+      if (this.#bytesUnderWay > Math.max(this.#bytesMax, counted)) this.#slowest(upload).giveUp();
+      if (pieces.length > UNPAUSED_BYTES_MAX && this.#uploads.has(upload)) this.#queue.received(request);
     };
     const end = (): void => {
       settle();

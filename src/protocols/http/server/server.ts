@@ -85,8 +85,8 @@ export class HttpServer implements ProtocolServer {
       ),
       listensBeyondLoopback: !isLoopback(options.host),
       isStopping: () => this.#isStopping,
-      bodies: new BodyReader(options.clock),
-      responseBudget: new ResponseBudget(options.clock),
+      bodies: new BodyReader(options.clock, options.broker, options.memoryBounds.httpBodyBytes),
+      responseBudget: new ResponseBudget(options.clock, options.memoryBounds.httpResponseBytes),
     };
     this.#listener = listener;
     this.#proxies = new ProxyWatch(this.#context);

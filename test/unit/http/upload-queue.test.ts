@@ -1,0 +1,87 @@
+/** Large uploads wait for memory and for commits, instead of being buffered or refused. */
+import { IncomingMessage } from "node:http";
+import { Socket } from "node:net";
+import { expect, it } from "vitest";
+import { BodyReader } from "../../../src/protocols/http/request/body.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+const CHUNK = Buffer.alloc(64 * 1024);
+const BYTES_MAX = 320 * CHUNK.length;
+
+function setUp() {
+  const clock = new ManualClock();
+  const drained: (() => void)[] = [];
+  const writes = { saturated: false, onceDrained: (listener: () => void) => void drained.push(listener) };
+  const reader = new BodyReader(clock, writes, BYTES_MAX);
+  const outcomes: unknown[] = [];
+  /** Begins an upload. The result sends up to `count` of its chunks, and stops when the upload is paused. */
+  const upload = (chunks: number): ((count?: number) => void) => {
+    const request = new IncomingMessage(new Socket());
+    request.headers["content-length"] = String(chunks * CHUNK.length);
+    reader.read(
+      request,
+      2 * BYTES_MAX,
+      ({ length }) => outcomes.push(length / CHUNK.length),
+      (reason) => outcomes.push(reason),
+    );
+    let left = chunks;
+    return (count = chunks) => {
+      for (let sent = 0; sent < count && left > 0 && !request.isPaused(); sent += 1) {
+        request.emit("data", CHUNK);
+        left -= 1;
+        if (left === 0) request.emit("end");
+      }
+    };
+  };
+  return { clock, writes, drained, reader, outcomes, upload };
+}
+
+it("with forty concurrent uploads of 4 MiB, accepts all within the total", () => {
+  const { clock, reader, outcomes, upload } = setUp();
+  const senders = Array.from({ length: 40 }, () => upload(64));
+  let peakBytes = 0;
+  for (let ms = 0; ms < 3_000; ms += 1) {
+    for (const send of senders) send(1);
+    peakBytes = Math.max(peakBytes, reader.bytesUnderWay);
+    clock.advance(1);
+  }
+  expect(peakBytes).toBeLessThanOrEqual(BYTES_MAX);
+  expect(outcomes).toEqual(new Array(40).fill(64));
+  expect([reader.bytesUnderWay, clock.nextTimerMs]).toEqual([0, null]);
+});
+
+it.each(["the queue drains", "ten seconds pass"])(
+  "with a saturated write queue, pauses a large upload until %s",
+  (end) => {
+    const { clock, writes, drained, outcomes, upload } = setUp();
+    writes.saturated = true;
+    const send = upload(8);
+    send();
+    upload(1)();
+    clock.advance(9_000);
+    send();
+    expect(outcomes).toEqual([1]);
+    writes.saturated = end !== "the queue drains";
+    if (!writes.saturated) drained[0]?.();
+    clock.advance(writes.saturated ? 1_000 : 1);
+    send();
+    expect(outcomes).toEqual([1, 8]);
+  },
+);
+
+it("when an upload stalls during its turn, lets the next one continue", () => {
+  const { clock, outcomes, upload } = setUp();
+  upload(200)(199);
+  const send = upload(8);
+  send();
+  expect(outcomes).toEqual([]);
+  clock.advance(500);
+  send();
+  expect(outcomes).toEqual([8]);
+});
+
+it("accepts a single body that exceeds the total but not its route's limit", () => {
+  const { outcomes, upload } = setUp();
+  upload(400)();
+  expect(outcomes).toEqual([400]);
+});

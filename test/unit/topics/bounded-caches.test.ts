@@ -1,0 +1,13 @@
+import { expect, it } from "vitest";
+import { BoundedCaches } from "../../../src/topics/bounded-caches.js";
+
+it("when the caches together exceed the limit, discards them and starts again", () => {
+  const caches = new BoundedCaches<object, string>(100);
+  const [first, second] = [{}, {}];
+  caches.set(first, "a", 60);
+  caches.set(second, "b", 40);
+  expect([caches.get(first), caches.get(second)]).toEqual(["a", "b"]);
+  caches.set(second, "bc", 1);
+  caches.set(first, "d", 100);
+  expect([caches.get(first), caches.get(second)]).toEqual(["d", undefined]);
+});

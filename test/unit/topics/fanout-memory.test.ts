@@ -1,0 +1,88 @@
+/** What grows with filter sets times topics stays within the node's total, and every subscriber is served. */
+import { expect, it } from "vitest";
+import { Bench, filterSet, RecordingSink } from "./fan-out-bench.js";
+
+const TOTAL_BYTES = 100_000;
+const CARS = Array.from({ length: 500 }, (_, index) => `cars/${index}`);
+const POSITIONS = CARS.map((_, index) => index + 1);
+
+/** Subscribes to all cars, with a different filter set for each sink. */
+function maps(bench: Bench, count: number, more: { latestMs?: number; after?: number } = {}) {
+  return Array.from({ length: count }, (_, user) => {
+    const sink = new RecordingSink();
+    const filters = filterSet("cars/+", `users/${user}`);
+    return { sink, subscription: bench.brokers.subscribe({ filters, sink, after: null, ...more }) };
+  });
+}
+
+function pass({ clock }: Bench, ms: number): void {
+  for (let left = ms; left > 0; left -= 10) clock.advance(10);
+}
+
+it("with many latest-value filter sets, stays within the total and serves all in one interval", () => {
+  const bench = new Bench({ fanoutBytesMax: TOTAL_BYTES });
+  const readers = maps(bench, 40, { latestMs: 60_000 });
+  const used: number[] = [];
+  for (const { sink } of readers)
+    sink.within = () => void used.push(bench.brokers.notedBytes + bench.brokers.filterBytes);
+  bench.publish(CARS);
+  pass(bench, 10_000);
+  expect(Math.max(...used)).toBeLessThan(TOTAL_BYTES);
+  for (const { sink } of readers) expect(sink.positions).toEqual(POSITIONS);
+  expect([bench.errors, bench.brokers.filterBytes]).toEqual([[], 0]);
+});
+
+it.each([500, 5_000])(
+  "when stalled clients hold lists of %i topics, serves the others, and them later",
+  async (count) => {
+    const bench = new Bench({ fanoutBytesMax: TOTAL_BYTES });
+    const names = Array.from({ length: count }, (_, index) => `cars/${index}`);
+    const positions = bench.publish(names).map(({ position }) => position);
+    const readers = maps(bench, 20, { latestMs: 1_000, after: 0 });
+    for (const { sink } of readers.slice(0, -1)) sink.room = 10;
+    pass(bench, 60_000);
+    expect(bench.brokers.filterBytes).toBeLessThan(TOTAL_BYTES);
+    expect(readers.at(-1)?.sink.positions).toEqual(positions);
+    for (const { sink, subscription } of readers) {
+      sink.room = Number.POSITIVE_INFINITY;
+      subscription.resume();
+    }
+    await bench.settle();
+    for (const { sink } of readers) expect(sink.positions).toEqual(positions);
+    expect([bench.errors, bench.brokers.filterBytes]).toEqual([[], 0]);
+  },
+);
+
+it("when a burst exceeds the total for live queues, delivers it from the store and goes live again", async () => {
+  const bench = new Bench({ fanoutBytesMax: TOTAL_BYTES });
+  const readers = maps(bench, 40);
+  bench.publish(CARS.slice(0, 490));
+  bench.publish(CARS.slice(490));
+  expect(8 * bench.brokers.stats().queuedMessages).toBeLessThan(TOTAL_BYTES / 4);
+  await bench.settle();
+  for (const { sink } of readers) expect(sink.positions).toEqual(POSITIONS);
+  bench.publish(new Array(1_000).fill("users/0"));
+  expect(bench.brokers.stats()).toMatchObject({ behind: 0, queuedMessages: 1_000 });
+});
+
+it("when many subscribers replay from disk, reads only a few pages ahead of their delivery", async () => {
+  const bench = new Bench();
+  bench.publish(CARS.slice(0, 10), 9_000);
+  bench.store.recentAbove = Number.POSITIVE_INFINITY;
+  const readers = maps(bench, 300, { after: 0 });
+  // Each turn has time for one subscriber, and the disk is faster.
+  for (const { sink } of readers)
+    sink.isWritable = () => {
+      bench.clock.spend(100);
+      return true;
+    };
+  let [served, aheadMax] = [0, 0];
+  for (let turn = 0; turn < 10_000 && served < readers.length; turn += 1) {
+    bench.clock.advance(10);
+    while (bench.store.lateReads > 0) await bench.store.land();
+    served = readers.filter(({ sink }) => sink.log.length > 0).length;
+    aheadMax = Math.max(aheadMax, bench.store.reads - served);
+  }
+  expect(served).toBe(readers.length);
+  expect(aheadMax).toBeLessThan(40);
+});
