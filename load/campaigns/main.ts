@@ -55,8 +55,8 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   },
   flood: {
     file: "load/campaigns/flood/main.js",
-    summary: "ten million readings at a node with 256 MiB; needs root on Linux",
-    short: ["--topics 500 --readings 300000"],
+    summary: "ten million readings, and a growing mixed load, in 256 MiB; needs root on Linux",
+    short: ["--only readings --topics 500 --readings 300000", "--only mixed --streams 200"],
   },
   "full-disk": {
     file: "load/campaigns/full-disk/main.js",

@@ -39,7 +39,7 @@ export class HttpConnection {
   ask(
     method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
     path: string,
-    body?: string,
+    body?: string | Buffer,
     headers: Readonly<Record<string, string>> = {},
   ): Promise<Answer> {
     const { host, port, login } = this.#address;

@@ -1,6 +1,10 @@
 /**
- * `npm run campaign flood -- [--memory 256] [--topics 5000] [--readings 10000000] [--old BUILT_CHECKOUT]`: one publisher floods a node under
- * the kernel's limit of memory. The node then packs the readings, sends a backup, serves series, and starts again after a kill.
+ * `npm run campaign flood -- [--only readings,mixed] [--memory 256] [--old BUILT_CHECKOUT]` floods nodes under
+ * the kernel's memory limit.
+ *
+ * - `readings [--topics 5000] [--readings 10000000]`: one publisher floods a node. The node then compresses the
+ *   readings, sends a backup, serves series, and starts again after a kill.
+ * - `mixed [--streams 1000]`: see mixed.ts.
  */
 
 import { strict as assert } from "node:assert";
@@ -21,6 +25,7 @@ import {
 } from "../../lib/support.js";
 import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
 import { drainBackup } from "../harness/probes.js";
+import { floodWithMixedLoad } from "./mixed.js";
 
 const MIB = 1024 * 1024;
 /** The publisher keeps more under way than the node reads, so that the node has to slow it. */
@@ -76,10 +81,8 @@ async function askSeries({ http }: Server, topics: number, readings: number): Pr
   return `${SERIES} whole series`;
 }
 
-async function main(): Promise<number> {
-  const given = new Options(["memory", "topics", "readings", "old"]);
+async function floodWithReadings(given: Options): Promise<number> {
   const [topics, readings] = [given.number("topics", 5_000), given.number("readings", 10_000_000)];
-  assert(hasMemoryGroups(), "memory groups (v1) need root on Linux");
   const groups = new MemoryGroups();
   let peakMib = 0;
   const watch = setInterval(() => (peakMib = Math.max(peakMib, groups.usedMib)), 50);
@@ -126,6 +129,16 @@ async function main(): Promise<number> {
     await node?.child.stop("SIGKILL");
     await groups.close();
   }
+}
+
+async function main(): Promise<number> {
+  const given = new Options(["only", "memory", "topics", "readings", "streams", "old"]);
+  assert(hasMemoryGroups(), "memory groups (v1) need root on Linux");
+  const cases = { readings: floodWithReadings, mixed: floodWithMixedLoad };
+  let exitCode = 0;
+  for (const name of given.words("only", ["readings", "mixed"]))
+    exitCode = Math.max(exitCode, await cases[name](given));
+  return exitCode;
 }
 
 runMain(main);

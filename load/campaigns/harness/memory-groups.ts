@@ -30,10 +30,12 @@ export class MemoryGroups {
 
   /** Of the fullest group, without the cache of files, which the kernel takes back. */
   get usedMib(): number {
-    return Math.max(
-      0,
-      ...this.#read("memory.stat").map((text) => Number(/^rss (\d+)/m.exec(text)?.[1]) / MIB),
-    );
+    return Math.max(0, ...this.eachUsedMib);
+  }
+
+  /** The same for each group, in the order in which they were added. */
+  get eachUsedMib(): number[] {
+    return this.#read("memory.stat").map((text) => Number(/^rss (\d+)/m.exec(text)?.[1]) / MIB);
   }
 
   get hasKilled(): boolean {

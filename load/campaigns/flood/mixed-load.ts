@@ -1,0 +1,166 @@
+/** The clients of the mixed flood. They record what was acknowledged, and count what was refused. */
+import { strict as assert } from "node:assert";
+import { once } from "node:events";
+import { type ClientRequest, get, type IncomingMessage } from "node:http";
+import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.js";
+import { letters } from "../../lib/noise.js";
+import type { Address } from "../../lib/server.js";
+import { messageOf, PATIENCE_MS, until } from "../harness/campaign.js";
+
+const CARS = 4_000;
+const CARS_PER_REQUEST = 500;
+const BATCH_LINES = 1_000;
+const IMPORTED_READINGS = 5_000;
+const LINE = letters(4_000);
+const PICTURE = letters(500_000);
+const JSON_TYPE = { "content-type": "application/json" };
+
+const times = <Item>(length: number, item: (index: number) => Item): Item[] =>
+  Array.from({ length }, (_, index) => item(index));
+
+interface LiveMap {
+  readonly request: ClientRequest;
+  /** The end of the received data. The streams carry too much to parse all of it. */
+  tail: string;
+}
+
+export class MixedLoad {
+  /** The number of refusals by their reason. */
+  readonly refusals = new Map<string, number>();
+  readonly maps = new Set<LiveMap>();
+  /** The labels of the acknowledged messages by topic. A payload is its label, a space and a filler. */
+  readonly #acknowledged = { batches: new Set<string>(), pictures: new Set<string>() };
+  readonly #importedTopics: string[] = [];
+  #serial = 0;
+  #lastMove = "";
+
+  get acknowledged(): string {
+    const { batches, pictures } = this.#acknowledged;
+    return `${batches.size} lines, ${pictures.size} pictures, ${this.#importedTopics.length} imports`;
+  }
+
+  /** Opens a `latest` stream of all cars, with a filter set that no other stream has. */
+  async openMap({ host, port }: Address): Promise<boolean> {
+    const path = `/stream?topic=cars/%2B&topic=users/${this.#serial++}&latest=10s`;
+    const request = get({ host, port, path, agent: false });
+    const [response] = (await once(request, "response")) as [IncomingMessage];
+    request.on("error", () => undefined);
+    if (response.statusCode !== 200) {
+      request.destroy();
+      assert([503, 507].includes(response.statusCode ?? 0), `a stream got ${response.statusCode}`);
+      this.#refused(`stream ${response.statusCode}`);
+      return false;
+    }
+    const map: LiveMap = { request, tail: "" };
+    this.maps.add(map);
+    response.on("data", (data: Buffer) => {
+      map.tail = (map.tail + data.subarray(-2_000).toString("latin1")).slice(-2_000);
+    });
+    response.once("close", () => {
+      if (this.maps.delete(map)) this.#refused("stream closed");
+    });
+    return true;
+  }
+
+  closeMaps(): void {
+    for (const { request } of this.maps) request.destroy();
+    this.maps.clear();
+  }
+
+  /** Publishes once for each car, and repeats what is refused. */
+  async moveCars(node: Address): Promise<void> {
+    const move = this.#serial++;
+    for (let first = 0; first < CARS; first += CARS_PER_REQUEST) {
+      const publish = times(CARS_PER_REQUEST, (at) => ({
+        topic: `cars/${first + at}`,
+        payload: `move-${move}-${first + at}`,
+      }));
+      const body = JSON.stringify({ publish });
+      await until(
+        "the cars have moved",
+        async () => (await this.#post(node, "/transactions", body)) !== null,
+      );
+    }
+    this.#lastMove = `move-${move}-${CARS - 1}`;
+  }
+
+  get areMapsCurrent(): boolean {
+    return [...this.maps].every(({ tail }) => tail.includes(this.#lastMove));
+  }
+
+  /** Sends a batch of 4 MB, and returns whether all of it was accepted. */
+  async sendBatch(node: Address): Promise<boolean> {
+    const batch = this.#serial++;
+    const lines = times(BATCH_LINES, (at) => `{"message":{"payload":"${batch}.${at} ${LINE}"}}`);
+    const text = await this.#post(
+      node,
+      "/topics/batches/records?separate=true",
+      Buffer.from(lines.join("\n")),
+    );
+    if (text === null) return false;
+    const { results } = JSON.parse(text) as { results: { id?: string }[] };
+    const labels = results.flatMap(({ id }, at) => (id === undefined ? [] : `${batch}.${at}`));
+    for (const label of labels) this.#acknowledged.batches.add(label);
+    if (labels.length < BATCH_LINES) this.#refused("part of a batch");
+    return labels.length === BATCH_LINES;
+  }
+
+  async sendPicture(node: Address): Promise<boolean> {
+    const label = String(this.#serial++);
+    const text = await this.#post(node, "/topics/pictures/messages", `${label} ${PICTURE}`, {});
+    if (text !== null) this.#acknowledged.pictures.add(label);
+    return text !== null;
+  }
+
+  async importReadings(node: Address): Promise<boolean> {
+    const topic = `meters/${this.#serial++}`;
+    const readings = times(IMPORTED_READINGS, (at) => ({ time: 1.6e12 + at * 60_000, value: { watts: at } }));
+    const text = await this.#post(node, `${topicPath(topic)}/imported`, JSON.stringify({ readings }));
+    if (text !== null) this.#importedTopics.push(topic);
+    return text !== null;
+  }
+
+  /** Throws unless the node has everything that was acknowledged. */
+  async assertStored(node: Address): Promise<void> {
+    for (const [topic, labels] of Object.entries(this.#acknowledged)) {
+      const missing = new Set(labels);
+      const connection = new HttpConnection(node);
+      await readHistory(connection, topic, ({ payload = "" }) => {
+        const [label = "", filler] = payload.split(" ");
+        if (filler === LINE || filler === PICTURE) missing.delete(label);
+      }).finally(() => connection.close());
+      assert(missing.size === 0, `${missing.size} acknowledged messages of ${topic} are missing`);
+    }
+    const { body } = await askOnce(node, "GET", "/imported?limit=1000");
+    const { topics } = JSON.parse(body) as { topics: { topic: string; readings: number }[] };
+    for (const name of this.#importedTopics)
+      assert(
+        topics.find(({ topic }) => topic === name)?.readings === IMPORTED_READINGS,
+        `${name} lacks readings`,
+      );
+  }
+
+  /** Returns the response's body, or `null` if the node had no capacity for the request. */
+  async #post(
+    node: Address,
+    path: string,
+    body: string | Buffer,
+    headers: Record<string, string> = JSON_TYPE,
+  ): Promise<string | null> {
+    const connection = new HttpConnection(node, PATIENCE_MS);
+    // A node closes the connection soon after refusing an upload, which the client may notice first.
+    const response = await connection.ask("POST", path, body, headers).catch(messageOf);
+    connection.close();
+    if (typeof response === "string") this.#refused(response);
+    else if (response.status < 300) return response.body;
+    else {
+      assert([503, 504, 507].includes(response.status), `${path} got ${response.status} ${response.body}`);
+      this.#refused((JSON.parse(response.body) as { code: string }).code);
+    }
+    return null;
+  }
+
+  #refused(reason: string): void {
+    this.refusals.set(reason, (this.refusals.get(reason) ?? 0) + 1);
+  }
+}
