@@ -9,7 +9,7 @@ import type { Nodes } from "./nodes.js";
 import { fullJitterMs, retrying } from "./retry.js";
 
 export const TIMEOUT_MS = 60_000;
-const FIRST_WAIT_MS_MAX = 250;
+export const FIRST_WAIT_MS_MAX = 250;
 const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceeded"]);
 
 export interface FailoverOptions {
@@ -25,6 +25,8 @@ export interface FailoverOptions {
   /** An additional error code to treat as retryable for this request. */
   readonly temporaryCode?: string;
 }
+
+export type AskWithFailover = (request: Request & FailoverOptions, timeoutMs?: number) => Promise<unknown>;
 
 /**
  * Sends a request, retrying on one node after another. No attempt starts after `timeoutMs`. Returns the

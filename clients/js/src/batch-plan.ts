@@ -1,4 +1,6 @@
 /** Decides which of a topic's waiting publishes are sent next, and in which requests. */
+
+import type { Caller } from "./caller.js";
 import {
   BATCH_BYTES_MAX,
   fitsRecord,
@@ -7,8 +9,13 @@ import {
   recordBytes,
 } from "./publish-records.js";
 import type { Publish } from "./publishing.js";
-import { SERIAL_REQUESTS_MAX } from "./write-order.js";
 
+/**
+ * The maximum number of requests that wait for each other because their publishes cannot be batched. Beyond
+ * it they are sent concurrently. A program that publishes more than once per round trip would otherwise build
+ * a backlog until its calls time out.
+ */
+export const SERIAL_REQUESTS_MAX = 32;
 export const BATCH_MESSAGES_MAX = 1_000;
 
 export interface Waiting {
@@ -16,8 +23,7 @@ export interface Waiting {
   readonly timeoutMs: number;
   /** Whether the message must keep its idempotency key, because the caller chose it or it may be stored. */
   readonly keepsKey: boolean;
-  /** Whether the call has `ordered: true`. */
-  readonly isStrict: boolean;
+  readonly caller: Caller;
 }
 
 /** Returns whether two messages can share an atomic batch, which has one key and one set of options. */
@@ -28,7 +34,7 @@ export function areUniform(one: Waiting, other: Waiting): boolean {
 }
 
 function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
-  return one.publish.caller === other.publish.caller && (canSeparate || areUniform(one, other));
+  return one.caller.batchKey === other.caller.batchKey && (canSeparate || areUniform(one, other));
 }
 
 /**
@@ -56,15 +62,14 @@ export function batchLength(
   return end === -1 ? messages.length : Math.max(1, end);
 }
 
-/** Returns how many of the first messages need too many requests to be sent one at a time, or 0. */
-export function concurrentLength(messages: readonly Waiting[], canSeparate: boolean): number {
-  let length = 0;
-  let requests = 0;
-  for (const message of messages) {
-    if (message.isStrict) break;
-    const previous = messages[length - 1];
-    if (previous === undefined || !canShare(previous, message, canSeparate)) requests += 1;
-    length += 1;
-  }
-  return requests > SERIAL_REQUESTS_MAX ? length : 0;
+/**
+ * Returns whether messages need too many requests to be sent one at a time. `undefined` stands for another
+ * write between them, which ends a batch.
+ */
+export function isLongBacklog(messages: readonly (Waiting | undefined)[], canSeparate: boolean): boolean {
+  const firstOfRequests = messages.filter((message, nth) => {
+    const previous = messages[nth - 1];
+    return message !== undefined && (previous === undefined || !canShare(previous, message, canSeparate));
+  });
+  return firstOfRequests.length > SERIAL_REQUESTS_MAX;
 }

@@ -1,6 +1,6 @@
-/** Sends the batches of all of a client's topics, and keeps what must outlive a topic's queue. */
+/** Sends the batches of all of a client's topics, and remembers what later batches need to know. */
 import { topicPath } from "./address.js";
-import type { FailoverOptions } from "./ask.js";
+import type { AskWithFailover } from "./ask.js";
 import { hasCode, JangadaError, withUnknownOutcome } from "./errors.js";
 import type { Request } from "./exchange.js";
 import {
@@ -15,9 +15,9 @@ import {
 import { type Publish, publishedIn, randomKey } from "./publishing.js";
 import { mayBePublished } from "./requesting.js";
 
-export type AskWithFailover = (request: Request & FailoverOptions, timeoutMs?: number) => Promise<unknown>;
-
 export interface Batch {
+  readonly ask: AskWithFailover;
+  readonly user: string;
   readonly topic: string;
   readonly publishes: readonly Publish[];
   /** Whether each publish keeps its own idempotency key. Otherwise the batch is atomic, with one key. */
@@ -25,34 +25,44 @@ export interface Batch {
   readonly signal: AbortSignal;
   /** The value of `performance.now()` after which no retry starts. */
   readonly endsAtMs: number;
-  /** Whether the batch repeats messages of the topic's last request with an unknown outcome. */
-  readonly isResent: boolean;
+  /** The key of a request with an unknown outcome, if the batch repeats some of its messages. */
+  readonly resentKey: string | undefined;
   /** Called before each attempt, with whether an earlier one may have been stored. Throws to prevent it. */
   readonly onAttempt: (mayBeDone: boolean) => void;
   /** Called after each temporary failure. Its `mayBeDone` covers the earlier attempts too. */
   readonly onFailedAttempt: (failure: JangadaError) => void;
 }
 
+type Target = Pick<Batch, "user" | "topic">;
+
 /** The rate limit that is assumed until a node reports the real one. It keeps the first batch small. */
 const ASSUMED_LIMIT: RateLimit = { publishesPerSecond: 16, bytesPerSecond: 0 };
-const UNRESOLVED_KEYS_MAX = 10_000;
+const REMEMBERED_MAX = 10_000;
 /** How long `?separate=true` is avoided after a refusal. The nodes may have been upgraded by then. */
 const UNSUPPORTED_MS = 60_000;
 
 export class BatchSender {
-  readonly #ask: AskWithFailover;
   /**
-   * For each topic, the idempotency key of a request that was given up with an unknown outcome. That request
+   * For each user and topic, the idempotency key of a request that was given up with an unknown outcome. It
    * may still be on its way, and must not be stored after later messages. The next batch therefore reuses the
    * key. If the batch commits first, the cluster rejects the late request. Otherwise it rejects the batch,
    * which is then sent with a new key.
    */
   readonly #unresolvedKeys = new Map<string, string>();
   #separateAgainAtMs = 0;
-  rateLimit = ASSUMED_LIMIT;
+  readonly #rateLimits = new Map<string, RateLimit>();
 
-  constructor(ask: AskWithFailover) {
-    this.#ask = ask;
+  /** Returns the part of a user's rate limit that each of its topics may use. */
+  rateLimit(user: string, topicCount: number): RateLimit {
+    const { publishesPerSecond, bytesPerSecond } = this.#rateLimits.get(user) ?? ASSUMED_LIMIT;
+    return {
+      publishesPerSecond: publishesPerSecond / topicCount,
+      bytesPerSecond: bytesPerSecond / topicCount,
+    };
+  }
+
+  unresolvedKey(target: Target): string | undefined {
+    return this.#unresolvedKeys.get(nameOf(target));
   }
 
   get supportsSeparate(): boolean {
@@ -61,19 +71,19 @@ export class BatchSender {
 
   /** Publishes a batch, and returns the results of its first messages. Any others must be sent again. */
   async send(batch: Batch): Promise<Results> {
-    const { topic, publishes } = batch;
+    const { publishes, resentKey } = batch;
     if (batch.isSeparate)
       return publishes.length > 1 ? this.#sendSeparate(batch) : this.#sendWithOwnKey(batch);
-    const key = this.#unresolvedKeys.get(topic);
+    const key = resentKey ?? this.unresolvedKey(batch);
     if (key === undefined || !publishes.every(fitsRecord)) return this.#sendWithOwnKey(batch);
     const results = await this.#sendRecords(batch, key).catch((failure: unknown) => {
       const isConflict = hasCode(failure, "idempotency_conflict");
       // A refused message is tried again as a plain publish, because a proxy may allow only that route.
       const canRepeat = isConflict || (publishes.length === 1 && isRefusal(failure));
-      if (batch.isResent || !canRepeat) throw failure;
+      if (resentKey !== undefined || !canRepeat) throw failure;
       return this.#sendWithOwnKey(batch);
     });
-    this.#unresolvedKeys.delete(topic);
+    if (this.unresolvedKey(batch) === key) this.#unresolvedKeys.delete(nameOf(batch));
     return results;
   }
 
@@ -87,7 +97,7 @@ export class BatchSender {
   async #sendRecords(batch: Batch, key: string): Promise<Results> {
     const response = await this.#request(batch, recordsRequest(batch.topic, batch.publishes, key));
     const { results, rateLimit } = resultsIn(response, batch.publishes.length);
-    this.rateLimit = rateLimit;
+    remember(this.#rateLimits, batch.user, rateLimit);
     return results;
   }
 
@@ -95,7 +105,7 @@ export class BatchSender {
     try {
       const response = await this.#request(batch, separateRequest(batch.topic, batch.publishes));
       const { results, rateLimit } = separateResultsIn(response);
-      this.rateLimit = rateLimit;
+      remember(this.#rateLimits, batch.user, rateLimit);
       return results;
     } catch (failure) {
       // These errors come from an older node, or from a proxy that blocks the route.
@@ -107,7 +117,7 @@ export class BatchSender {
   }
 
   async #request(batch: Batch, request: Request): Promise<unknown> {
-    const { topic, signal, endsAtMs } = batch;
+    const { ask, signal, endsAtMs } = batch;
     let mayBeDone = false;
     let isInFlight = false;
     const onAttempt = (): void => {
@@ -121,22 +131,27 @@ export class BatchSender {
       return false;
     };
     try {
-      return await this.#ask({ ...request, signal, onAttempt, isFinal }, endsAtMs - performance.now());
+      return await ask({ ...request, signal, onAttempt, isFinal }, endsAtMs - performance.now());
     } catch (failure) {
       const isOwnError = failure instanceof JangadaError && !signal.aborted;
       const isUnresolved = mayBeDone || (isOwnError ? mayBePublished(failure) : isInFlight);
+      const key = request.headers?.["idempotency-key"];
       // A caller's key must stay available for the caller's own retry.
-      if (isUnresolved && !batch.isSeparate) this.#keepKey(topic, request);
+      if (isUnresolved && !batch.isSeparate && key !== undefined)
+        remember(this.#unresolvedKeys, nameOf(batch), key);
       throw isOwnError && mayBeDone ? withUnknownOutcome(failure) : failure;
     }
   }
+}
 
-  #keepKey(topic: string, { headers }: Request): void {
-    const key = headers?.["idempotency-key"];
-    if (key !== undefined) this.#unresolvedKeys.set(topic, key);
-    const [oldest = ""] = this.#unresolvedKeys.keys();
-    if (this.#unresolvedKeys.size > UNRESOLVED_KEYS_MAX) this.#unresolvedKeys.delete(oldest);
-  }
+function nameOf({ user, topic }: Target): string {
+  return JSON.stringify([user, topic]);
+}
+
+/** Sets an entry, and removes the oldest one if the map is too large. */
+function remember<Value>(map: Map<string, Value>, name: string, value: Value): void {
+  const [oldest = ""] = map.set(name, value).keys();
+  if (map.size > REMEMBERED_MAX) map.delete(oldest);
 }
 
 /** Returns whether a batch certainly was not stored, for a reason that need not apply to all its messages. */

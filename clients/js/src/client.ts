@@ -22,6 +22,7 @@ import { TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
 import { checkOptions, type OperationKind, type OptionChecks } from "./options.js";
 import { page } from "./page.js";
+import { watchUnload } from "./page-unload.js";
 import { type PositionOptions, position } from "./position.js";
 import type { Presence } from "./presences.js";
 import { type AnyBatch, Publisher } from "./publisher.js";
@@ -39,6 +40,7 @@ import {
 } from "./publishing.js";
 import { attachRawStreams } from "./raw-streams.js";
 import { notRequest, ReplyTopics } from "./reply-topics.js";
+import { RequestLocal } from "./request-local.js";
 import {
   REQUEST_OPTIONS,
   type Reply,
@@ -98,7 +100,7 @@ import {
   type UpdateOptions,
   update,
 } from "./values.js";
-import { WriteOrder, waitFor } from "./write-order.js";
+import { WriteOrder } from "./write-order.js";
 
 /**
  * The client's authentication options. In a browser, a client without a token or password uses the session
@@ -135,8 +137,8 @@ export class Jangada {
   readonly #hasAddresses: boolean;
   readonly #lifetime = new Lifetime();
   readonly #backoff = new ContentionBackoff();
-  readonly #order = new WriteOrder();
-  readonly #publisher: Publisher;
+  readonly #order = new RequestLocal(() => new WriteOrder(this.#ask, this.#credentials));
+  readonly #publisher = new Publisher(this.#order);
 
   /**
    * Creates a client from the HTTP URLs of one or more nodes. All nodes serve the same data, so the client
@@ -159,8 +161,8 @@ export class Jangada {
     this.limits = new Limits(send);
     this.issuers = new Issuers(send);
     this.access = new Access(send);
-    this.#publisher = new Publisher(this.#ask, this.#order, this.#credentials);
     this.#replyTopics = new ReplyTopics(send);
+    watchUnload();
     attachRawStreams(this, this.#nodes, this.#credentials, this.#lifetime);
   }
 
@@ -170,7 +172,7 @@ export class Jangada {
    * `client_closed`. This method is idempotent and never rejects.
    */
   close(options: CloseOptions = {}): Promise<void> {
-    return this.#lifetime.close(options);
+    return this.#lifetime.close(options, this.#order.current.backlog());
   }
 
   /** Closes the client at the end of an `await using` block. */
@@ -184,7 +186,7 @@ export class Jangada {
    */
   logIn(user: string, password: string, options: Cancellable = {}): Promise<Identity> {
     return this.#change("logIn", options, CANCELLABLE, ({ signal }) =>
-      logIn(this.#nodes, { credentials: this.#credentials, signal }, this.#order, user, password),
+      logIn(this.#nodes, { credentials: this.#credentials, signal }, this.#order.current, user, password),
     );
   }
 
@@ -195,7 +197,7 @@ export class Jangada {
    */
   logOut(options: Cancellable = {}): Promise<void> {
     return this.#change("logOut", options, CANCELLABLE, ({ signal }) =>
-      logOut(this.#nodes, { credentials: this.#credentials, signal }, this.#order),
+      logOut(this.#nodes, { credentials: this.#credentials, signal }, this.#order.current),
     );
   }
 
@@ -235,8 +237,8 @@ export class Jangada {
   ): Promise<Delayed>;
   /**
    * Publishes a message, and resolves once a majority of the cluster has written it to disk. Automatic
-   * retries are deduplicated, so they never publish it twice. Messages to one topic are stored in call order,
-   * awaited or not, as the option `ordered` describes. Throws `JangadaError`.
+   * retries are deduplicated, so they never publish it twice. A user's messages to one topic are stored in
+   * call order, awaited or not, as the option `ordered` describes. Throws `JangadaError`.
    */
   publish(
     topic: string,
@@ -496,12 +498,10 @@ export class Jangada {
    */
   async patch(topic: string, changes: object, options: PatchOptions = {}): Promise<TopicMessage> {
     const record = await this.#change("patch", options, PATCH_OPTIONS, (own) =>
-      this.#order.run(
-        [topic],
-        own,
-        () => ({ body: jsonOf(changes) }),
-        ({ body }, timeoutMs) => sendPatch(this.#ask, topic, body, { ...own, timeoutMs }),
-      ),
+      this.#order.current.run([topic], own, {
+        prepare: () => ({ body: jsonOf(changes) }),
+        send: (ask, { body }, timeoutMs) => sendPatch(ask, topic, body, { ...own, timeoutMs }),
+      }),
     );
     return new TopicMessage(record, true);
   }
@@ -531,7 +531,7 @@ export class Jangada {
     options: UpdateOptions & AnySchema = {},
   ): Promise<Updated<Value>> {
     return this.#change("update", options, UPDATE_OPTIONS, async (own) => {
-      const timeoutMs = await waitFor(this.#order.afterEarlier(topic, own), own);
+      const timeoutMs = await this.#order.current.afterEarlier(own, [topic]);
       return update(this.#ask, this.#backoff, topic, change, { ...own, timeoutMs });
     });
   }
@@ -571,7 +571,7 @@ export class Jangada {
   ): Promise<Reply>;
   request(topic: string, payload?: unknown, options: RequestOptions & RequestSchemas = {}): Promise<Reply> {
     return this.#change("request", options, REQUEST_OPTIONS, (own) =>
-      request(this.#nodes, this.#credentials, topic, payload, own, this.#order.afterEarlier(topic, own)),
+      request(this.#nodes, this.#credentials, topic, payload, own, this.#order.current),
     );
   }
 

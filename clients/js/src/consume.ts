@@ -15,6 +15,7 @@ import { checkOptions, type OptionChecks, refuse } from "./options.js";
 import type { Payload, Published, PublishOptions } from "./publishing.js";
 import { PullCoordinator } from "./pull-coordinator.js";
 import { consumerPath, type HeldJob, type JobSource, pullJobs } from "./pulling.js";
+import type { RequestLocal } from "./request-local.js";
 import { fullJitterMs } from "./retry.js";
 import {
   type AnySchema,
@@ -25,13 +26,7 @@ import {
   type Schema,
   type WithSchema,
 } from "./schema.js";
-import {
-  type AnyPublish,
-  type Ask,
-  type Conditional,
-  PUBLISH_OPTIONS,
-  type Transaction,
-} from "./transactions.js";
+import { type AnyPublish, type Conditional, PUBLISH_OPTIONS, type Transaction } from "./transactions.js";
 import type { WriteOrder } from "./write-order.js";
 
 export interface ConsumeOptions {
@@ -194,8 +189,8 @@ interface Worker {
   readonly nodes: Nodes;
   readonly credentials: Credentials;
   readonly lifetime: Lifetime;
-  readonly ask: Ask & Send;
-  readonly order: WriteOrder;
+  readonly ask: Send;
+  readonly order: RequestLocal<WriteOrder>;
 }
 
 export function consume(
@@ -231,7 +226,7 @@ async function* jobs(
   if (signal?.aborted === true) end();
   try {
     for await (const held of pullJobs(sourceOf(worker, name, options, over.signal), over.signal)) {
-      const calls = new JobCalls(held, name, worker.ask, worker.order, over.signal);
+      const calls = new JobCalls(held, name, worker.lifetime, worker.order, over.signal);
       try {
         yield new Job(held, calls);
       } finally {

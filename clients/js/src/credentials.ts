@@ -24,6 +24,7 @@ export type Fetch = (
     readonly headers: Record<string, string>;
     readonly signal: AbortSignal;
     readonly credentials?: "include";
+    readonly keepalive?: true;
     readonly body?: string | Uint8Array<ArrayBuffer>;
   },
 ) => Promise<FetchResponse>;

@@ -5,6 +5,7 @@
 import { addressAt, type Query } from "./address.js";
 import { basic, bearer, type Credentials, type Fetch, type FetchResponse } from "./credentials.js";
 import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors.js";
+import { isUnloading, KEEPALIVE_BYTES_MAX } from "./page-unload.js";
 import { WARNING_HEADER, warn } from "./warnings.js";
 
 /** An HTTP request that can be sent to any node. */
@@ -67,11 +68,14 @@ export class Exchange {
   async #send(authorization: string | undefined, ticket?: string): Promise<FetchResponse> {
     const { method, path, query, headers, body, credentials } = this.#request;
     const send: Fetch = credentials?.fetch ?? fetch;
+    // A browser cancels the other requests of a page that is left, even between a preflight and its request.
+    const keepalive = isUnloading() && body !== undefined && body.length <= KEEPALIVE_BYTES_MAX;
     const pending = send(addressAt(this.#node, path, { ...query, ticket }), {
       method,
       headers: { ...headers, ...(authorization === undefined ? {} : { authorization }) },
       signal: this.#connection.signal,
       ...(credentials?.withCredentials === true ? { credentials: "include" } : {}),
+      ...(keepalive ? { keepalive } : {}),
       ...(body === undefined ? {} : { body }),
     });
     const { responseMsMax = RESPONSE_MS_MAX } = this.#request;

@@ -7,8 +7,10 @@ import type { Delayed } from "./delays.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import { type JobAck, retryThroughOutage } from "./leases.js";
+import type { Lifetime } from "./lifetime.js";
 import type { CallOptions, Published } from "./publishing.js";
 import type { HeldJob } from "./pulling.js";
+import type { RequestLocal } from "./request-local.js";
 import {
   type Ask,
   commit,
@@ -19,14 +21,14 @@ import {
   type TransactionMessage,
   transactionRequest,
 } from "./transactions.js";
-import { isOrdered, type Turn, type WriteOrder, waitFor } from "./write-order.js";
+import type { WriteOrder } from "./write-order.js";
 
 export class JobCalls {
   readonly #held: HeldJob;
   readonly #receipt: Receipt;
-  readonly #ask: Ask;
-  /** Orders the job's messages with the client's own. The turns are shared, so that jobs run concurrently. */
-  readonly #order: WriteOrder;
+  readonly #lifetime: Lifetime;
+  /** Orders the job's messages with the client's own. Different jobs do not wait for each other. */
+  readonly #order: RequestLocal<WriteOrder>;
   readonly #stopping: AbortSignal | undefined;
   /**
    * The promise of the latest request made for this job, such as `job.publish` or `job.done`. The next
@@ -39,24 +41,20 @@ export class JobCalls {
   constructor(
     held: HeldJob,
     consumer: string,
-    ask: Ask,
-    order: WriteOrder,
+    lifetime: Lifetime,
+    order: RequestLocal<WriteOrder>,
     stopping: AbortSignal | undefined,
   ) {
     this.#held = held;
     this.#receipt = { consumer, receipt: held.receipt };
-    this.#ask = ask;
+    this.#lifetime = lifetime;
     this.#order = order;
     this.#stopping = stopping;
   }
 
   async publish(message: TransactionMessage & CallOptions): Promise<Published | Delayed> {
     const parts = { if: [this.#receipt], publish: [message] };
-    const turn = this.#takeTurn(isOrdered(message) ? queuesOf(parts) : []);
-    const committed = this.#fenced(transactionRequest(parts, message), "if[0]", async (ready) =>
-      commit(this.#ask, ready, await waitFor(turn, message)),
-    );
-    return onlyResult(await committed.finally(turn.release));
+    return onlyResult(await this.#fenced(parts, message, "if[0]", commit));
   }
 
   /**
@@ -66,21 +64,17 @@ export class JobCalls {
   async finish(parts: Omit<Transaction, "done">): Promise<boolean> {
     const isOver = (): boolean => this.#isLeft || this.#stopping?.aborted === true;
     const namesOthers = parts.if?.some((it) => "consumer" in it && it.consumer !== this.#receipt.consumer);
-    const turn = this.#takeTurn(queuesOf(parts));
-    const request = transactionRequest({ ...parts, done: [this.#receipt] }, {});
     return this.#fenced(
-      request,
+      { ...parts, done: [this.#receipt] },
+      { timeoutMs: Number.POSITIVE_INFINITY },
       "done[0]",
-      async (ready) => {
-        await turn.ready;
-        await this.#held.finish(() => retryThroughOutage(() => commit(this.#ask, ready), isOver));
+      async (ask, ready) => {
+        await this.#held.finish(() => retryThroughOutage(() => commit(ask, ready), isOver));
         this.#isAcknowledged = true;
         return true;
       },
       namesOthers,
-    )
-      .finally(turn.release)
-      .catch(this.#falseIfLost);
+    ).catch(this.#falseIfLost);
   }
 
   acknowledge(ack: JobAck): Promise<boolean> {
@@ -107,7 +101,7 @@ export class JobCalls {
   }
 
   /**
-   * Sends `request`, a transaction that commits only if this worker still holds the job's lease. It first
+   * Sends a transaction that commits only if this worker still holds the job's lease. It first
    * waits for the job's earlier requests. Two errors mark the lease as lost:
    *
    * - The lease check failed. Errors name the part of the transaction that failed, and `receiptPart` is the
@@ -116,14 +110,17 @@ export class JobCalls {
    *   (`namesOthers`), because the missing one could be any of them.
    */
   #fenced<Result>(
-    request: Promise<Request>,
+    parts: Transaction,
+    options: CallOptions,
     receiptPart: string,
-    send: (request: Request) => Promise<Result>,
+    send: (ask: Ask, request: Request, leftMs: number) => Promise<Result>,
     namesOthers = false,
   ): Promise<Result> {
+    if (this.#held.lost.aborted) return Promise.reject(this.#held.lost.reason);
+    const request = transactionRequest(parts, options);
     // Prevent an unhandled rejection. The error is reported when `request` is awaited below.
     request.catch(() => undefined);
-    const inTurn = async (): Promise<Result> => {
+    const prepare = async (): Promise<Request> => {
       // Wait for this job's previous request. If it failed, fail this one too, so that subscribers never see
       // a job's later messages with an earlier one missing.
       await this.#last;
@@ -133,8 +130,11 @@ export class JobCalls {
           "invalid_request",
           "the job is already acknowledged: publish before done, or in it",
         );
+      return request;
+    };
+    const sendFenced: typeof send = async (ask, ready, leftMs) => {
       try {
-        return await send(await request);
+        return await send(ask, ready, leftMs);
       } catch (failure) {
         if (!(failure instanceof JangadaError)) throw failure;
         const isLost = failure.code === "lease_lost" && failure.part === receiptPart;
@@ -143,18 +143,11 @@ export class JobCalls {
         throw isLost ? failure : this.#held.lost.reason;
       }
     };
-    return this.#asLast(inTurn());
-  }
-
-  /** Takes a turn. A full queue rejects its `ready`, so that the job's following calls fail too. */
-  #takeTurn(topics: readonly string[]): Turn {
-    try {
-      return this.#order.take(topics, "shared");
-    } catch (failure) {
-      const ready = Promise.reject(failure);
-      ready.catch(() => undefined);
-      return { ...this.#order.take([]), ready };
-    }
+    // Leave the retries of a failing token function to `send`, which knows when the job is over.
+    const steps = { isConcurrent: true, tokenRetryMs: 0, prepare, send: sendFenced };
+    const run = (signal: AbortSignal): Promise<Result> =>
+      this.#order.current.run(queuesOf(parts), { ...options, signal }, steps);
+    return this.#asLast(this.#lifetime.run(options.signal, run));
   }
 
   #asLast<Result>(call: Promise<Result>): Promise<Result> {

@@ -6,11 +6,24 @@ import { JangadaError } from "./errors.js";
 import { pause } from "./retry.js";
 
 export interface CloseOptions {
-  /** How long to wait for in-flight calls, jobs and replies to finish, in milliseconds. Defaults to 2,000. */
+  /**
+   * How long to wait for in-flight calls, jobs and replies to finish, in milliseconds. Defaults to 2,000, or
+   * up to 8,000 while queued writes are making progress.
+   */
   readonly timeoutMs?: number;
 }
 
+/** The writes that are unfinished when a client starts closing. */
+export interface Backlog {
+  /** Returns when the latest request that is still in flight started, as a value of `performance.now()`. */
+  lastStartMs(): number;
+  /** Sends the writes that are still waiting for their turn, and resolves when they have finished. */
+  flush(): Promise<void>;
+}
+
 const CLOSE_MS = 2_000;
+/** With `GIVE_UP_MS_MAX`, this stays below the ten seconds that Docker gives a process to stop. */
+const BACKLOG_MS_MAX = 8_000;
 const GIVE_UP_MS_MAX = 1_000;
 /** The longest delay that `setTimeout` supports. A timer with a longer delay fires immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -80,25 +93,37 @@ export class Lifetime {
    * Closes the client. Ends its subscriptions and `consume` loops, gives in-flight operations `timeoutMs` to
    * finish, and then aborts them. Never rejects.
    */
-  close({ timeoutMs = CLOSE_MS }: CloseOptions): Promise<void> {
+  close({ timeoutMs }: CloseOptions, backlog: Backlog): Promise<void> {
     if (this.#isClosing) return Promise.resolve().then(() => this.#closed);
     this.#isClosing = true;
-    this.#closed = this.#close(Math.min(timeoutMs, TIMER_MS_MAX));
+    this.#closed = this.#close(timeoutMs, backlog);
     return this.#closed;
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  async #close(timeoutMs: number | undefined, backlog: Backlog): Promise<void> {
     for (const end of [...this.#loops]) end();
     this.#loops.clear();
     this.#endIfIdle();
-    await pause(timeoutMs, this.#over.signal);
-    const lastRequests = Promise.allSettled([...this.#works].map(({ giveUp }) => giveUp?.()));
+    if (timeoutMs === undefined) await this.#waitWhileSending(backlog);
+    else await pause(Math.min(timeoutMs, TIMER_MS_MAX), this.#over.signal);
+    const flushed = (timeoutMs ?? CLOSE_MS) > 0 ? backlog.flush() : undefined;
+    const lastRequests = Promise.allSettled([flushed, ...[...this.#works].map(({ giveUp }) => giveUp?.())]);
     await Promise.race([lastRequests, pause(GIVE_UP_MS_MAX, this.#over.signal)]);
     this.#over.abort();
     const reason = new JangadaError("client_closed", "the client was closed before the call completed", {
       mayBeDone: true,
     });
     for (const { cut } of this.#works) cut.abort(reason);
+  }
+
+  /** Waits for `CLOSE_MS`, which for a queued write counts from the start of its request. */
+  async #waitWhileSending(backlog: Backlog): Promise<void> {
+    const endsAtMs = performance.now() + BACKLOG_MS_MAX;
+    let leftMs = CLOSE_MS;
+    while (leftMs > 0 && !this.#over.signal.aborted) {
+      await pause(leftMs, this.#over.signal);
+      leftMs = Math.min(backlog.lastStartMs() + CLOSE_MS, endsAtMs) - performance.now();
+    }
   }
 
   #endIfIdle(): void {

@@ -9,7 +9,7 @@ import type { Nodes } from "./nodes.js";
 import { page } from "./page.js";
 import { type Shape, shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
-import { type WriteOrder, waitFor } from "./write-order.js";
+import type { WriteOrder } from "./write-order.js";
 
 /** The user that a client is authenticated as, with that user's groups and permissions. */
 export interface Identity extends Wire.Identity {}
@@ -87,7 +87,7 @@ export async function logOut(nodes: Nodes, caller: Caller, order: WriteOrder): P
 
 /** Waits for the client's earlier writes, which would otherwise be sent with the next user's cookie. */
 async function finishWrites(order: WriteOrder, { signal }: Caller): Promise<void> {
-  await waitFor(order.afterAll(), { signal, timeoutMs: TIMEOUT_MS });
+  await order.afterEarlier({ signal, timeoutMs: TIMEOUT_MS, ordered: true });
 }
 
 function checkCookie({ credentials }: Caller): void {

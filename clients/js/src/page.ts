@@ -18,6 +18,8 @@ export interface Channel {
 interface Page {
   readonly location?: { readonly origin: string; readonly href: string };
   readonly document?: { readonly baseURI: string };
+  /** The event that is being dispatched. */
+  readonly event?: { readonly type: string };
   readonly navigator?: { readonly locks?: Locks };
   addEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;
   removeEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;

@@ -65,7 +65,6 @@ function textOfHeader(value: string): string {
 
 export function recordsRequest(topic: string, publishes: readonly Publish[], key: string): Request {
   const { retain, expires, qos } = publishes[0]?.query ?? {};
-  const credentials = publishes[0]?.credentials;
   const [first, ...others] = publishes.map(recordOf);
   // Nodes ignore a record's `id`. A random one makes the body unique, so that a request that reuses a key is
   // never mistaken for a retry of an earlier request with equal messages.
@@ -76,13 +75,11 @@ export function recordsRequest(topic: string, publishes: readonly Publish[], key
     query: { retain, expires, qos },
     headers: { "content-type": "application/x-ndjson", "idempotency-key": key },
     body: records.map((record) => JSON.stringify(record)).join("\n"),
-    ...(credentials && { credentials }),
   };
 }
 
 /** Builds a request in which each publish keeps its own idempotency key and options. */
 export function separateRequest(topic: string, publishes: readonly Publish[]): Request {
-  const credentials = publishes[0]?.credentials;
   const lines = publishes.map((publish) => {
     // Send options as text, as in a URL. JSON would turn an invalid `NaN` into an ignored `null`.
     const [retain, expires, qos] = ["retain", "expires", "qos"].map((name) => {
@@ -98,7 +95,6 @@ export function separateRequest(topic: string, publishes: readonly Publish[]): R
     query: { separate: true },
     headers: { "content-type": "application/x-ndjson" },
     body: lines.join("\n"),
-    ...(credentials && { credentials }),
   };
 }
 

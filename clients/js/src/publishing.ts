@@ -94,7 +94,7 @@ export interface CallOptions {
   /** How long the client waits for earlier writes and retries, in milliseconds. Defaults to 60,000. */
   readonly timeoutMs?: number;
   /**
-   * Whether the call keeps its place among this client's writes to the topic. By default it does, except that
+   * Whether the call keeps its place among its user's writes to the topic. By default it does, except that
    * consecutive transactions, patches and batches run concurrently, as does a long backlog of publishes that
    * cannot be batched. `true` orders those too.
    * With `false`, the call is sent immediately in a request of its own.
@@ -119,8 +119,6 @@ export interface Publish extends Omit<Request, "path"> {
   readonly query: Query;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array<ArrayBuffer>;
-  /** What the token function returned for this publish, or a unique symbol if the caller is unknown. */
-  readonly caller?: string | symbol;
 }
 
 const KEY_BYTES = 16;

@@ -18,7 +18,7 @@ import {
 } from "./publishing.js";
 import { checked, checkSchema, type Schema } from "./schema.js";
 import { orUnsupported } from "./stream-options.js";
-import { queueTimeout, type Turn, waitFor } from "./write-order.js";
+import { queueTimeout, type WriteOrder } from "./write-order.js";
 
 export interface RequestOptions
   extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal" | "ordered"> {
@@ -148,7 +148,7 @@ export async function request(
   topic: string,
   payload: unknown,
   options: RequestOptions & RequestSchemas,
-  turn: Turn,
+  order: WriteOrder,
 ): Promise<Reply> {
   const { timeoutSeconds = REPLY_SECONDS, reply, match, client, signal, replySchema } = options;
   checkSchema(replySchema);
@@ -156,12 +156,12 @@ export async function request(
     throw new JangadaError("invalid_request", "timeoutSeconds is a number above 0");
   // `publishOne` adds an idempotency key. Without it, the message could be published twice, because browsers
   // silently resend a POST when a keep-alive connection breaks.
-  const publish = await publishOne(
-    options.schema === undefined && payload === undefined ? "" : payload,
-    options,
-  );
-  const endsAt = performance.now() + timeoutSeconds * 1_000;
-  const timeoutMs = await waitFor(turn, { signal, timeoutMs: timeoutSeconds * 1_000 });
+  const prepared = publishOne(options.schema === undefined && payload === undefined ? "" : payload, options);
+  const [publish, timeoutMs] = await Promise.all([
+    prepared,
+    order.afterEarlier({ ...options, timeoutMs: timeoutSeconds * 1_000 }, [topic]),
+  ]);
+  const endsAt = performance.now() + timeoutMs;
   if (timeoutMs <= 0) throw queueTimeout();
   const attempt = async (node: URL): Promise<Reply> => {
     // Send the remaining time as this attempt's timeout, not the full timeout. Otherwise a retried request

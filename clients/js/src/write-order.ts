@@ -1,20 +1,19 @@
 /**
- * Keeps a client's writes to each topic in call order. A write takes a turn when it is called, and is sent
- * when the earlier turns are over. Concurrent HTTP requests could otherwise overtake each other.
+ * Keeps each user's writes to a topic in call order, and limits how many may wait. Concurrent HTTP requests
+ * could otherwise overtake each other.
  */
-import { TIMEOUT_MS } from "./ask.js";
+import { type AskWithFailover, TIMEOUT_MS } from "./ask.js";
+import { type Caller, Callers, type User } from "./caller.js";
+import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { TIMER_MS_MAX } from "./lifetime.js";
+import { type Backlog, TIMER_MS_MAX } from "./lifetime.js";
+import { page } from "./page.js";
+import { isUnloading, unloadListeners } from "./page-unload.js";
 import { warn } from "./warnings.js";
+import { type Link, type Placement, Write } from "./write.js";
 
-/**
- * The maximum number of requests that wait for each other because their publishes cannot be batched. Beyond
- * it they are sent concurrently. A program that publishes more than once per round trip would otherwise build
- * a backlog until its calls time out.
- */
-export const SERIAL_REQUESTS_MAX = 32;
-/** The maximum number of writes in one queue. */
+/** The maximum number of one user's unfinished writes to a topic. */
 export const WAITING_MAX = 100_000;
 const WAITING_BYTES_MAX = 256 * 1_024 * 1_024;
 /** The shortest timeout in a queue. It lets a call with `timeoutMs: 0` still make its one attempt. */
@@ -26,119 +25,172 @@ export interface WaitOptions {
   readonly ordered?: boolean | undefined;
 }
 
-export interface Turn {
-  /** Resolves when the earlier turns are over. It is `undefined` if there are none. */
-  readonly ready: Promise<unknown> | undefined;
-  /** Ends the turn. Later turns still wait for the turns before this one. */
-  release(): void;
-  /** Counts a body against its topics' limit until the returned function is called. Throws `queue_full`. */
-  reserve(bytes: number): () => void;
+/** The steps of a write that has a request of its own. */
+interface Steps<Prepared, Result> extends Pick<Placement, "isConcurrent"> {
+  /** How long a failing token function is retried before `send` takes over. Defaults to the timeout. */
+  readonly tokenRetryMs?: number;
+  prepare(): Prepared | Promise<Prepared>;
+  send(ask: AskWithFailover, request: Prepared, leftMs: number): Promise<Result>;
 }
 
-/**
- * As with a read-write lock, an exclusive turn runs alone, and consecutive shared turns run concurrently. A
- * turn of mode `after` waits for all earlier ones, but does not delay later shared turns.
- */
-type Mode = "exclusive" | "shared" | "after";
-
-interface Queue {
-  length: number;
-  exclusiveTurns: number;
+interface Usage {
+  writes: number;
   bytes: number;
-  last?: Turn;
-  /** Resolves when all turns taken so far are over. */
-  allOver?: Promise<void>;
-  /** Resolves when the latest exclusive turn is over. */
-  exclusiveOver?: Promise<void>;
 }
 
 export class WriteOrder {
-  readonly #queues = new Map<string, Queue>();
+  readonly #ask: AskWithFailover;
+  readonly #callers: Callers;
+  readonly #writes = new Set<Write>();
+  readonly #lastLinks = new Map<string, Link>();
+  /** What each user has waiting for each topic. */
+  readonly #usage = new Map<User, Map<string, Usage>>();
+
+  constructor(ask: AskWithFailover, credentials: Credentials) {
+    this.#ask = ask;
+    this.#callers = new Callers(credentials);
+  }
+
+  get isIdle(): boolean {
+    return this.#writes.size === 0;
+  }
 
   /**
-   * Takes a turn in the queues of all `topics` at once, so that no two turns can wait for each other. Throws
-   * `queue_full`.
+   * Gives a write its place, and starts to identify its user. It is called before the request is prepared, so
+   * that a slow validator or file does not change the order. The caller must end the write.
    */
-  take(topics: readonly string[], mode: Mode = "exclusive"): Turn {
-    const queues = new Map<string, Queue>();
-    for (const topic of topics.map(String))
-      queues.set(topic, this.#queues.get(topic) ?? { length: 0, exclusiveTurns: 0, bytes: 0 });
-    const all = [...queues.values()];
-    if (all.some(({ length }) => length >= WAITING_MAX)) throw queueFull();
-    const earlier = all.flatMap((queue) => (mode === "shared" ? queue.exclusiveOver : queue.allOver) ?? []);
-    let release = (): void => undefined;
-    const released = new Promise<void>((resolve) => {
-      release = resolve;
+  enter(
+    topics: readonly string[],
+    placement: Placement,
+    { signal, timeoutMs = TIMEOUT_MS }: WaitOptions,
+  ): { readonly write: Write; readonly identified: Promise<Caller> } {
+    const write = new Write(this.#lastLinks, [...new Set(topics.map(String))], placement);
+    this.#writes.add(write);
+    if (page.document !== undefined) unloadListeners.add(this.#releaseAll);
+    write.onEnd(() => {
+      this.#writes.delete(write);
+      if (this.isIdle) unloadListeners.delete(this.#releaseAll);
     });
-    const reserve = (bytes: number): (() => void) => {
-      if (all.some((queue) => queue.bytes + bytes > WAITING_BYTES_MAX)) throw queueFull();
-      for (const queue of all) queue.bytes += bytes;
-      return () => {
-        for (const queue of all) queue.bytes -= bytes;
-      };
-    };
-    const turn: Turn = { ready: earlier.length === 0 ? undefined : Promise.all(earlier), release, reserve };
-    for (const [topic, queue] of queues) {
-      this.#queues.set(topic, queue);
-      queue.length += 1;
-      if (mode === "exclusive") queue.exclusiveTurns += 1;
-      queue.last = turn;
-      queue.allOver = Promise.all([queue.allOver, released]).then(() => {
-        queue.length -= 1;
-        if (mode === "exclusive") queue.exclusiveTurns -= 1;
-        if (queue.length === 0) this.#queues.delete(topic);
+    if (isUnloading()) write.release();
+    return { write, identified: this.#callers.identify(write, signal, Number(timeoutMs)) };
+  }
+
+  /** Counts an identified write against its user's limits until it ends. Throws `queue_full`. */
+  reserve(write: Write, bytes: number): void {
+    const { user, topics } = write;
+    const byTopic = this.#usage.get(user) ?? new Map<string, Usage>();
+    for (const topic of topics) {
+      const usage = byTopic.get(topic) ?? { writes: 0, bytes: 0 };
+      if (usage.writes >= WAITING_MAX || usage.bytes + bytes > WAITING_BYTES_MAX) throw queueFull();
+      this.#usage.set(user, byTopic.set(topic, usage));
+      usage.writes += 1;
+      usage.bytes += bytes;
+      write.onEnd(() => {
+        usage.writes -= 1;
+        usage.bytes -= bytes;
+        if (usage.writes === 0) byTopic.delete(topic);
+        if (byTopic.size === 0) this.#usage.delete(user);
       });
-      if (mode === "exclusive") queue.exclusiveOver = queue.allOver;
     }
-    return turn;
   }
 
-  hasLongBacklog(topic: string): boolean {
-    return (this.#queues.get(topic)?.exclusiveTurns ?? 0) >= SERIAL_REQUESTS_MAX;
+  /** Returns the number of topics that a user is writing to. */
+  topicCount(user: User): number {
+    return this.#usage.get(user)?.size ?? 0;
   }
 
-  isLast(topic: string, turn: Turn): boolean {
-    return this.#queues.get(topic)?.last === turn;
+  /** Returns a function that sends a write's requests with its caller's credentials. */
+  askAs(write: Write, { credentials }: Caller): AskWithFailover {
+    return (request, timeoutMs) => {
+      const isFinal = (failure: JangadaError): boolean => {
+        write.onFailedAttempt(failure);
+        return request.isFinal?.(failure) ?? false;
+      };
+      return this.#ask({ ...request, credentials, isFinal }, timeoutMs);
+    };
   }
 
   /**
-   * Calls `send` in its turn, with the request and the remaining time. The turn is taken before the request
-   * is ready, so that a slow validator or file does not change the order. It is shared unless `ordered` is
-   * true, because one request at a time would limit a topic to one call for each round trip.
+   * Sends a write in its turn. By default it is concurrent unless `ordered` is true, because one request at a
+   * time would limit a topic to one call for each round trip.
    */
   async run<Prepared extends Pick<Request, "body">, Result>(
     topics: readonly string[],
     options: WaitOptions,
-    prepare: () => Prepared | Promise<Prepared>,
-    send: (request: Prepared, leftMs: number) => Promise<Result>,
+    { prepare, send, tokenRetryMs, isConcurrent = !isStrict(options) }: Steps<Prepared, Result>,
   ): Promise<Result> {
-    const mode = isStrict(options) ? "exclusive" : "shared";
-    const turn = this.take(isOrdered(options) ? topics : [], mode);
+    const { signal, timeoutMs = TIMEOUT_MS } = options;
+    if (!isOrdered(options) || topics.length === 0) return send(this.#ask, await prepare(), timeoutMs);
+    const placement = { isConcurrent, isStrict: isStrict(options) };
+    const { write, identified } = this.enter(topics, placement, {
+      signal,
+      timeoutMs: tokenRetryMs ?? timeoutMs,
+    });
     try {
       const request = await prepare();
-      const free = turn.ready === undefined ? undefined : turn.reserve(request.body?.length ?? 0);
-      return await send(request, await waitFor(turn, options).finally(free));
+      const endsAtMs = performance.now() + Number(timeoutMs);
+      const caller = await identified;
+      const { mustWait } = write;
+      this.reserve(write, mustWait ? (request.body?.length ?? 0) : 0);
+      if (mustWait) await waitFor(write, signal, endsAtMs);
+      write.startedAtMs = performance.now();
+      return await send(this.askAs(write, caller), request, endsAtMs - performance.now());
     } finally {
-      turn.release();
+      write.end();
     }
   }
 
   /**
-   * Returns a released turn, with which a call can wait for a topic's earlier writes without delaying later
-   * ones. It is for calls that wait for application code, which may itself publish to the topic.
+   * Waits for the user's earlier writes to some topics, or to all, and returns what is left of the timeout. It
+   * does not delay later writes, because the calls that use it run application code, which may itself publish.
    */
-  afterEarlier(topic: string, options: WaitOptions): Turn {
-    const turn = this.take(isOrdered(options) ? [topic] : [], "after");
-    turn.release();
-    return turn;
+  async afterEarlier(
+    options: WaitOptions,
+    topics: readonly string[] = [...this.#lastLinks.keys()],
+  ): Promise<number> {
+    const { signal, timeoutMs = TIMEOUT_MS } = options;
+    if (!isOrdered(options) || !topics.some((topic) => this.#lastLinks.has(String(topic)))) return timeoutMs;
+    const endsAtMs = performance.now() + Number(timeoutMs);
+    const { write, identified } = this.enter(
+      topics,
+      { isIgnored: true, isStrict: isStrict(options) },
+      options,
+    );
+    try {
+      await identified;
+      await waitFor(write, signal, endsAtMs);
+      return endsAtMs - performance.now();
+    } finally {
+      write.end();
+    }
   }
 
-  /** Returns a released turn that is ready when the earlier writes to all topics are over. */
-  afterAll(): Turn {
-    const turn = this.take([...this.#queues.keys()], "after");
-    turn.release();
-    return turn;
+  /** Returns the writes that a closing client still has to finish. */
+  backlog(): Backlog {
+    const writes = [...this.#writes];
+    return {
+      lastStartMs: () =>
+        writes.reduce(
+          (ms, it) => (it.isOver ? ms : Math.max(ms, it.startedAtMs ?? ms)),
+          Number.NEGATIVE_INFINITY,
+        ),
+      flush: () => this.#flush(),
+    };
   }
+
+  async #flush(): Promise<void> {
+    const waiting = [...this.#writes].filter((write) => !write.placement.isStrict && write.mustWait);
+    if (waiting.length === 0) return;
+    warn(
+      "close sends the remaining writes concurrently, so they may be reordered: give it a longer timeoutMs",
+    );
+    for (const write of waiting) write.release();
+    await Promise.all(waiting.map((write) => new Promise<void>((resolve) => write.onEnd(resolve))));
+  }
+
+  readonly #releaseAll = (): void => {
+    for (const write of this.#writes) write.release();
+  };
 }
 
 export function isOrdered({ ordered }: WaitOptions): boolean {
@@ -149,32 +201,20 @@ export function isStrict({ ordered }: WaitOptions): boolean {
   return String(ordered) === "true";
 }
 
-export function warnOfConcurrency(): void {
-  warn(
-    "many publishes to one topic cannot be batched, so they are sent concurrently and may be reordered. The cause is a custom fetch, changing tokens, other writes in between, or a 1.0.0 node. Pass ordered: true to keep their order, or ordered: false",
-  );
-}
-
-/** Waits for a turn, and returns what is left of the timeout. Throws on abort and on timeout. */
-export async function waitFor(
-  { ready }: Turn,
-  { signal, timeoutMs = TIMEOUT_MS }: WaitOptions,
-): Promise<number> {
-  if (ready === undefined) return timeoutMs;
-  const startMs = performance.now();
+/** Waits for a write's turn. Throws on abort and on timeout. */
+async function waitFor(write: Write, signal: AbortSignal | undefined, endsAtMs: number): Promise<void> {
   let abort: () => void;
   let timer: ReturnType<typeof setTimeout>;
   await new Promise((resolve, reject) => {
     abort = () => reject(unsentReason(signal));
-    timer = startQueueTimer(timeoutMs, reject);
+    timer = startQueueTimer(endsAtMs - performance.now(), reject);
     signal?.addEventListener("abort", abort);
     if (signal?.aborted === true) abort();
-    void ready.then(resolve, reject);
+    void write.turn().then(resolve);
   }).finally(() => {
     clearTimeout(timer);
     signal?.removeEventListener("abort", abort);
   });
-  return timeoutMs - (performance.now() - startMs);
 }
 
 export function startQueueTimer(

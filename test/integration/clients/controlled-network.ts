@@ -19,6 +19,17 @@ export const outcomeOf = (call: Promise<unknown>): Promise<string> =>
     (error) => error.code,
   );
 
+/** Returns a JWT that differs from every other. Its signature is not valid, which an open node ignores. */
+export function freshJwt(claims: object): string {
+  return `e30.${Buffer.from(JSON.stringify({ ...claims, jti: crypto.randomUUID() })).toString("base64url")}.c2ln`;
+}
+
+export async function textsAt(origin: string, topic: string): Promise<string[]> {
+  const texts: string[] = [];
+  for await (const message of new Jangada(origin).history(topic, { last: 1_000 })) texts.push(message.text());
+  return texts;
+}
+
 /** Returns a client of two addresses, which both lead to the same node, and the POSTs that it has sent. */
 export function connectTo(origin: string, network = direct, options: ClientOptions = { token: "token" }) {
   const posts: { readonly path: string; readonly lines: number; readonly token: string | undefined }[] = [];

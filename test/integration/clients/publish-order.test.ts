@@ -272,11 +272,22 @@ it("keeps batches within the rate limit, and does not split one for a missing pe
   expect(posts.map(({ lines }) => lines)).toEqual([16, 100, 34, 50]);
 });
 
-it("bounds the writes that wait for one topic", () => {
-  const order = new WriteOrder();
-  for (let turns = 0; turns < WAITING_MAX; turns += 1) order.take(["full"]);
-  expect(() => order.take(["free", "full"])).toThrow(/too many writes/);
-  expect(order.take(["free"]).ready).toBeUndefined();
+it.each([
+  ["writes", WAITING_MAX, 0],
+  ["bytes", 2, 128 * 1_024 * 1_024],
+])("bounds the %s that wait for each user and topic", (_, count, bytes) => {
+  const order = new WriteOrder(never, {});
+  const add = (user: string, name: string) => {
+    const { write } = order.enter([name], {}, {});
+    write.setUser(user);
+    order.reserve(write, bytes);
+    return write;
+  };
+  const [first] = numbers(count).map(() => add("ana", "full"));
+  expect(() => add("ana", "full")).toThrow(queueFull());
+  expect(() => [add("ana", "free"), add("bia", "full")]).not.toThrow();
+  first?.end();
+  expect(() => add("ana", "full")).not.toThrow();
 });
 
 it("batches only calls with the same token, and sends and retries them in their own context", async () => {
@@ -291,7 +302,7 @@ it("batches only calls with the same token, and sends and retries them in their 
     ["ana", "ana", "bia", "bia"].map((name, n) => user.run(name, () => client.publish(topic, n))),
   );
   expect(posts.map(({ token, lines }) => `${token} ${lines}`)).toEqual(["ana 2", "bia 2", "bia 2"]);
-  expect([contexts, await texts()]).toEqual([["ana", "bia", "bia"], numbers(4)]);
+  expect([contexts, (await texts()).sort()]).toEqual([["ana", "bia", "bia"], numbers(4)]);
 });
 
 it("does not batch calls whose credentials may come from a custom fetch", async () => {
@@ -393,36 +404,16 @@ it("stops trying a blocked records route for single messages", async () => {
   expect(await texts()).toEqual(["1", "2"]);
 });
 
-it("bounds the bytes that wait for one topic across its turns", async () => {
-  const order = new WriteOrder();
-  const turn = order.take([topic]);
-  const free = turn.reserve(256 * 1_024 * 1_024);
-  const write = () =>
-    outcomeOf(
-      order.run(
-        [topic],
-        {},
-        () => ({ body: "x" }),
-        async () => undefined,
-      ),
-    );
-  expect(await write()).toBe("queue_full");
-  free();
-  const next = write();
-  turn.release();
-  expect(await next).toBe("ok");
-});
-
 it("does not acknowledge a job whose message met a full queue", async () => {
   const { client } = connect();
   await client.consumers.set("full", { filters: ["full"] });
   await client.publish("full", "");
   for await (const job of client.consume("full")) {
-    const take = vi.spyOn(WriteOrder.prototype, "take").mockImplementationOnce(() => {
+    const reserve = vi.spyOn(WriteOrder.prototype, "reserve").mockImplementationOnce(() => {
       throw queueFull();
     });
     const calls = [job.publish(topic, 0), job.done()].map(outcomeOf);
-    take.mockRestore();
+    onTestFinished(() => reserve.mockRestore());
     expect(await Promise.all(calls)).toEqual(["queue_full", "queue_full"]);
     break;
   }

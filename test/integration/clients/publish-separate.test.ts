@@ -1,12 +1,20 @@
 /** Batches whose messages have their own keys and options, and publishes that cannot be batched. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import { SERIAL_REQUESTS_MAX } from "../../../clients/js/src/batch-plan.js";
 import { Jangada, type TopicMessage } from "../../../clients/js/src/index.js";
-import { SERIAL_REQUESTS_MAX } from "../../../clients/js/src/write-order.js";
 import { AdmissionControl } from "../../../src/replica/admission/admission.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Admin } from "./closed-node.js";
-import { connectTo, direct, type Network, numbers, outcomeOf, slowFirst } from "./controlled-network.js";
+import {
+  connectTo,
+  direct,
+  freshJwt,
+  type Network,
+  numbers,
+  outcomeOf,
+  slowFirst,
+} from "./controlled-network.js";
 
 let node: TestNode;
 let topic = "";
@@ -135,7 +143,7 @@ const user = new AsyncLocalStorage<string>();
 it.each([
   ["an older node", older, { token: "token" }],
   ["a custom fetch", direct, {}],
-  ["changing tokens", direct, { token: () => user.getStore() ?? "" }],
+  ["changing tokens", direct, { token: () => freshJwt({ sub: "ana" }) }],
 ])("with %s, sends only a long backlog concurrently", async (_, network, options) => {
   let open = 0;
   let openMax = 0;
@@ -161,13 +169,11 @@ it.each([
 
 it("sends a long backlog of alternating kinds of writes concurrently", async () => {
   const held: (() => void)[] = [];
-  const { client } = connectTo(node.url, (deliver, nth) =>
-    nth < 2 * SERIAL_REQUESTS_MAX
-      ? deliver()
-      : new Promise<void>((resolve) => held.push(resolve)).then(deliver),
+  const { client } = connectTo(node.url, (deliver) =>
+    new Promise<void>((resolve) => held.push(resolve)).then(deliver),
   );
   const calls = numbers(MANY).flatMap((n) => [client.publish(topic, n), client.publishBatch(topic, [n])]);
-  await expect.poll(() => held.length).toBe(8);
+  await expect.poll(() => held.length).toBe(2 * MANY);
   for (const release of held) release();
   await Promise.all(calls);
 });

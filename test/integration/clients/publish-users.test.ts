@@ -1,0 +1,169 @@
+/** One client that a back end shares between its users. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+import * as z from "zod";
+import type { ClientOptions, Jangada } from "../../../clients/js/src/index.js";
+import { seededRandom } from "../../../load/lib/support.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { until } from "../../support/until.js";
+import {
+  connectTo,
+  type Deliver,
+  direct,
+  freshJwt,
+  type Network,
+  never,
+  numbers,
+  outcomeOf,
+  slowFirst,
+  textsAt,
+} from "./controlled-network.js";
+
+let node: TestNode;
+let topic = "";
+let tests = 0;
+beforeAll(async () => {
+  node = await startTestNode();
+});
+beforeEach(() => {
+  tests += 1;
+  topic = `users/${tests}`;
+  vi.spyOn(console, "warn").mockReturnValue();
+  return () => void vi.restoreAllMocks();
+});
+afterAll(() => node.close());
+
+const session = new AsyncLocalStorage<string>();
+const name = (): string => session.getStore() ?? "";
+const as = (user: string, call: () => Promise<unknown>): Promise<string> =>
+  outcomeOf(session.run(user, call));
+const texts = (): Promise<string[]> => textsAt(node.url, topic);
+const expired = (): Promise<never> => Promise.reject(new Error("the session has expired"));
+const hang = (): Promise<never> => new Promise(() => undefined);
+const limited = async (): Promise<Response> =>
+  Response.json({ code: "rate_limited" }, { status: 429, headers: { "retry-after": "30" } });
+const forAna =
+  (respond: Deliver): Network =>
+  (deliver) =>
+    name() === "ana" ? respond() : deliver();
+/** A call that waits for a stuck one fails with `no_answer` after this time. */
+const BRIEF = { timeoutMs: 5_000 };
+
+const writeInEveryWay = (client: Jangada): Promise<unknown> =>
+  Promise.all([
+    client.publish(topic, 0, BRIEF),
+    client.publishBatch(topic, [1], BRIEF),
+    client.publish(topic, 2, BRIEF),
+    client.transaction({ publish: [{ topic, payload: 3 }] }, BRIEF),
+    client.update(topic, () => 4, BRIEF),
+    client.publish(topic, "later", { ...BRIEF, delay: "1h", key: "k" }),
+  ]);
+
+it.each<[string, Network, ClientOptions]>([
+  ["token function throws", direct, { token: () => (name() === "ana" ? expired() : name()) }],
+  ["token function hangs", direct, { token: () => (name() === "ana" ? hang() : name()) }],
+  ["rate limit is exceeded", forAna(limited), { token: name }],
+  ["request hangs", forAna(never), { token: name }],
+  ["custom fetch throws", forAna(expired), {}],
+  ["rate limit is exceeded in a custom fetch", forAna(limited), {}],
+])("when one user's %s, another user's writes are stored in order", async (_, network, options) => {
+  const { client } = connectTo(node.url, network, options);
+  void as("ana", () => client.publish(topic, "stuck"));
+  void as("ana", () => client.publish(topic, "stuck", { delay: "1h", key: "k" }));
+  expect(await as("bia", () => writeInEveryWay(client))).toBe("ok");
+  expect(await texts()).toEqual(numbers(5));
+});
+
+it("when one user's validator hangs, another user can publish", async () => {
+  const { client } = connectTo(node.url, direct, { token: name });
+  void as("ana", () => client.publish(topic, "stuck", { schema: z.string().refine(hang) }));
+  expect(await as("bia", () => client.publish(topic, 0, { ...BRIEF, ordered: true }))).toBe("ok");
+});
+
+describe.each([
+  ["opaque tokens", name],
+  ["a new JWT for each call", () => freshJwt({ sub: name(), nonce: crypto.randomUUID() })],
+  ["JWTs without a subject", () => freshJwt({ email: name() })],
+])("with %s", (_, token) => {
+  it("twenty users have their requests in flight together", async () => {
+    const { client, posts } = connectTo(node.url, never, { token });
+    for (const user of numbers(20)) void as(user, () => client.publish(topic, user));
+    await expect.poll(() => posts.length, { timeout: BRIEF.timeoutMs }).toBe(20);
+  });
+
+  it("each user keeps its order when tokens and requests take random times", async () => {
+    const random = seededRandom(1);
+    const network: Network = (deliver) => sleep(random() * 20).then(deliver);
+    const { client } = connectTo(node.url, network, { token: () => sleep(random() * 20).then(token) });
+    const users = ["a", "b", "c", "d", "e"];
+    await Promise.all(
+      numbers(10).flatMap((n) => users.map((user) => as(user, () => client.publish(topic, user + n)))),
+    );
+    const stored = await texts();
+    for (const user of users)
+      expect(stored.filter((text) => text.startsWith(user))).toEqual(numbers(10).map((n) => user + n));
+  });
+});
+
+it.each([
+  ["JWT", () => freshJwt({ sub: "ana" })],
+  ["opaque token", () => crypto.randomUUID()],
+])("with a new %s for each call, messages keep their order and their own tokens", async (_, token) => {
+  const { client, posts } = connectTo(node.url, slowFirst, { token });
+  await Promise.all(numbers(5).map((n) => client.publish(topic, n)));
+  expect([await texts(), new Set(posts.map((post) => post.token)).size]).toEqual([numbers(5), 5]);
+});
+
+it("when the token function recovers, a new publish follows those that were waiting for it", async () => {
+  const token = vi.fn<() => Promise<string>>(expired);
+  const { client } = connectTo(node.url, direct, { token });
+  const calls = numbers(5).map((n) => client.publish(topic, n));
+  await until(() => token.mock.calls.length >= 8);
+  token.mockResolvedValue("ana");
+  await Promise.all([...calls, client.publish(topic, 5)]);
+  expect(await texts()).toEqual(numbers(6));
+});
+
+it("a user who was overtaken while it had no token keeps its own order", async () => {
+  let isExpired = true;
+  const { client } = connectTo(node.url, direct, {
+    token: () => (isExpired && name() === "ana" ? expired() : name()),
+  });
+  const calls = numbers(5).map((n) => as("ana", () => client.publish(topic, n)));
+  await as("bia", () => client.publish(topic, "bia", BRIEF));
+  isExpired = false;
+  await Promise.all(calls);
+  expect(await texts()).toEqual(["bia", ...numbers(5)]);
+});
+
+it("a publish that never gets a token fails with the function's error", async () => {
+  const { client } = connectTo(node.url, direct, { token: expired });
+  await expect(client.publish(topic, 0, { timeoutMs: 50 })).rejects.toMatchObject({
+    code: "unreachable",
+    message: expect.stringContaining("the session has expired"),
+    mayBeDone: false,
+  });
+});
+
+it("one user's rate limit does not shrink another user's batches", async () => {
+  const network: Network = async (deliver) => {
+    const body = (await (await deliver()).json()) as object;
+    return Response.json({ ...body, rateLimit: { publishesPerSecond: 2, bytesPerSecond: 0 } });
+  };
+  const { client, posts } = connectTo(node.url, network, { token: name });
+  for (const user of ["ana", "bia"])
+    await Promise.all(numbers(10).map((n) => as(user, () => client.publish(topic, n))));
+  expect(posts.map(({ lines }) => lines)).toEqual([10, 10]);
+});
+
+it("when a request hangs, close sends the writes behind it, except those with ordered: true", async () => {
+  const { client, posts } = connectTo(node.url, (deliver, nth) => (nth === 0 ? never() : deliver()));
+  void outcomeOf(client.publish(topic, "stuck"));
+  await until(() => posts.length === 1);
+  for (const n of numbers(3)) void outcomeOf(client.publish(topic, n));
+  const strict = outcomeOf(client.publish(topic, "strict", { ordered: true }));
+  await client.close({ timeoutMs: 10 });
+  expect([posts.map(({ lines }) => lines), await strict]).toEqual([[1, 3], "client_closed"]);
+  await expect.poll(texts).toEqual(numbers(3));
+});
