@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
 import { type ClientOptions, Jangada, type TopicMessage } from "../../../clients/js/src/index.js";
-import { queueFull, WAITING_MAX, WriteOrder } from "../../../clients/js/src/write-order.js";
+import { queueFull, WriteOrder } from "../../../clients/js/src/write-order.js";
 import { seededRandom } from "../../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
@@ -270,24 +270,6 @@ it("keeps batches within the rate limit, and does not split one for a missing pe
   const refused = await Promise.all(numbers(50).map((n) => outcomeOf(client.publish("forbidden", n))));
   expect(new Set(refused)).toEqual(new Set(["not_authorized"]));
   expect(posts.map(({ lines }) => lines)).toEqual([16, 100, 34, 50]);
-});
-
-it.each([
-  ["writes", WAITING_MAX, 0],
-  ["bytes", 2, 128 * 1_024 * 1_024],
-])("bounds the %s that wait for each user and topic", (_, count, bytes) => {
-  const order = new WriteOrder(never, {});
-  const add = (user: string, name: string) => {
-    const { write } = order.enter([name], {}, {});
-    write.setUser(user);
-    order.reserve(write, bytes);
-    return write;
-  };
-  const [first] = numbers(count).map(() => add("ana", "full"));
-  expect(() => add("ana", "full")).toThrow(queueFull());
-  expect(() => [add("ana", "free"), add("bia", "full")]).not.toThrow();
-  first?.end();
-  expect(() => add("ana", "full")).not.toThrow();
 });
 
 it("batches only calls with the same token, and sends and retries them in their own context", async () => {

@@ -1,0 +1,21 @@
+/** The limits on writes that wait in the client. */
+import { expect, it, vi } from "vitest";
+import { queueFull, WAITING_MAX, WriteOrder } from "../../../clients/js/src/write-order.js";
+
+it.each([
+  ["writes", WAITING_MAX, 0],
+  ["bytes", 2, 128 * 1_024 * 1_024],
+])("bounds the %s that wait for each user and topic", (_, count, bytes) => {
+  const order = new WriteOrder(vi.fn(), {});
+  const add = (user: string, name: string) => {
+    const { write } = order.enter([name], {}, {});
+    write.setUser(user);
+    order.reserve(write, bytes);
+    return write;
+  };
+  const [first] = Array.from({ length: count }, () => add("ana", "full"));
+  expect(() => add("ana", "full")).toThrow(queueFull());
+  expect(() => [add("ana", "free"), add("bia", "full")]).not.toThrow();
+  first?.end();
+  expect(() => add("ana", "full")).not.toThrow();
+});
