@@ -132,11 +132,13 @@ export class Callers {
 }
 
 function callWithTimeout(token: TokenFunction, signal: AbortSignal | undefined): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const settled = Promise.resolve()
-      .then(() => token())
-      .then(resolve, reject);
-    void pause(RESPONSE_MS_MAX, signal, settled).then(() => reject("the function timed out"));
+  return Promise.resolve().then(() => {
+    const result = token();
+    if (typeof result === "string") return result;
+    return new Promise<string>((resolve, reject) => {
+      const settled = Promise.resolve(result).then(resolve, reject);
+      void pause(RESPONSE_MS_MAX, signal, settled).then(() => reject("the function timed out"));
+    });
   });
 }
 
