@@ -6,7 +6,7 @@ import type { ErrorCode } from "../../base/errors.js";
 import { GROWTH_QUOTA, remainingQuota, WORK_QUOTA } from "../../base/limits/limits.js";
 import type { Failed } from "../../state-machine/effects.js";
 import type { Demand, ResourcePool } from "../../state-machine/needs.js";
-import { topicPoolOf } from "../../state-machine/topics/topic-pool.js";
+import { type TopicPool, topicPoolOf } from "../../state-machine/topics/topic-pool.js";
 import type { Candidate, Resources } from "./check.js";
 import type { Ledger } from "./ledger.js";
 
@@ -34,21 +34,31 @@ const REFUSALS: Readonly<Record<ResourcePool, readonly [code: ErrorCode, subject
 /**
  * Rejects a command that would create more topics than `--max-topics` allows. This is checked before the Raft
  * log, not in the state machine. Otherwise, replaying the log after the limit was lowered would reject
- * commands that had already succeeded.
+ * commands that had already succeeded. The topics of this process's commands in flight count as existing.
  */
-export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Resources): Failed | null {
+export function checkTopicLimit({ needs, reservation }: Candidate, resources: Resources): Failed | null {
+  const { machine, ledger, topicsMax } = resources;
   const { topics, delays } = machine();
-  const { writes } = needs;
-  if (topics.size + topics.expectedCount + writes.length <= topicsMax) return null;
-  const creating = writes.filter(({ topic, autoCreate }) => autoCreate && topics.byName(topic) === undefined);
-  const added = new Set(creating.map(({ topic }) => topic)).size;
+  const creating = needs.writes.filter((it) => it.autoCreate && topics.byName(it.topic) === undefined);
+  if (creating.length + needs.demands.length === 0) return null;
+  const names = new Set(creating.map(({ topic }) => topic));
+  // A CONNECT creates its client's status topic without a write. `allowsTopic` has checked that it fits.
+  for (const { pool, topic } of needs.demands) if (pool === "systemTopics" && topic) names.add(topic);
+  reservation.newTopics = [...names].filter((name) => !delays.hasTopic(name));
+  if (topics.size + topics.expectedCount + ledger.pendingTopics.size + names.size <= topicsMax) return null;
+  const countIn = (pool: TopicPool): number => {
+    const pending = ledger.pendingTopics.in(pool, machine());
+    const added = [...names].filter((name) => topicPoolOf(name) === pool && !pending.has(name));
+    return topics.countIn(pool) + pending.size + added.length;
+  };
+  const counts = { topics: countIn("topics"), systemTopics: countIn("systemTopics") };
   // Count the topics that pending delayed messages will create. A delayed message cannot be rejected once it
   // is due, so the topic limit has to be checked when the message is scheduled.
   const awaited = Math.min(delays.topics, topics.expectedCount);
   const isExceeded = creating.some(({ topic, delay }) => {
     const pool = topicPoolOf(topic);
     if (pool === null) return false;
-    const count = topics.countIn(pool) + added;
+    const count = counts[pool];
     return delay === undefined ? count > topicsMax : count + awaited > topicsMax && !delays.hasTopic(topic);
   });
   return isExceeded ? { kind: "failed", code: "too_many_topics" } : null;
@@ -74,8 +84,13 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
   // resource many times.
   const sums: Partial<Record<ResourcePool, number>> = {};
   for (const demand of demands) {
-    const { pool, used, more, isWork } = demand;
-    const max = pool === "topics" || pool === "systemTopics" ? Math.min(demand.max, topicsMax) : demand.max;
+    const { pool, more, isWork } = demand;
+    let { used, max } = demand;
+    if (pool === "topics" || pool === "systemTopics") {
+      max = Math.min(max, topicsMax);
+      // Count the topics that other users' commands in flight will create.
+      used += Math.max(0, ledger.pendingTopics.in(pool, machine()).size - ledger.demandOf(user, pool));
+    }
     const sum = (sums[pool] ?? ledger.demandOf(user, pool)) + more;
     sums[pool] = sum;
     if (sum <= remainingQuota({ max, used, held: holding[pool] }, isWork ? WORK_QUOTA : GROWTH_QUOTA))

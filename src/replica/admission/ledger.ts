@@ -5,9 +5,11 @@
  */
 import { Holdings } from "../../state-machine/holdings.js";
 import type { Demand, ResourcePool } from "../../state-machine/needs.js";
+import { PendingTopics } from "./pending-topics.js";
 import { THRESHOLDS } from "./thresholds.js";
 
 const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
+const NO_TOPICS: readonly string[] = Object.freeze([]);
 
 /**
  * The memory, disk space and quota set aside for one command while it awaits its Raft commit. Later commands
@@ -36,6 +38,8 @@ export class Reservation {
    */
   memoryCapacityBytes: number | null = null;
   demands: readonly Demand[] = NO_DEMANDS;
+  /** The names of the topics that the command will create. */
+  newTopics: readonly string[] = NO_TOPICS;
 
   constructor(user: string | null) {
     this.user = user;
@@ -59,6 +63,7 @@ interface QueueUse {
  * - `dequeue` frees its place in the command queue when it is applied, which may be after that timeout.
  */
 export class Ledger {
+  readonly pendingTopics = new PendingTopics();
   #commands = 0;
   #bytes = 0;
   #causedBytes = 0;
@@ -164,8 +169,9 @@ export class Ledger {
     if (use.commands === 0) this.#queueByUser.delete(user);
   }
 
-  #countGrowth({ user, memoryBytes, demands }: Reservation, sign: 1 | -1): void {
+  #countGrowth({ user, memoryBytes, demands, newTopics }: Reservation, sign: 1 | -1): void {
     this.#memoryBytes += sign * memoryBytes;
+    for (const topic of newTopics) this.pendingTopics.count(topic, sign);
     if (user === null || demands.length === 0) return;
     const reserved = this.#demands.count(user, sign);
     for (const { pool, more, topic } of demands) {

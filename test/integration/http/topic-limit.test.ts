@@ -3,6 +3,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode } from "../../support/test-node.js";
+import { clientAt } from "../edge/stage.js";
 
 it("raised alarms do not lock out new topics", async () => {
   const node = await startTestNode({ topicsMax: 10 });
@@ -12,4 +13,13 @@ it("raised alarms do not lock out new topics", async () => {
   for (let n = 0; n < 10; n += 1) await client.publish(`d/${n}`, "9");
   expect(await (await fetch(`${node.url}/alarms/hot`)).json()).toMatchObject({ raised: 10 });
   await expect(client.publish("d/10", "9")).rejects.toMatchObject({ code: "too_many_topics" });
+});
+
+it("a burst to new topics creates exactly as many as the limit allows", async () => {
+  const node = await startTestNode({ topicsMax: 100 });
+  onTestFinished(() => node.close());
+  const client = await clientAt(node, { protocolVersion: 5 });
+  const burst = Array.from({ length: 200 }, (_, n) => client.publishAsync(`d/${n}`, "9", { qos: 1 }));
+  const results = await Promise.allSettled(burst);
+  expect(results.filter(({ status }) => status === "fulfilled")).toHaveLength(100);
 });

@@ -1,5 +1,7 @@
 /** Estimates, for admission control, the resources that connections and subscriptions need. */
+
 import { OPEN_IDENTITY } from "../../../base/access/model.js";
+import { clientTopicOf } from "../../../base/topic-names/topic-name.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
@@ -42,6 +44,8 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
   const more = willBytesOf(will) - willBytesOf(known?.will ?? null);
   const own = new Needs();
   if (will !== null) demandTopic(state, will.topic, own);
+  if (state.presences.announcesClients && command.withoutTopic !== true)
+    demandTopic(state, clientTopicOf(clientId), own);
   own.demands.push(
     { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
     { pool: "willBytes", more, used: sessions.willBytes, max: willBytesMax },

@@ -1,0 +1,59 @@
+/** The topic limit counts the topics that commands in flight will create. */
+import { expect, it } from "vitest";
+import { clientTopicOf } from "../../../src/base/topic-names/topic-name.js";
+import type { Reservation } from "../../../src/replica/admission/ledger.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import { admissionOf } from "../../support/admission.js";
+import { Driver } from "../state-machine/driver.js";
+import { publish } from "../state-machine/fleet-commands.js";
+import { open } from "../state-machine/session-script.js";
+import { loginOf, withUsers } from "../state-machine/user-script.js";
+
+function limitedTo(topicsMax: number) {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
+  return { driver, ...admissionOf(() => driver.machine, { topicsMax }) };
+}
+
+it("admits a burst only up to the limit, but any number of messages to the admitted topics", () => {
+  const { admit } = limitedTo(2);
+  expect([..."aabcabd"].filter((topic) => admit(publish(topic)).kind === "reserved")).toEqual([..."aabab"]);
+});
+
+it("counts a topic once if it is created while another publish to it is in flight", () => {
+  const { admit, driver } = limitedTo(2);
+  admit(publish("a"));
+  driver.apply(publish("a"));
+  expect([admit(publish("b")).kind, admit(publish("c")).kind]).toEqual(["reserved", "failed"]);
+});
+
+it("frees a topic's place when the last command that would create it has failed", () => {
+  const { admit, ledger } = limitedTo(1);
+  for (const reservation of [admit(publish("a")), admit(publish("a"))]) {
+    expect(admit(publish("b"))).toMatchObject({ code: "too_many_topics" });
+    ledger.releaseGrowth(reservation as Reservation);
+  }
+  expect(admit(publish("b")).kind).toBe("reserved");
+});
+
+it("limits the status topics of a burst of clients separately from other topics", () => {
+  const { admit, admission, driver } = limitedTo(2);
+  driver.apply({ kind: "announce-clients", isOn: true });
+  const announced = [..."abcd"].filter((id) => {
+    const hasTopic = admission.allowsTopic(clientTopicOf(id), undefined);
+    expect(admit(open(id, hasTopic ? {} : { withoutTopic: true })).kind).toBe("reserved");
+    return hasTopic;
+  });
+  expect(announced).toEqual(["a", "b"]);
+  expect(admit(publish("a")).kind).toBe("reserved");
+});
+
+it("leaves topics for others when two users send bursts at once", () => {
+  const { machine } = withUsers();
+  const { admit } = admissionOf(() => machine, { topicsMax: 1_000 });
+  const admitted = ["ana", "bob"].map((user) => {
+    const results = Array.from({ length: 1_000 }, (_, n) => admit(publish(`${user}/${n}`), loginOf(user)));
+    return results.filter(({ kind }) => kind === "reserved").length;
+  });
+  expect(admitted).toEqual([900, 90]);
+});
