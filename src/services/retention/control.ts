@@ -92,6 +92,11 @@ export interface RetentionControl {
   /** This member's `--retention-age` and `--retention-bytes` settings. */
   readonly defaults: { readonly ageMs: number; readonly bytes: number };
   of(topic: string): TopicRetention;
+  /**
+   * Rejects with `retention_full` if users other than administrators may import no more readings into
+   * `topic`. See import-quota.ts.
+   */
+  assertImportQuota(topic: string): Promise<void>;
   /** Returns all retention rules with their statistics, sorted by filter. */
   rules(): Promise<readonly RuleView[]>;
   /**

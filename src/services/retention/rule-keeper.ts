@@ -37,6 +37,7 @@ import type {
   TopicRetention,
 } from "./control.js";
 import type { Excess, NodeRetentionLimits } from "./grace-period.js";
+import { assertImportQuota } from "./import-quota.js";
 import {
   diskWarning,
   limitWarnings,
@@ -201,6 +202,20 @@ export class RuleKeeper implements RetentionControl {
       nodeBytes: this.defaults.bytes,
       isRefusing,
     };
+  }
+
+  assertImportQuota(topic: string): Promise<void> {
+    const { machine, clock, store } = this.#options;
+    const limits = this.#limits((it) => machine().retention.current.of(it));
+    return assertImportQuota(
+      {
+        machine: machine(),
+        scheduler: clock.scheduler,
+        sortedTopics: () => this.#sortedTopics(),
+        survey: (topicIds) => store.survey([{ ...limits, topicIds }]),
+      },
+      topic,
+    );
   }
 
   async rules(): Promise<readonly RuleView[]> {

@@ -5,14 +5,14 @@
 import type { IncomingMessage } from "node:http";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Identity } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { type ErrorCode, JangadaError } from "../../../base/errors.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import type { ImportCommand, OutgoingMessage } from "../../../state-machine/command.js";
 import type { CommandResult, StoredMessage } from "../../../state-machine/effects.js";
 import { timeProperties } from "../../../state-machine/message-properties.js";
 import { SET_IMPORT_BUDGET } from "../../../state-machine/retention/import-budget.js";
 import { assertMet } from "../access/requirement.js";
-import { type HttpContext, submitted } from "../context.js";
+import { type HttpContext, requestPermissionsOf, submitted } from "../context.js";
 import type { TimeIndex } from "../history/time-index.js";
 import { asBuffer } from "../message/envelope.js";
 import { ImportBatch, type ImportCounts, LIVE_GAP_MS, type TimedPayload } from "./batch.js";
@@ -53,9 +53,7 @@ export async function addReadings(context: ImportContext, asked: ImportRequest):
     try {
       return await compareAndAppend(context, asked);
     } catch (error) {
-      const code = error instanceof JangadaError ? error.code : null;
-      if (code === "retention_full") throw new JangadaError(code, BUDGET_FULL);
-      if (code !== "precondition_failed") throw error;
+      if (!hasCode(error, "precondition_failed")) throw error;
     }
   }
   throw new JangadaError("overloaded", "other imports are writing to this topic: retry");
@@ -104,10 +102,18 @@ async function append(
   const { guard, monitoring, autoCreate } = context;
   const facts = await monitoring.memberFacts();
   if (facts?.disk?.state === "low") throw new JangadaError("disk_full", DISK_LOW);
+  const permissions = await requestPermissionsOf(context, request);
+  if (!permissions().isAdmin) await context.ofMember().retention.assertImportQuota(write.topic);
   return guard.admit(request, (identity) => {
     assertMayImport(context, identity, write.topic);
-    return submitted(context, { kind: "import", autoCreate, ...write }, identity);
+    return submitted(context, { kind: "import", autoCreate, ...write }, identity).catch((error: unknown) => {
+      throw hasCode(error, "retention_full") ? new JangadaError("retention_full", BUDGET_FULL) : error;
+    });
   });
+}
+
+function hasCode(error: unknown, code: ErrorCode): boolean {
+  return error instanceof JangadaError && error.code === code;
 }
 
 /** Returns a payload's JSON value, its text if it is not JSON, or `null` if it is empty. */
