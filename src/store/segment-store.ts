@@ -202,8 +202,7 @@ export class SegmentStore implements MessageStore {
       const recovery = new SegmentRecovery(catalog, mark);
       const trimsFile = await recovery.segments();
       const table = new TopicTable(resolve, mark.position);
-      table.restoreFloors(trimsFile.trims.floors, mark.position);
-      table.restoreBacklogFloors(trimsFile.trims.backlogFloors);
+      table.restoreFloors(trimsFile.trims.floors, mark.position, trimsFile.trims.backlogFloors);
       await recovery.count(table);
       const files = new SummaryFiles(disk, this.#directory);
       await files.open(recovery.summaryNames, mark.position);

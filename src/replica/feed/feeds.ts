@@ -5,10 +5,11 @@
  */
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";
+import type { BacklogFloor } from "../../store/messages/trims.js";
 import type { EdgeView } from "../broker.js";
 import { Feed, type FeedEvents, type FeedSource } from "./feed.js";
 import type { FeedSocket, LinkResponse } from "./link.js";
-import { entriesFrame, floorsFrame, type MemberStatus } from "./protocol.js";
+import { entriesFrame, floorsFrame, type MemberStatus, noticeFrame } from "./protocol.js";
 
 /** Handles an RPC that the edge server named `from` has sent to this Raft member. */
 export type EdgeCallHandler = (params: CallParams, from: string) => Promise<Partial<LinkResponse>>;
@@ -27,7 +28,7 @@ export interface FeedsOptions extends FeedSource {
  * Edge servers are told what retention has deleted as a list of numbers: a topic id and a stream position for
  * each topic. This is the most numbers in one frame, which keeps it far below the maximum frame size.
  */
-const FLOOR_NUMBERS_MAX = 2 ** 17;
+const FLOOR_NUMBERS_MAX = 2 ** 15;
 
 /**
  * When free disk space falls below this fraction of its recent peak, the edge servers are told at once,
@@ -152,7 +153,7 @@ export class Feeds {
    */
   retained(): void {
     if (this.#floors === null) return;
-    const frames = framesOf(this.#updateFloors(this.#floors));
+    const frames = this.#framesOf(this.#updateFloors(this.#floors));
     if (frames.length > 0) for (const { link } of this.#byName.values()) link.write(frames);
   }
 
@@ -174,11 +175,11 @@ export class Feeds {
     floors: () => {
       if (this.#floors === null) {
         this.#floors = new Map();
-        return framesOf(this.#updateFloors(this.#floors));
+        return this.#framesOf(this.#updateFloors(this.#floors));
       }
       const numbers: number[] = [];
       for (const [id, floor] of this.#floors) numbers.push(id, floor);
-      return framesOf(numbers);
+      return this.#framesOf(numbers);
     },
     // Edge servers normally learn this node's free disk space from its heartbeats, but a burst of writes can
     // fill the disk sooner. So check after each of their proposals, and report a significant change at once.
@@ -229,11 +230,21 @@ export class Feeds {
       for (const id of floors.keys()) if (replica.machine.topics.byId(id) === undefined) floors.delete(id);
     return moved;
   }
-}
 
-function framesOf(numbers: readonly number[]): readonly Uint8Array[] {
-  const frames: Uint8Array[] = [];
-  for (let at = 0; at < numbers.length; at += FLOOR_NUMBERS_MAX)
-    frames.push(floorsFrame(numbers.slice(at, at + FLOOR_NUMBERS_MAX)));
-  return frames;
+  /** Encodes a list of the form `[id, position, id, position, ...]`, with the topics' backlog floors. */
+  #framesOf(numbers: readonly number[]): readonly Uint8Array[] {
+    const frames: Uint8Array[] = [];
+    for (let start = 0; start < numbers.length; start += FLOOR_NUMBERS_MAX) {
+      const part = numbers.slice(start, start + FLOOR_NUMBERS_MAX);
+      const floors: BacklogFloor[] = [];
+      for (let at = 0; at < part.length; at += 2) {
+        const id = part[at] ?? 0;
+        const backlogFloor = this.#options.store.trimmedThrough({ ids: [id] }, 0, 0, true);
+        if (backlogFloor < (part[at + 1] ?? 0)) floors.push([id, backlogFloor]);
+      }
+      if (floors.length > 0) frames.push(noticeFrame({ kind: "backlog-floors", floors }));
+      frames.push(floorsFrame(part));
+    }
+    return frames;
+  }
 }

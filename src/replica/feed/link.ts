@@ -8,7 +8,6 @@ import {
   BODY_BYTES_MAX,
   decodeFrame,
   encodeFrame,
-  encodeLinkFrame,
   FrameDecoder,
   parseFrameJson,
   type WireFrame,
@@ -17,7 +16,7 @@ import {
 import { isMalformedFrame } from "../../../cluster/transport/peer-connection.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Notice } from "./protocol.js";
+import { type Notice, noticeFrame } from "./protocol.js";
 
 /**
  * A connection whose other end has been authenticated as part of the cluster. It either delivers bytes in
@@ -155,7 +154,7 @@ export class Link {
   }
 
   tell(notice: Notice): void {
-    this.write([encodeLinkFrame(WireKind.Notice, Buffer.from(JSON.stringify(notice)))]);
+    this.write([noticeFrame(notice)]);
   }
 
   /**

@@ -19,6 +19,7 @@ import type {
 import { RecentMessages } from "../../store/messages/recent-messages.js";
 import { RecentReader } from "../../store/messages/recent-reader.js";
 import { TopicTable } from "../../store/messages/topic-table.js";
+import type { BacklogFloor } from "../../store/messages/trims.js";
 import type { LinkResponse } from "./link.js";
 import { decodeFeedPage, type SentTopics } from "./protocol.js";
 
@@ -90,10 +91,11 @@ export class MirrorStore {
 
   /**
    * Hides the cached messages that retention has deleted on the connected Raft member. `floors` is a flat
-   * list of pairs: a topic id, then that topic's newest deleted position.
+   * list of pairs: a topic id, then that topic's newest deleted position. `backlogFloors` lists the topics in
+   * which sessions have lost less than that.
    */
-  trim(floors: Float64Array): void {
-    this.#inMemory.table.restoreFloors(floors, this.lastPosition);
+  trim(floors: Float64Array, backlogFloors: readonly BacklogFloor[] = []): void {
+    this.#inMemory.table.restoreFloors(floors, this.lastPosition, backlogFloors);
   }
 
   get lastPosition(): number {
@@ -167,8 +169,8 @@ export class MirrorStore {
     return UNKNOWN;
   }
 
-  trimmedThrough(topics: TopicSelection, after = 0): number {
-    return this.#inMemory.table.trimmedThrough(topics, after);
+  trimmedThrough(topics: TopicSelection, after = 0, _through?: number, isBacklog = false): number {
+    return this.#inMemory.table.trimmedThrough(topics, after, isBacklog);
   }
 
   readonly #resolve = (topicId: number): TopicRef | undefined =>

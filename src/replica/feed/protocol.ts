@@ -23,6 +23,7 @@ import { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ClockReport } from "../../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/topics/message-codec.js";
+import type { BacklogFloor } from "../../store/messages/trims.js";
 import type { NodeStatus } from "../broker.js";
 import type { DiskFreeSpace } from "../disk-quotas.js";
 
@@ -119,6 +120,11 @@ export type Notice =
   | { readonly kind: "status"; readonly status: MemberStatus }
   /** Sent by a member when Raft did not accept the edge's proposal, so that the edge retries. */
   | { readonly kind: "propose-again" }
+  /**
+   * Lists the topics of the next `floors` frame whose latest removals cost sessions only QoS 0 messages.
+   * Releases up to 1.1.0 neither send nor use it.
+   */
+  | { readonly kind: "backlog-floors"; readonly floors: readonly BacklogFloor[] }
   | { readonly kind: "state-begins" }
   | { readonly kind: "state-ends" };
 
@@ -174,6 +180,10 @@ export function decodeEntries(content: Uint8Array): readonly CommittedEntry[] {
   for (let left = reader.varint(); left > 0; left -= 1)
     entries.push({ index: first + entries.length, term, data: reader.blob() });
   return entries;
+}
+
+export function noticeFrame(notice: Notice): Buffer {
+  return encodeLinkFrame(WireKind.Notice, Buffer.from(JSON.stringify(notice)));
 }
 
 export function floorsFrame(floors: readonly number[]): Buffer {

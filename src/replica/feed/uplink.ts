@@ -11,6 +11,7 @@ import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { FatalError, JangadaError } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
+import type { BacklogFloor } from "../../store/messages/trims.js";
 import { type FeedLimits, type FeedSocket, Link, type LinkResponse } from "./link.js";
 import type { Mirror } from "./mirror.js";
 import type { MirrorStore } from "./mirror-store.js";
@@ -75,6 +76,8 @@ export class Uplink {
   /** The latest status of the connected member, or `null` until that member has accepted this edge. */
   #status: MemberStatus | null = null;
   #chunks: Buffer[] = [];
+  /** The content of the `backlog-floors` notice that belongs to the next `floors` frame. */
+  #backlogFloors: readonly BacklogFloor[] = [];
   /**
    * For how many heartbeats in a row the Raft member that this edge server replicates from has been out of
    * touch with a leader. If that lasts too long, the edge server tries another member.
@@ -270,6 +273,7 @@ export class Uplink {
         this.#link = null;
         this.#status = null;
         this.#chunks = [];
+        this.#backlogFloors = [];
         if (wasFed) onStatus(null);
         if (refusal !== null) this.#refused(member, refusal);
         else this.#missed(member, wasFed ? "lost" : "unreached", reason);
@@ -307,6 +311,7 @@ export class Uplink {
   #noticed(member: string, notice: Notice): void {
     const { mirror, logger, isWorker, onStatus, onProposeAgain } = this.#options;
     if (notice.kind === "propose-again") onProposeAgain();
+    else if (notice.kind === "backlog-floors") this.#backlogFloors = notice.floors;
     else if (notice.kind === "state-begins") this.#chunks = [];
     else if (notice.kind === "state-ends") mirror.load(this.#chunks);
     else if (notice.kind === "status") {
@@ -323,7 +328,10 @@ export class Uplink {
     const { store } = this.#options;
     if (kind === WireKind.Entries) this.#apply(decodeEntries(content));
     else if (kind === WireKind.Records) this.#chunks.push(content);
-    else if (kind === WireKind.Floors) store.trim(decodeFloors(content));
+    else if (kind === WireKind.Floors) {
+      store.trim(decodeFloors(content), this.#backlogFloors);
+      this.#backlogFloors = [];
+    }
   }
 
   /**

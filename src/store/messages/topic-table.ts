@@ -61,6 +61,8 @@ export function uncompressedSizeOf({
   return bytes + MESSAGE_SIZE * messages;
 }
 
+type Floors = Pick<StoredTopicState, "floor" | "backlogFloor">;
+
 export class TopicTable {
   readonly qos0: Qos0Runs;
   readonly #states = new Map<number, StoredTopicState>();
@@ -73,7 +75,7 @@ export class TopicTable {
    * topic id. These topics were created after the last checkpoint. Each value is applied when replaying the
    * Raft log creates its topic again.
    */
-  readonly #floorsAhead = new Map<number, number>();
+  readonly #floorsAhead = new Map<number, Floors>();
 
   #countedThrough: number;
 
@@ -91,18 +93,21 @@ export class TopicTable {
 
   /**
    * Restores at startup how far retention has removed each topic's messages. `floors` has the form
-   * `[topic id, last removed position, ...]`.
+   * `[topic id, last removed position, ...]`. `backlogFloors` lists the topics in which sessions have lost less
+   * than that; see the method of that name.
    *
    * The state loaded at startup reaches only up to the stream position `position`, so it lacks topics that
    * were created later. Their entries are kept until replaying the Raft log creates those topics again.
    */
-  restoreFloors(floors: Float64Array, position: number): void {
+  restoreFloors(floors: Float64Array, position: number, backlogFloors: readonly BacklogFloor[] = []): void {
+    const lower = new Map(backlogFloors);
     for (let i = 0; i < floors.length; i += 2) {
       const topicId = floors[i] ?? 0;
       const floor = floors[i + 1] ?? 0;
       const state = this.found(topicId);
-      if (state !== undefined) this.setFloor(state, floor);
-      else if (floor > position) this.#floorsAhead.set(topicId, floor);
+      const both = { floor, backlogFloor: lower.get(topicId) ?? floor };
+      if (state !== undefined) this.#setFloors(state, both);
+      else if (floor > position) this.#floorsAhead.set(topicId, both);
     }
   }
 
@@ -120,7 +125,7 @@ export class TopicTable {
       floors[at + 1] = floor;
       at += 2;
     };
-    for (const [topicId, floor] of this.#floorsAhead) add(topicId, floor);
+    for (const [topicId, { floor }] of this.#floorsAhead) add(topicId, floor);
     for (const [topicId, { floor }] of this.#states) add(topicId, moved.get(topicId)?.floor ?? floor);
     return floors.subarray(0, at);
   }
@@ -138,23 +143,13 @@ export class TopicTable {
     onlyQos0: ReadonlySet<number>,
   ): BacklogFloor[] {
     const floors: BacklogFloor[] = [];
+    for (const [topicId, { floor, backlogFloor }] of this.#floorsAhead)
+      if (backlogFloor < floor) floors.push([topicId, backlogFloor]);
     for (const [topicId, { floor, backlogFloor }] of this.#states) {
       const rises = (moved.get(topicId)?.floor ?? floor) > floor;
       if (rises ? onlyQos0.has(topicId) : backlogFloor < floor) floors.push([topicId, backlogFloor]);
     }
     return floors;
-  }
-
-  /**
-   * Loads at startup the saved positions that tell whether a reconnecting session has lost messages to
-   * retention. `[7, 100]` means that a session has lost nothing from topic 7 if it had read up to position
-   * 100. Call this after `restoreFloors`, which resets these positions.
-   */
-  restoreBacklogFloors(floors: readonly BacklogFloor[] = []): void {
-    for (const [topicId, position] of floors) {
-      const state = this.#states.get(topicId);
-      if (state !== undefined) state.backlogFloor = position;
-    }
   }
 
   /**
@@ -355,6 +350,11 @@ export class TopicTable {
     return highest > after ? highest : 0;
   }
 
+  #setFloors(state: StoredTopicState, { floor, backlogFloor }: Floors): void {
+    this.setFloor(state, floor, true);
+    state.backlogFloor = Math.max(state.backlogFloor, backlogFloor);
+  }
+
   #create(ref: TopicRef): StoredTopicState {
     const state: StoredTopicState = {
       ref,
@@ -371,7 +371,8 @@ export class TopicTable {
       account: ORDINARY,
     };
     this.#states.set(ref.id, state);
-    this.setFloor(state, this.#floorsAhead.get(ref.id) ?? 0);
+    const ahead = this.#floorsAhead.get(ref.id);
+    if (ahead !== undefined) this.#setFloors(state, ahead);
     this.#floorsAhead.delete(ref.id);
     return state;
   }
