@@ -122,20 +122,29 @@ export interface TopicStats {
 }
 
 /**
+ * The two kinds of subscriber for which messages are kept beyond retention. Sessions, which here include
+ * shared subscriptions, need only QoS 1 and 2 messages. Consumers need QoS 0 messages too.
+ */
+export type Holders = "sessions" | "consumers";
+
+/**
  * Tells retention which of a topic's messages subscribers have yet to receive. A result of 100 means that the
  * messages after position 100 must be kept, and Infinity that none must.
- *
- * Pass a `qos` of 0 to ask about QoS 0 messages, or 1 for QoS 1 and 2. The result for QoS 0 is never the
- * lower of the two.
  */
-export type HoldAbove = (topicId: number, qos: 0 | 1) => number;
+export type HoldAbove = (topicId: number, holders: Holders) => number;
 
 /**
  * A table of the bytes that are kept beyond retention only because sessions, shared subscriptions or
- * consumers need them. It has a row for each topic and a column for each span of positions.
+ * consumers need them. It has up to two rows for each topic, and a column for each span of positions.
  */
 export interface HeldTable {
+  /** The topic of each row. */
   readonly topicIds: readonly number[];
+  /**
+   * The first this many rows have the messages that sessions need, and perhaps consumers too. The other rows
+   * have those that only consumers need.
+   */
+  readonly sessionRows: number;
   /**
    * The stream position at which each column of the table ends, in ascending order. A column covers a range
    * of positions.
@@ -143,11 +152,9 @@ export interface HeldTable {
   readonly ends: readonly number[];
   /**
    * The bytes of messages that are past their retention but that subscribers still need. This is a table in
-   * row-major order, with one row per topic and one column per range of stream positions.
+   * row-major order.
    */
   readonly bytes: Float64Array;
-  /** The ids of the topics whose messages counted in this table are all known to have QoS 0. */
-  readonly qos0Topics?: ReadonlySet<number>;
 }
 
 /** The retention limits that apply to a topic, by message age, payload bytes and message count. */
@@ -292,6 +299,8 @@ export interface RetentionOutcome {
    * by topic id.
    */
   readonly lost: ReadonlyMap<number, number>;
+  /** The ids of the topics in which sessions missed only QoS 0 messages, which is no loss to them. */
+  readonly qos0Trimmed?: ReadonlySet<number>;
 }
 
 /** The limits and callbacks for one round of rewriting segments, which compacts and compresses them. */
@@ -328,6 +337,11 @@ export interface RewritePolicy {
    * opened.
    */
   readonly onDamaged?: (error: Error) => void;
+  /**
+   * Called after QoS 0 messages that consumers still needed were removed from a segment, because the backlogs
+   * exceeded their limit. `messages` is an upper bound.
+   */
+  readonly onConsumerLoss?: (loss: { readonly messages: number; readonly topics: number }) => void;
 }
 
 export interface RewriteOutcome {

@@ -207,7 +207,9 @@ export class MemoryMessageStore implements MessageStore {
     const mayGo = ({ topic, position }: StoredMessage): boolean =>
       consent === null || position <= (consent.through.get(topic.id) ?? 0);
     const isNeeded = ({ topic, position, qos }: StoredMessage): boolean =>
-      consent !== null && position > consent.holdAbove(topic.id, qos === 0 ? 0 : 1);
+      consent !== null &&
+      (position > consent.holdAbove(topic.id, "consumers") ||
+        (qos > 0 && position > consent.holdAbove(topic.id, "sessions")));
     const readable = this.#messages.filter(({ topic }) => !this.#forgotten.has(topic.id));
     // A floor cannot pass a needed message. The unneeded ones behind it stay, but do not count.
     const heldFrom = new Map(

@@ -310,7 +310,7 @@ export class ReplicaMaintenance {
   }
 
   #policy(freeSpaceBytes: number, bytesMax: number): RewritePolicy {
-    const { replica, onDamaged } = this.#options;
+    const { replica, onDamaged, onSessionLoss } = this.#options;
     return {
       freeSpaceBytes,
       bytesMax,
@@ -318,6 +318,7 @@ export class ReplicaMaintenance {
       isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),
+      onConsumerLoss: (loss) => onSessionLoss({ ...loss, sessions: 0 }),
     };
   }
 
@@ -331,7 +332,7 @@ export class ReplicaMaintenance {
     await this.#review();
     const { needed, policy } = this.#holders();
     const round = rules.beginRound(occasion === "startup");
-    const { lost, lostMessages } = await store.retain({
+    const { lost, lostMessages, qos0Trimmed } = await store.retain({
       ...round,
       ...policy,
       cutoffOf: occasion === "periodic" ? inSteps(round.cutoffOf) : round.cutoffOf,
@@ -346,7 +347,8 @@ export class ReplicaMaintenance {
     });
     this.#options.onRetained?.();
     if (lostMessages === 0) return;
-    onSessionLoss({ messages: lostMessages, topics: lost.size, sessions: needed.sessionsThatLose(lost) });
+    const sessions = needed.sessionsThatLose([...lost].filter(([id]) => !qos0Trimmed?.has(id)));
+    onSessionLoss({ messages: lostMessages, topics: lost.size, sessions });
   }
 
   /**
@@ -362,7 +364,7 @@ export class ReplicaMaintenance {
     const needed = new NeededMessages(() => replica.machine, clock.scheduler);
     const holds = async (wouldGo: ReadonlyMap<number, number>): Promise<HoldAbove> => {
       await needed.gather(wouldGo);
-      return (topicId, qos) => needed.above(topicId, qos);
+      return (topicId, holders) => needed.above(topicId, holders);
     };
     const hasHolders = machine.sessions.size + machine.shares.size + machine.consumers.size > 0;
     return { needed, policy: hasHolders ? { holds, rankHeld: (table) => needed.rank(table) } : {} };

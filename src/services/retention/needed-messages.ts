@@ -11,7 +11,7 @@ import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { BacklogCursor } from "../../state-machine/holdings.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { RetainedPass, Session } from "../../state-machine/sessions/session-view.js";
-import type { HeldTable } from "../../store/message-store.js";
+import type { HeldTable, Holders } from "../../store/message-store.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
 type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
@@ -120,16 +120,8 @@ export class NeededMessages {
    */
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
-  /**
-   * The ids of the topics from which retention is about to remove only QoS 0 messages. There is no need to
-   * check whether MQTT sessions have read those, because only QoS 1 and 2 messages are kept for a session.
-   */
-  #qos0Topics: ReadonlySet<number> | undefined;
-  /**
-   * Caches the read position of each topic's slowest subscriber, keyed by topic id. The first map is for QoS
-   * 0 messages, and the second for QoS 1 and 2.
-   */
-  readonly #aboves = [new Map<number, number>(), new Map<number, number>()] as const;
+  /** Caches the read position of each topic's slowest subscriber of either kind, keyed by topic id. */
+  readonly #aboves = { sessions: new Map<number, number>(), consumers: new Map<number, number>() };
 
   /** `machine` is a function because installing a snapshot replaces the state machine instance. */
   constructor(machine: () => Source, scheduler: Scheduler) {
@@ -154,25 +146,25 @@ export class NeededMessages {
   }
 
   /**
-   * Returns the position after which retention must keep a topic's messages of the given `qos`, because its
-   * slowest subscriber has not read them. May return Infinity if all subscribers have read everything that
-   * retention is about to remove.
+   * Returns the position after which retention must keep a topic's messages for `holders`, because the
+   * slowest of them has not read those. May return Infinity if they have all read everything that retention
+   * is about to remove.
    */
-  above(topicId: number, qos: 0 | 1 = 1): number {
-    let above = this.#aboves[qos].get(topicId);
+  above(topicId: number, holders: Holders): number {
+    let above = this.#aboves[holders].get(topicId);
     if (above === undefined) {
       above = Number.POSITIVE_INFINITY;
-      for (const cursors of this.#cursorsOf(topicId, qos === 0)) above = Math.min(above, cursors.above);
-      this.#aboves[qos].set(topicId, above);
+      for (const cursors of this.#cursorsOf(topicId, holders)) above = Math.min(above, cursors.above);
+      this.#aboves[holders].set(topicId, above);
     }
     return above;
   }
 
   /** Returns the number of sessions that lose messages, given the last removed position for each topic id. */
-  sessionsThatLose(lost: ReadonlyMap<number, number>): number {
+  sessionsThatLose(lost: Iterable<readonly [number, number]>): number {
     const through = new Map<SessionCursors, number>();
     for (const [topicId, position] of lost) {
-      for (const cursors of this.#cursorsOf(topicId)) {
+      for (const cursors of this.#cursorsOf(topicId, "sessions")) {
         through.set(cursors, Math.max(position, through.get(cursors) ?? 0));
       }
     }
@@ -187,14 +179,14 @@ export class NeededMessages {
    * Decides the eviction order of the messages that are kept only because subscribers have not read them. The
    * largest backlogs are trimmed first. See `RetentionPolicy.rankHeld` and backlog-ranks.ts.
    */
-  async rank({ topicIds, ends, bytes, qos0Topics }: HeldTable): Promise<Float64Array> {
-    this.#qos0Topics = qos0Topics;
+  async rank({ topicIds, sessionRows, ends, bytes }: HeldTable): Promise<Float64Array> {
     const eachMatch = async (
       cells: Float64Array,
       visit: (cursors: SessionCursors, spans: Float64Array) => void,
     ): Promise<void> => {
       for (const [at, topicId] of topicIds.entries()) {
-        for (const cursors of this.#cursorsOf(topicId)) {
+        const ofSessions = at < sessionRows ? this.#cursorsOf(topicId, "sessions") : [];
+        for (const cursors of [...ofSessions, ...this.#cursorsOf(topicId, "consumers")]) {
           visit(cursors, cells.subarray(at * ends.length, (at + 1) * ends.length));
           if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
         }
@@ -279,10 +271,9 @@ export class NeededMessages {
     return isWildcard(filter) ? filter : (this.#machine().topics.byName(filter)?.id ?? 0);
   }
 
-  *#cursorsOf(topicId: number, isQos0 = this.#qos0Topics?.has(topicId)): Iterable<SessionCursors> {
-    const name = this.#machine().topics.byId(topicId)?.name;
-    if (!isQos0) yield* this.#ofSessions.matching(topicId, name);
-    yield* this.#ofConsumers.matching(topicId, name);
+  #cursorsOf(topicId: number, holders: Holders): Iterable<SessionCursors> {
+    const index = holders === "sessions" ? this.#ofSessions : this.#ofConsumers;
+    return index.matching(topicId, this.#machine().topics.byId(topicId)?.name);
   }
 }
 

@@ -2,7 +2,7 @@
  * Chooses which held messages to drop when they exceed their byte limit. A message is held if it is beyond
  * retention but a session, shared subscription or consumer still needs it.
  */
-import type { HeldTable, RetentionPolicy } from "../message-store.js";
+import type { HeldTable, Holders, RetentionPolicy } from "../message-store.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
@@ -11,7 +11,7 @@ import { visitTopics } from "./segment-usage.js";
 
 /**
  * When subscribers' backlogs take too much disk space, their sizes are tabulated to choose what to drop. The
- * table has a row per topic and a column per range of segment files. The number of columns is capped to keep
+ * table has up to two rows per topic, and a column per range of segment files. The columns are capped to keep
  * it within `CELLS_MAX` cells, but that cap is always between `SPANS_MIN` and `SPANS_MAX`.
  */
 const CELLS_MAX = 1_000_000;
@@ -38,13 +38,10 @@ export interface HeldRange {
   readonly state: StoredTopicState;
   readonly above: number;
   readonly through: number;
-  /**
-   * No session or consumer needs the topic's QoS 0 messages up to this position, so compaction may remove
-   * them.
-   */
-  readonly qos0Through: number;
-  /** Whether this range of a topic's unread messages is known to contain only QoS 0 messages. */
-  readonly isQos0: boolean;
+  /** Up to this position, the range has nothing for sessions or shared subscriptions. */
+  readonly sessionsAbove: number;
+  /** Up to this position, the range has nothing for consumers, so nobody needs its QoS 0 messages. */
+  readonly consumersAbove: number;
 }
 
 export interface HeldExcess {
@@ -55,6 +52,21 @@ export interface HeldExcess {
    */
   readonly segments: readonly { readonly segment: Segment; readonly bytes: number }[];
   readonly excessBytes: number;
+  /** Whether compaction can remove QoS 0 messages from between others. If not, sessions pay for them too. */
+  readonly mayRemoveQos0: boolean;
+}
+
+/**
+ * QoS 0 messages that have to go, but are stored among messages that an offline session still needs.
+ * Retention removes only a topic's oldest messages, so these are dropped by compacting their segments.
+ */
+export interface Qos0Removal {
+  /** Maps a topic id to the position up to which its QoS 0 messages are removed. */
+  readonly through: Map<number, number>;
+  /** Maps a topic id to the position above which the removal is a loss for a consumer, if it is one. */
+  readonly lostAbove: ReadonlyMap<number, number>;
+  /** Maps a segment number to the estimated disk bytes of the messages to remove from it. */
+  readonly bytes: ReadonlyMap<number, number>;
 }
 
 interface Measured {
@@ -81,28 +93,46 @@ interface Measured {
 /**
  * Decides which unread messages to drop when the backlogs of sessions and consumers exceed their disk limit.
  *
- * QoS 0 messages that would not be delivered anyway go first; `qos0Bytes` in the result has their size per
- * segment. If that is not enough, the callback `rank` chooses among the other messages. `cuts` then maps a
- * topic id to the last position to drop.
+ * QoS 0 messages that would not be delivered anyway go first. If that is not enough, the callback `rank`
+ * chooses among the other messages. `cuts` maps a topic id to the position up to which it loses everything.
  */
 export async function cutsOfHeld(
   parts: HeldParts,
   excess: HeldExcess,
   rank: RetentionPolicy["rankHeld"],
-): Promise<Pick<Measured, "qos0Bytes"> & { readonly cuts: ReadonlyMap<number, number> }> {
+): Promise<{ readonly cuts: ReadonlyMap<number, number>; readonly qos0: Qos0Removal }> {
   parts.qos0Scans.beginRound();
   const measured = await measure(parts, excess);
   const mustCut = measured.excessBytes > 0 && !parts.qos0Scans.isUnfinished;
-  const cuts = mustCut ? await cutsByRank(parts.catalog, measured, rank) : new Map<number, number>();
-  return { cuts, qos0Bytes: measured.qos0Bytes };
+  const chosen = mustCut ? await cutsByRank(parts.catalog, measured, rank) : null;
+  const cuts = new Map<number, number>();
+  const through = new Map<number, number>();
+  const lostAbove = new Map<number, number>();
+  const ranges: HeldRange[] = [];
+  await parts.catalog.scheduler.each(excess.ranges, (range) => {
+    const { id } = range.state.ref;
+    const consumerCut = Math.min(chosen?.consumers.get(id) ?? 0, range.through);
+    // Consumers lose everything up to the first message that a session needs, and only QoS 0 after it.
+    const cut = Math.max(chosen?.sessions.get(id) ?? 0, Math.min(consumerCut, range.sessionsAbove));
+    if (cut > range.above) cuts.set(id, cut);
+    const losesQos0 = excess.mayRemoveQos0 && consumerCut > Math.max(cut, range.consumersAbove);
+    if (losesQos0) lostAbove.set(id, range.consumersAbove);
+    const left = losesQos0 ? { ...range, consumersAbove: consumerCut } : range;
+    if (left.consumersAbove > range.above) through.set(id, left.consumersAbove);
+    ranges.push(left);
+  });
+  // Measure again to find the segments with the QoS 0 messages that consumers lose. The scans are cached.
+  const { qos0Bytes } = lostAbove.size > 0 ? await measure(parts, { ...excess, ranges }) : measured;
+  return { cuts, qos0: { through, lostAbove, bytes: qos0Bytes } };
 }
 
+/** Returns the last position to drop from each row of the table, by the row's holders and topic id. */
 async function cutsByRank(
   catalog: SegmentCatalog,
   { table, worths, excessBytes }: Measured,
   rank: RetentionPolicy["rankHeld"],
-): Promise<Map<number, number>> {
-  const { topicIds, ends, bytes } = table;
+): Promise<Record<Holders, Map<number, number>>> {
+  const { topicIds, sessionRows, ends, bytes } = table;
   const spans = ends.length;
   const ranks = await rank?.(table);
   const orderOf = (cell: number): number =>
@@ -125,25 +155,31 @@ async function cutsByRank(
     else high = middle - 1;
     if (catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
   }
-  const cuts = new Map<number, number>();
+  const cuts = { sessions: new Map<number, number>(), consumers: new Map<number, number>() };
   for (const [row, topicId] of topicIds.entries()) {
     const cut = ends.findLast(
       (_, span) => bytes[row * spans + span] !== 0 && orderOf(row * spans + span) >= low,
     );
-    if (cut !== undefined) cuts.set(topicId, cut);
+    if (cut !== undefined) cuts[row < sessionRows ? "sessions" : "consumers"].set(topicId, cut);
     if (catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
   }
   return cuts;
 }
 
-async function measure(parts: HeldParts, { ranges, segments, excessBytes }: HeldExcess): Promise<Measured> {
-  const spansMax = Math.min(SPANS_MAX, Math.max(SPANS_MIN, Math.floor(CELLS_MAX / ranges.length)));
+async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> {
+  const { ranges, segments, excessBytes, mayRemoveQos0 } = excess;
+  const topicIds: number[] = [];
+  const addRows = (isHeld: (range: HeldRange) => boolean): Map<number, number> =>
+    new Map(ranges.filter(isHeld).map(({ state: { ref } }) => [ref.id, topicIds.push(ref.id) - 1]));
+  const rows = {
+    sessions: addRows(({ sessionsAbove, through }) => sessionsAbove < through),
+    consumers: addRows(({ consumersAbove, through }) => consumersAbove < through),
+  };
+  const byTopic = new Map(ranges.map((range) => [range.state.ref.id, range]));
+  const spansMax = Math.min(SPANS_MAX, Math.max(SPANS_MIN, Math.floor(CELLS_MAX / topicIds.length)));
   const perSpan = Math.ceil(segments.length / spansMax);
   const spans = Math.ceil(segments.length / perSpan);
-  const rows = new Map<number, number>();
-  for (const [row, { state }] of ranges.entries()) rows.set(state.ref.id, row);
-  const rangeOf = (topicId: number): HeldRange | undefined => ranges[rows.get(topicId) ?? ranges.length];
-  const bytes = new Float64Array(ranges.length * spans);
+  const bytes = new Float64Array(topicIds.length * spans);
   const ends: number[] = [];
   const worths: number[] = [];
   const qos0Bytes = new Map<number, number>();
@@ -153,11 +189,13 @@ async function measure(parts: HeldParts, { ranges, segments, excessBytes }: Held
     let onDisk = 0;
     for (const part of segments.slice(span * perSpan, (span + 1) * perSpan)) {
       let needed = 0;
-      const unneeded = await measureSegment(parts, part.segment, rangeOf, (topicId, more) => {
-        const cell = (rows.get(topicId) ?? 0) * spans + span;
-        bytes[cell] = (bytes[cell] ?? 0) + more;
+      const addNeeded = (holders: Holders, topicId: number, more: number): void => {
+        const row = rows[holders].get(topicId);
+        if (row === undefined) return;
+        bytes[row * spans + span] = (bytes[row * spans + span] ?? 0) + more;
         needed += more;
-      });
+      };
+      const unneeded = await measureSegment(parts, part.segment, { byTopic, mayRemoveQos0 }, addNeeded);
       const freed = unneeded === 0 ? 0 : (part.bytes * unneeded) / (needed + unneeded);
       qos0Bytes.set(part.segment.number, unneeded);
       freedBytes += freed;
@@ -167,42 +205,45 @@ async function measure(parts: HeldParts, { ranges, segments, excessBytes }: Held
     }
     worths.push(counted === 0 ? 0 : onDisk / counted);
   }
-  const qos0Topics = new Set(ranges.filter(({ isQos0 }) => isQos0).map(({ state }) => state.ref.id));
-  const table = { topicIds: [...rows.keys()], ends, bytes, qos0Topics };
+  const table = { topicIds, sessionRows: rows.sessions.size, ends, bytes };
   return { table, worths, qos0Bytes, excessBytes: excessBytes - Math.ceil(freedBytes) };
 }
 
 /**
  * Measures the messages in a segment that are past their retention, but are kept for sessions or consumers.
- * `rangeOf` gives their positions in each topic. Reports the bytes that still have to be delivered to
+ * `byTopic` gives their positions in each topic. Reports the bytes that still have to be delivered to
  * `addNeeded`. Returns the remaining bytes, which are QoS 0 messages that nobody will receive.
  */
 async function measureSegment(
   { catalog, table, qos0Scans }: HeldParts,
   segment: Segment,
-  rangeOf: (topicId: number) => HeldRange | undefined,
-  addNeeded: (topicId: number, bytes: number) => void,
+  { byTopic, mayRemoveQos0 }: { byTopic: ReadonlyMap<number, HeldRange>; mayRemoveQos0: boolean },
+  addNeeded: (holders: Holders, topicId: number, bytes: number) => void,
 ): Promise<number> {
-  const mixed = new Map<number, ScanRange>();
+  const mixed = new Map<number, ScanRange & { readonly consumerBytes: number }>();
   const visit = (id: number, blocks: readonly BlockEntry[]): void => {
-    const range = rangeOf(id);
+    const range = byTopic.get(id);
     if (range === undefined) return;
-    const { state, above, through, qos0Through } = range;
-    const mayHaveQos0 = table.qos0.mayHaveQos0(state, Math.max(above, segment.basePosition));
-    const diskBytes = mayHaveQos0 ? bytesBetween(blocks, above, qos0Through) : 0;
-    if (diskBytes > 0) mixed.set(id, { above, through: qos0Through, diskBytes });
-    addNeeded(id, bytesBetween(blocks, above, through) - diskBytes);
+    const { state, sessionsAbove: above, consumersAbove, through } = range;
+    addNeeded("consumers", id, bytesBetween(blocks, range.above, above));
+    const diskBytes = bytesBetween(blocks, above, through);
+    if (diskBytes === 0) return;
+    if (mayRemoveQos0 && table.qos0.mayHaveQos0(state, Math.max(above, segment.basePosition))) {
+      const consumerBytes = bytesBetween(blocks, Math.max(above, consumersAbove), through);
+      mixed.set(id, { above, through, diskBytes, consumerBytes });
+    } else addNeeded("sessions", id, diskBytes);
   };
   const reading = catalog.use(segment, async (handle) => {
-    await visitTopics(catalog.scheduler, handle.index, (id) => rangeOf(id) !== undefined, visit);
+    await visitTopics(catalog.scheduler, handle.index, (id) => byTopic.has(id), visit);
     return qos0Scans.measure(segment, handle, mixed);
   });
   const ratioOf = await catalog.suspects.unlessDamaged(reading);
   let unneeded = 0;
-  await catalog.scheduler.each(mixed, ([id, { diskBytes }]) => {
-    const qos0 = diskBytes * (ratioOf?.(id) ?? 0);
-    addNeeded(id, diskBytes - qos0);
-    unneeded += qos0;
+  await catalog.scheduler.each(mixed, ([id, { diskBytes, consumerBytes }]) => {
+    const qos0Ratio = ratioOf?.(id) ?? 0;
+    addNeeded("sessions", id, diskBytes * (1 - qos0Ratio));
+    addNeeded("consumers", id, consumerBytes * qos0Ratio);
+    unneeded += (diskBytes - consumerBytes) * qos0Ratio;
   });
   return unneeded;
 }

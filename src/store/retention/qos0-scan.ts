@@ -30,10 +30,7 @@ const CHANGE_MAX = 1 / 8;
  */
 const OWN_RESULT_MIN = 1 / 1024;
 
-/**
- * A range of one topic's positions in a segment, to be scanned for QoS 0 messages. No session or consumer
- * needs the QoS 0 messages in this range, so they can be removed.
- */
+/** A range of one topic's positions in a segment, to be scanned for QoS 0 messages. */
 export interface ScanRange {
   readonly above: number;
   readonly through: number;

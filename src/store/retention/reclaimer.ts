@@ -20,9 +20,10 @@ import type { TrimsFile } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
 import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/trims.js";
 import type { Hole } from "../repairs.js";
+import type { Qos0Removal } from "./held-cuts.js";
 import { surveyTopics } from "./partial-survey.js";
 import { Qos0Scans } from "./qos0-scan.js";
-import { RetentionRound, type UnneededQos0 } from "./retention.js";
+import { RetentionRound } from "./retention.js";
 import { type RewriteParts, RewriteRound } from "./rewrite.js";
 import { SegmentUsage, type Spared } from "./segment-usage.js";
 import type { TopicTrim } from "./trim-plan.js";
@@ -50,7 +51,7 @@ export class Reclaimer {
    * The QoS 0 messages that retention last found in the backlogs of offline sessions, which will not receive
    * them. The next compaction drops them from the segment files.
    */
-  #unneededQos0: UnneededQos0 | null = null;
+  #qos0Removal: Qos0Removal | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, trimsFile: TrimsFile) {
@@ -106,7 +107,8 @@ export class Reclaimer {
       if (writer.isClosed) return NOTHING_LOST;
       await round.spare(holdAbove);
       await this.#carryOut(round, policy);
-      return { lostMessages: round.lostMessages, lost: round.lost };
+      const { lostMessages, lost, qos0Trimmed } = round;
+      return { lostMessages, lost, ...(qos0Trimmed.size > 0 && { qos0Trimmed }) };
     });
   }
 
@@ -149,10 +151,10 @@ export class Reclaimer {
     const round = new RewriteRound(this.#parts, policy, this.#lastRewrite);
     this.#lastRewrite = round;
     this.hasWork = false;
-    const unneededQos0 = this.#unneededQos0;
-    this.#unneededQos0 = null;
+    const qos0Removal = this.#qos0Removal;
+    this.#qos0Removal = null;
     try {
-      await round.run(unneededQos0);
+      await round.run(qos0Removal);
       this.held = await usage.held(this.#spared);
     } catch (error) {
       if (!round.isOvertaken && !this.#parts.catalog.suspects.explains(error))
@@ -231,7 +233,7 @@ export class Reclaimer {
     if (drops.size > 0) catalog.drop(drops);
     remove(needless);
     this.#spared = round.held;
-    this.#unneededQos0 = round.unneededQos0;
+    this.#qos0Removal = round.qos0Removal;
     const early = round.early();
     if (early.length > 0) onEarly?.(early);
     if (!isByTopicOnly) onMeasured?.(round.rules);

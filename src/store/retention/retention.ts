@@ -25,7 +25,7 @@ import {
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
 import { type EvictionPool, evict } from "./eviction.js";
-import { cutsOfHeld, type HeldExcess, type HeldRange } from "./held-cuts.js";
+import { cutsOfHeld, type HeldExcess, type HeldRange, type Qos0Removal } from "./held-cuts.js";
 import type { Qos0Scans } from "./qos0-scan.js";
 import { isWasteful } from "./rewrite-choice.js";
 import { bytesByAccount, liveBytes, type SegmentDiskUsage, type SegmentUsage } from "./segment-usage.js";
@@ -36,18 +36,6 @@ export interface Segments {
   readonly table: TopicTable;
   readonly usage: SegmentUsage;
   readonly qos0Scans: Qos0Scans;
-}
-
-/**
- * QoS 0 messages that are past their retention, but are stored after messages that an offline session still
- * needs. Retention removes only a topic's oldest messages, so these have to be dropped by compacting their
- * segments.
- */
-export interface UnneededQos0 {
-  /** Maps a topic id to the stream position up to which nobody needs the topic's QoS 0 messages. */
-  readonly through: ReadonlyMap<number, number>;
-  /** Maps a segment number to the estimated disk bytes of the QoS 0 messages in it that nobody needs. */
-  readonly bytes: ReadonlyMap<number, number>;
 }
 
 export class RetentionRound implements RetentionOutcome {
@@ -63,8 +51,7 @@ export class RetentionRound implements RetentionOutcome {
    * The QoS 0 messages that the next compaction should drop from the backlogs of offline sessions, which will
    * not receive them. It is `null` unless those backlogs exceed their disk limit.
    */
-  unneededQos0: UnneededQos0 | null = null;
-  readonly #qos0Through = new Map<number, number>();
+  qos0Removal: Qos0Removal | null = null;
   /**
    * The disk bytes that are kept only because sessions or shared subscriptions still need them. They are
    * split by kind of topic: evicted first (`ordinary`), evicted last (`protected`), or with a separate disk
@@ -116,7 +103,7 @@ export class RetentionRound implements RetentionOutcome {
       if (ruleNow(id) === state.account.rule) continue;
       this.plan.trims.delete(id);
       this.lost.delete(id);
-      this.#qos0Through.delete(id);
+      this.qos0Removal?.through.delete(id);
     }
   }
 
@@ -136,8 +123,10 @@ export class RetentionRound implements RetentionOutcome {
     await this.plan.advance(states, ({ lastPosition }, { state }) => {
       if (lastPosition > proposal.floorOf(state)) return false;
       const { id } = state.ref;
-      if (lastPosition <= holdAbove(id, 1)) return true;
-      const isHeld = lastPosition > Math.min(holdAbove(id, 0), this.#endOfQos0(state, holdAbove(id, 1)));
+      const sessionsAbove = holdAbove(id, "sessions");
+      const consumersAbove = holdAbove(id, "consumers");
+      if (lastPosition <= Math.min(sessionsAbove, consumersAbove)) return true;
+      const isHeld = lastPosition > Math.min(consumersAbove, this.#endOfQos0(state, sessionsAbove));
       if (isHeld) heldTopics.add(state);
       else this.qos0Trimmed.add(id);
       return !isHeld;
@@ -149,21 +138,22 @@ export class RetentionRound implements RetentionOutcome {
     await this.#scheduler.each(heldTopics, (state) => {
       const above = this.plan.floorOf(state);
       const through = proposal.floorOf(state);
-      const qos0Through = this.#policy.mayCompress ? Math.min(through, holdAbove(state.ref.id, 0)) : 0;
-      if (qos0Through > above) this.#qos0Through.set(state.ref.id, qos0Through);
-      const isQos0 = this.#endOfQos0(state, holdAbove(state.ref.id, 1)) >= through;
-      ranges.push({ state, above, through, qos0Through, isQos0 });
+      const clamp = (position: number): number => Math.min(through, Math.max(above, position));
+      const sessionsAbove = clamp(this.#endOfQos0(state, holdAbove(state.ref.id, "sessions")));
+      const consumersAbove = clamp(holdAbove(state.ref.id, "consumers"));
+      ranges.push({ state, above, through, sessionsAbove, consumersAbove });
     });
-    const { cuts, qos0Bytes } = await cutsOfHeld(this.#segments, { ...held, ranges }, this.#policy.rankHeld);
-    this.unneededQos0 = { through: this.#qos0Through, bytes: qos0Bytes };
+    const excess = { ...held, ranges, mayRemoveQos0: this.#policy.mayCompress === true };
+    const { cuts, qos0 } = await cutsOfHeld(this.#segments, excess, this.#policy.rankHeld);
+    this.qos0Removal = qos0;
     const losers = [...heldTopics].filter(({ ref }) => cuts.has(ref.id));
     await this.plan.advance(losers, ({ lastPosition, messages }, { state }) => {
       if (lastPosition > Math.min(cuts.get(state.ref.id) ?? 0, proposal.floorOf(state))) return false;
       this.lost.set(state.ref.id, lastPosition);
       this.lostMessages += messages;
-      if (lastPosition > this.#endOfQos0(state, holdAbove(state.ref.id, 1)))
-        this.qos0Trimmed.delete(state.ref.id);
-      else this.qos0Trimmed.add(state.ref.id);
+      const sessionsAbove = holdAbove(state.ref.id, "sessions");
+      if (lastPosition > this.#endOfQos0(state, sessionsAbove)) this.qos0Trimmed.delete(state.ref.id);
+      else if (lastPosition > sessionsAbove) this.qos0Trimmed.add(state.ref.id);
       return true;
     });
     await this.#countHeld(proposal);
@@ -351,7 +341,7 @@ export class RetentionRound implements RetentionOutcome {
    * it exceeds its limit. The baseline is `proposal`: what retention would remove if nobody needed any
    * message.
    */
-  async #countHeld(proposal: TrimPlan): Promise<Omit<HeldExcess, "ranges">> {
+  async #countHeld(proposal: TrimPlan): Promise<Pick<HeldExcess, "segments" | "excessBytes">> {
     const { bytesMax, heldBytesMax = 0 } = this.#policy;
     const proposed = await proposal.usages();
     const parts = [...(await this.plan.usages())].map(([segment, usage]) => {

@@ -24,7 +24,8 @@ import type { Hole } from "../repairs.js";
 import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
-import type { Segments, UnneededQos0 } from "./retention.js";
+import type { Qos0Removal } from "./held-cuts.js";
+import type { Segments } from "./retention.js";
 import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.js";
 import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 
@@ -128,14 +129,14 @@ export class RewriteRound implements RewriteOutcome {
     return this.#parts.writer.appendedBytes - this.#appendedBytes > FLOOD_BYTES;
   }
 
-  async run(unneededQos0: UnneededQos0 | null): Promise<void> {
+  async run(qos0Removal: Qos0Removal | null): Promise<void> {
     const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
     const { freeSpaceBytes, bytesMax } = this.#policy;
     // Do not compact a damaged segment whose messages could not be counted. Its topics may be missing from
     // the per-topic counts, and compaction would discard their messages as if the topics were deleted.
     for (const segment of catalog.sealed)
       segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
-    if (unneededQos0 !== null) await this.#removeQos0(unneededQos0);
+    if (qos0Removal !== null) await this.#removeQos0(qos0Removal);
     const isPressed = catalog.bytes() > bytesMax;
     await this.#sealIfWasteful(isPressed);
     const usages = new Map<SealedSegment, SegmentDiskUsage>();
@@ -206,9 +207,9 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Rewrites the segments in which unneeded QoS 0 messages are mixed with messages that sessions still need.
+   * Rewrites the segments in which QoS 0 messages to be removed are mixed with messages that sessions need.
    */
-  async #removeQos0({ through, bytes }: UnneededQos0): Promise<void> {
+  async #removeQos0({ through, lostAbove, bytes }: Qos0Removal): Promise<void> {
     const { catalog, usage, writer, segmentBytes, isHeld } = this.#parts;
     const isDue = (segment: Segment): boolean =>
       (bytes.get(segment.number) ?? 0) >= diskBytes(segment) * QOS0_RATIO_MIN;
@@ -219,12 +220,20 @@ export class RewriteRound implements RewriteOutcome {
       const run = runOf(segment, await usage.of(segment), { hasWaste: true, shouldCompress: true });
       const copyBytes = run.liveBytes - (bytes.get(segment.number) ?? 0);
       if (this.writtenBytes + copyBytes > this.#policy.freeSpaceBytes) continue;
-      if (isHeld() || !(await this.#rewrite(run, { qos0Through: through }))) return;
+      const copy = isHeld() ? null : await this.#rewrite(run, { qos0Through: through });
+      if (copy === null) return;
+      this.#reportConsumerLoss(copy, lostAbove);
       // Ask for retention to run again soon. It has to measure the sessions' backlogs again now that QoS 0
       // messages were removed from them.
       this.isUnfinished = true;
       if (this.writtenBytes >= COMPRESSION_INPUT_BYTES_MAX) return;
     }
+  }
+
+  #reportConsumerLoss({ removed }: Copied, lostAbove: Qos0Removal["lostAbove"]): void {
+    const lost = [...removed].filter(([id, it]) => it.lastPosition > (lostAbove.get(id) ?? it.lastPosition));
+    const messages = lost.reduce((sum, [, it]) => sum + it.messages, 0);
+    if (messages > 0) this.#policy.onConsumerLoss?.({ messages, topics: lost.length });
   }
 
   #contentOf(segment: Segment): Promise<{ hasDeleted: boolean; letterTopics: Map<number, string> }> {
@@ -288,9 +297,9 @@ export class RewriteRound implements RewriteOutcome {
 
   /**
    * Replaces the adjacent segment files in `run` with one compacted copy. `edits` names any QoS 0 messages to
-   * drop or dead letters to erase while copying. Returns false if the files were left unchanged.
+   * drop or dead letters to erase while copying. Returns the copy, or `null` if the files were left unchanged.
    */
-  async #rewrite(run: SegmentRun, edits: Edits = {}): Promise<boolean> {
+  async #rewrite(run: SegmentRun, edits: Edits = {}): Promise<Copied | null> {
     const { catalog, table, writer } = this.#parts;
     const floors = new Map(Array.from(edits.qos0Through?.keys() ?? [], (id) => [id, table.get(id)?.floor]));
     const number = run.segments.at(-1)?.number ?? 0;
@@ -308,7 +317,7 @@ export class RewriteRound implements RewriteOutcome {
     const hasResult = copy !== null && (copy.segment !== null || copy.removed.size > 0);
     const isSwapped = hasResult && (await this.#swap(run, copy, floors));
     if (!isSwapped || copy.segment === null) await writer.beside(() => removeCopy(catalog, number));
-    return isSwapped;
+    return isSwapped ? copy : null;
   }
 
   /**

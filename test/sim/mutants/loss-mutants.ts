@@ -63,11 +63,7 @@ export const LOSSES: readonly Mutant[] = [
     rule: "docs/retention.md: a backlog holds only what will be delivered",
     nodes: 1,
     conditions: withBacklog(5_000),
-    edits: edit(
-      "dist/src/services/retention/maintenance.js",
-      "needed.above(topicId, qos)",
-      "needed.above(topicId, 1)",
-    ),
+    edits: edit("dist/src/store/retention/held-cuts.js", "ratioOf?.(id) ?? 0", "0"),
     shows: /a session waits for it/,
   },
   {

@@ -160,7 +160,8 @@ describe("held messages", () => {
     const holds = new NeededMessages(() => driver.machine, systemScheduler);
     await holds.gather(new Map(topicIds.map((id) => [id, driver.machine.head])));
     const ends = [names.length, 2 * names.length];
-    return [...(await holds.rank({ topicIds, ends, bytes: Float64Array.from(Object.values(bytes).flat()) }))];
+    const cells = Float64Array.from(Object.values(bytes).flat());
+    return [...(await holds.rank({ topicIds, sessionRows: 0, ends, bytes: cells }))];
   }
 
   it("of a user with many small readers go before those of another's larger reader", async () => {

@@ -186,7 +186,7 @@ it("nobody is asked what he needs when there is no session; a loss is told, with
     const lost = new Map([[1, 2]]);
     const gathered = holds?.(lost);
     home.clock.turn();
-    expect((await gathered)?.(1, 1)).toBe(1);
+    expect((await gathered)?.(1, "sessions")).toBe(1);
     return { lostMessages: 7, lost };
   };
   await home.pass(10);

@@ -49,7 +49,7 @@ class Story {
 
   async above(wouldGo: Record<string, number>): Promise<Record<string, number>> {
     const holds = await this.holds(wouldGo);
-    const held = Object.keys(wouldGo).map((name) => [name, holds.above(this.#id(name))] as const);
+    const held = Object.keys(wouldGo).map((name) => [name, holds.above(this.#id(name), "sessions")] as const);
     return Object.fromEntries(held.filter(([, position]) => position !== Number.POSITIVE_INFINITY));
   }
 
@@ -188,9 +188,9 @@ it("holds QoS 0 messages only for consumers, and charges no session for them", a
   const wouldGo = { "cam/event": 1, "cam/picture": 2 };
   const holds = await story.holds(wouldGo);
   const topicIds = [...story.byId(wouldGo).keys()];
-  expect(topicIds.map((id) => holds.above(id, 0))).toEqual([Number.POSITIVE_INFINITY, 1]);
+  expect(topicIds.map((id) => holds.above(id, "consumers"))).toEqual([Number.POSITIVE_INFINITY, 1]);
   const bytes = Float64Array.of(100, 0, 0, 500_000);
-  const ranks = await holds.rank({ topicIds, ends: [1, 2], bytes, qos0Topics: new Set(topicIds.slice(1)) });
+  const ranks = await holds.rank({ topicIds, ends: [1, 2], bytes, sessionRows: 1 });
   expect([ranks[0], ranks[3]]).toEqual([100, 500_100]);
 });
 
@@ -216,5 +216,5 @@ it("goes through many sessions in turns, with the present machine after each", a
   );
   await holds.gather(story.byId({ "t/499/9": 1 }));
   expect(story.yields).toBeGreaterThanOrEqual(2);
-  expect(holds.above(story.driver.machine.topics.byName("t/499/9")!.id)).toBe(0);
+  expect(holds.above(story.driver.machine.topics.byName("t/499/9")!.id, "sessions")).toBe(0);
 });

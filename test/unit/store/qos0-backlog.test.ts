@@ -25,7 +25,7 @@ function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000
     heldBytesMax,
     mayCompress: true,
     mayStoreBacklogFloors: true,
-    holds: async () => (_, qos) => (qos === 0 ? consumerAbove : 0),
+    holds: async () => (_, holders) => (holders === "consumers" ? consumerAbove : 0),
   });
 }
 
