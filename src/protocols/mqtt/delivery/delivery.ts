@@ -25,7 +25,8 @@
  * - Messages are sent in the order in which they became due to the session.
  *
  * A delivery that follows both rules is called "canonical", and any node can reproduce it. Any other delivery
- * is saved in the replicated state before it, or any later message, is sent.
+ * is saved in the replicated state before it, or any later message, is sent. So is a QoS 2 delivery for a
+ * non-shared subscription, because its PUBREL is due even if the message has been removed.
  */
 
 import type { ConnectionBacklog } from "../../../services/overview/lags.js";

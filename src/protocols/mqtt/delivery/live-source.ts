@@ -189,6 +189,7 @@ export class LiveSource implements SubscriberSink {
 
   moved(cursor: number): void {
     this.#isResumed &&= this.isBehind;
+    this.#progress?.abandonOrphans(this.#sender.exchanges.reporter);
     this.#owner.liveMoved(cursor);
   }
 

@@ -95,6 +95,8 @@ export class SourceProgress {
    */
   #received: readonly number[] = EMPTY;
   #done: readonly number[] = EMPTY;
+  /** The positions of the open QoS 2 exchanges that have had their PUBREC, in order of its arrival. */
+  #pubrecOrder: Set<number> | null;
   #persistsAsked = 0;
   /**
    * The client has acknowledged every message up to this sequence number. Only acknowledgements that the
@@ -124,6 +126,7 @@ export class SourceProgress {
     this.#through = through;
     this.#inflightThrough = inflightThrough;
     this.#doneInState = done;
+    this.#pubrecOrder = received.length === 0 ? null : new Set(received);
     this.#doneThrough = this.committed;
     this.#doneAbove = done.length + received.length === 0 ? null : new Set([...done, ...received]);
     this.#newAbove = Math.max(this.committed, ordered?.resendsThrough ?? 0, done.at(-1) ?? 0, ...received);
@@ -191,7 +194,10 @@ export class SourceProgress {
    */
   inherit(exchange: OpenExchange): void {
     this.#hasPersisted = true;
-    if (exchange.received) return;
+    if (exchange.received) {
+      this.#notePubrec(exchange.position);
+      return;
+    }
     this.#toResend ??= new Map();
     this.#toResend.set(exchange.position, [...(this.persistedAt(exchange.position) ?? []), exchange]);
   }
@@ -228,6 +234,7 @@ export class SourceProgress {
   /** Records that PUBREC was received for the message at `position`. */
   received(position: number): void {
     this.#received = append(this.#received, position);
+    this.#notePubrec(position);
   }
 
   /**
@@ -236,6 +243,7 @@ export class SourceProgress {
    */
   done(position: number): boolean {
     this.#done = append(this.#done, position);
+    if (this.#pubrecOrder?.delete(position) && this.#pubrecOrder.size === 0) this.#pubrecOrder = null;
     return this.#windows?.of(this.source).done() ?? this.#done.length % (limits.unsettledMax / 4) === 0;
   }
 
@@ -315,12 +323,20 @@ export class SourceProgress {
    * Selects the unacknowledged messages to save in the replicated session, for retransmission after a
    * reconnect. The saved list normally covers all sequence numbers up to `inflightThrough`. A shared
    * subscription (`#ordered === null`) saves only QoS 2 messages, because its QoS 1 messages are reassigned
-   * when the client disconnects.
+   * when the client disconnects. The list is in the order of the PUBRECs, in which the next connection must
+   * send the PUBRELs (MQTT-4.6.0-4).
    */
   #toSave(open: readonly OpenExchange[], inflightThrough: number): OpenExchange[] {
+    const ranks = new Map(Array.from(this.#pubrecOrder ?? [], (position, rank) => [position, rank]));
+    const rankOf = ({ position }: OpenExchange): number => ranks.get(position) ?? ranks.size;
     return open
       .filter(({ position, qos }) => (this.#ordered === null ? qos === 2 : position <= inflightThrough))
-      .sort((a, b) => a.position - b.position);
+      .sort((a, b) => rankOf(a) - rankOf(b) || a.position - b.position);
+  }
+
+  #notePubrec(position: number): void {
+    this.#pubrecOrder ??= new Set();
+    this.#pubrecOrder.add(position);
   }
 
   #touchesInflight(inflightThrough: number): boolean {

@@ -9,6 +9,7 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { DeliveryBatch } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";
+import { LIVE } from "./exchange-table.js";
 import type { Exchanges } from "./exchanges.js";
 import type { Outbox } from "./outbox.js";
 import type { SourceProgress } from "./progress.js";
@@ -113,6 +114,7 @@ export class Sender {
       const leavesOut = encoded.packets < encoded.ends.length;
       const dropsQos0 = encoded.packets > encoded.exchanges.length && progress.dropsQos0(batch.after + 1);
       if (leavesOut || dropsQos0 || progress.isFull) return 0;
+      if (encoded.exchanges.some(({ qos }) => this.#mustRecord(progress, qos))) return 0;
     }
     return outbox.writeShared(encoded);
   }
@@ -131,11 +133,22 @@ export class Sender {
     const matches = level === 5 && copies !== undefined ? copies : [match];
     if (qos > 0 && (outbox.capacity <= 0 || !exchanges.hasIdentifiers(matches.length))) return false;
     const isNoncanonical =
-      offer.order === "noncanonical" || (qos > 0 && (copies !== undefined || exchanges.isTaken(position)));
+      offer.order === "noncanonical" ||
+      this.#mustRecord(progress, qos) ||
+      (qos > 0 && (copies !== undefined || exchanges.isTaken(position)));
     if (isNoncanonical && session.isPersistent && progress !== null && !exchanges.persist(progress))
       return false;
     for (const copy of matches) this.#sendCopy(offer, message, copy);
     return true;
+  }
+
+  /**
+   * Returns whether a delivery must be saved in the in-flight table because of its QoS. A client holds a QoS 2
+   * packet identifier until it gets PUBREL. If the message is removed while the client is offline, only the
+   * table can tell the next connection to send that. Other sources of messages have their own records.
+   */
+  #mustRecord(progress: SourceProgress | null, qos: 0 | 1 | 2): boolean {
+    return qos === 2 && progress?.source === LIVE && this.exchanges.hasInflightTable;
   }
 
   #sendCopy(offer: DeliveryOffer, message: StoredMessage, match: Match): void {
