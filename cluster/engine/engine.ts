@@ -1,14 +1,12 @@
 /**
- * Adapts the Raft library (the "engine"), a TypeScript port of etcd's Raft. It patches how the library
- * measures entries, reads the log and picks election timeouts. It also converts between the library's classes
- * and this project's plain types.
+ * Adapts the Raft library (the "engine"), a TypeScript port of etcd's Raft. It creates the engine on top of our
+ * log, and converts between the library's classes and this project's plain types.
  *
- * Other code should use raft-core.ts, which documents how to call the library safely. Only raft-core.ts,
- * election-clock.ts, log-sender.ts and own-removal.ts import this module.
+ * Only this folder touches the engine. Other code uses raft-core.ts, which documents how to call it safely.
+ * Each file in patches/ changes one of its behaviours.
  */
 
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
-import engineLog from "@coaty/consensus.raft/ported/log.js";
 import type engineLogger from "@coaty/consensus.raft/ported/logger.js";
 import engineNode from "@coaty/consensus.raft/ported/node.js";
 import engineRaft from "@coaty/consensus.raft/ported/raft.js";
@@ -16,7 +14,6 @@ import pb from "@coaty/consensus.raft/ported/raftpb/raft.pb.js";
 import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
 import engineStorage from "@coaty/consensus.raft/ported/storage.js";
 import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
-import engineUtil from "@coaty/consensus.raft/ported/util.js";
 import { assertInvariant, invariantError } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
 import type { EngineLimits } from "../base/types.js";
@@ -33,6 +30,9 @@ import {
   type SnapshotMeta,
 } from "../base/types.js";
 import type { LogStore } from "../log/log-store.js";
+import { patchElectionTimeouts } from "./patches/election-timeouts.js";
+import { patchEntryCounts } from "./patches/entry-counts.js";
+import { limitSize, patchEntrySizes } from "./patches/entry-sizes.js";
 
 export { pb };
 export const { StateLeader, StateFollower } = engineRaft.StateType;
@@ -49,60 +49,10 @@ export interface EngineOptions extends EngineLimits {
 export type Engine = InstanceType<typeof engineRawNode.RawNode>;
 export type EngineEntry = InstanceType<typeof pb.Entry>;
 export type EngineReady = InstanceType<typeof engineNode.Ready>;
-type EngineRaft = InstanceType<typeof engineRaft.Raft>;
-type EngineLog = InstanceType<typeof engineLog.RaftLog>;
 type EngineMessage = InstanceType<typeof pb.Message>;
 
-/**
- * The random number generator for the Raft instance that is currently being constructed. Existing instances
- * find their generator in the map `randomOfCore`. A new one needs this variable, because its constructor
- * picks an election timeout before the instance can be added to that map.
- */
-let randomOfNewCore: () => number = () => 0;
-const randomOfCore = new WeakMap<EngineRaft, () => number>();
-
-/**
- * Replace the two functions with which the Raft library measures log entries. The originals use the length of
- * the JSON encoding, which overstates binary data tenfold. The library looks them up on `engineUtil` at every
- * call, so it uses these replacements.
- */
-engineUtil.payloadSize = payloadSize;
-engineUtil.limitSize = limitSize;
-engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSeed(this: EngineRaft): void {
-  const random = randomOfCore.get(this) ?? randomOfNewCore;
-  this.randomizedElectionTimeout = this.electionTimeout + Math.floor(random() * this.electionTimeout);
-};
-
-/**
- * The maximum number of entries in one append message. The Raft library passes the entries as separate
- * function arguments (`...entries`), so too many would overflow the stack.
- */
-const APPEND_ENTRIES_MAX = 8_192;
-
-/**
- * Patches the Raft library to put at most `APPEND_ENTRIES_MAX` entries in an append message. The original
- * method limits only their total size, and a very large number of tiny entries would overflow the stack.
- */
-engineLog.RaftLog.prototype.entries = function forOneAppend(this: EngineLog, from, bytesMax) {
-  const end = Math.min(this.lastIndex() + 1, from + APPEND_ENTRIES_MAX);
-  return from < end ? this.slice(from, end, bytesMax) : [[], null];
-};
-
-/**
- * The Raft library's original `slice`, which reads a range of log entries. The replacement below calls it.
- *
- * The original joins on-disk and in-memory entries by spreading the latter into a call (`...entries`). That
- * overflows the stack when a slow disk leaves many entries in memory, so the replacement joins them with
- * `concat`.
- */
-const portedSlice = engineLog.RaftLog.prototype.slice;
-engineLog.RaftLog.prototype.slice = function withoutSpread(this: EngineLog, lo, hi, bytesMax) {
-  const { offset } = this.unstable;
-  if (lo >= offset || hi <= offset) return portedSlice.call(this, lo, hi, bytesMax);
-  const [stored, error] = portedSlice.call(this, lo, offset, bytesMax);
-  if (error !== null || stored.length < offset - lo) return [stored, error];
-  return [limitSize(stored.concat(this.unstable.slice(offset, hi)), bytesMax), null];
-};
+patchEntrySizes();
+patchEntryCounts();
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
@@ -325,7 +275,6 @@ function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof e
  * committed entries after it.
  */
 export function createEngine(options: EngineOptions, storage: LogStorage, applied: LogIndex): Engine {
-  randomOfNewCore = options.random;
   const engine = engineRawNode.RawNode.NewRawNode(
     new engineRaft.RaftConfig({
       id: options.id,
@@ -344,7 +293,7 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
       logger: engineLoggerFor(options.onWarning),
     }),
   );
-  randomOfCore.set(engine.raft, options.random);
+  patchElectionTimeouts(engine.raft, options.random);
   return engine;
 }
 
@@ -355,24 +304,4 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
 export function checkMembershipChange({ raft }: Engine, data: InstanceType<typeof pb.ConfChangeV2>): void {
   const [, , error] = new engineChanges.Changer(raft.prs, raft.raftLog.lastIndex()).simple(...data.changes);
   assertInvariant(error === null, `a change of membership that is not possible: ${String(error)}`);
-}
-
-interface Sized {
-  readonly data: unknown;
-}
-
-/** Returns the size of an entry's payload in bytes, or 0 for a membership change or an empty entry. */
-export function payloadSize(entry: Sized): number {
-  return entry.data instanceof Uint8Array ? entry.data.byteLength : 0;
-}
-
-/** Returns the longest prefix of `entries` that fits in `bytesMax` payload bytes, but at least one entry. */
-function limitSize<Item extends Sized>(entries: Item[], bytesMax: number): Item[] {
-  let bytes = 0;
-  for (let i = 0; i < entries.length; i += 1) {
-    const entry = entries[i];
-    if (entry !== undefined) bytes += payloadSize(entry);
-    if (i > 0 && bytes > bytesMax) return entries.slice(0, i);
-  }
-  return entries;
 }

@@ -12,7 +12,7 @@
  *    offer. Defer the offer until after `advance`.
  * 3. A removed leader does not step down. Transfer leadership before the removal (member-changes.ts), and
  *    stop a removed node (node.ts). A leader that inherits its own removal must commit nothing and transfer
- *    leadership (own-removal.ts).
+ *    leadership (patches/own-removal.ts).
  * 4. Bootstrap a group from a snapshot at index 1 or above (restart.ts). Take a snapshot after every
  *    membership change, because a learner rejects a snapshot that does not list it (snapshot-keeper.ts).
  *    Report the outcome of every snapshot transfer, or the leader sends that peer no more entries
@@ -27,15 +27,10 @@
  *    flight.
  * 8. Use the durable log as the engine's storage. Never return "snapshot temporarily unavailable", which
  *    makes the engine throw (engine.ts).
- * 9. Load a lagging member's entries asynchronously, and limit their bytes in flight. The engine reads them
- *    synchronously, and has no such limit (log-sender.ts, send-window.ts).
- * 10. Limit the number of entries in a proposal (forwarded-proposals.ts) and in an append (engine.ts),
- *     because the engine spreads them as arguments.
- * 11. The engine limits the committed entries in a Ready by their size, however much work they cause. Return
- *     the entries that cannot be applied yet to the engine (apply-pause.ts).
- * 12. Include the sender's commit index in a pre-vote request, with that entry's term as `rejectHint`.
- *     Otherwise only a leader announces commits, and a learner that has the longest log but missed the commit
- *     of its promotion would neither campaign nor grant its vote.
+ * 9. Limit the number of entries in a proposal, because the engine spreads them as arguments
+ *    (forwarded-proposals.ts).
+ *
+ * The files in patches/ correct the problems that a caller cannot avoid.
  */
 
 import { assertInvariant } from "../../common/errors.js";
@@ -57,8 +52,6 @@ import {
 import { changeOf } from "../log/change-data.js";
 import type { LogStore } from "../log/log-store.js";
 import type { Transport } from "../transport/transport.js";
-import { ApplyPause } from "./apply-pause.js";
-import { patchCampaignCheck } from "./campaign-check.js";
 import { ElectionClock } from "./election-clock.js";
 import {
   checkMembershipChange,
@@ -83,9 +76,13 @@ import {
   toEngineEntry,
   toEngineMessage,
 } from "./engine.js";
-import { LogSender } from "./log-sender.js";
-import { OwnRemoval } from "./own-removal.js";
-import { patchSendWindow } from "./send-window.js";
+import { ApplyPause } from "./patches/apply-pause.js";
+import { patchCampaignCheck } from "./patches/campaign-check.js";
+import { patchCommitResponses } from "./patches/commit-responses.js";
+import { LogSender } from "./patches/log-sender.js";
+import { OwnRemoval } from "./patches/own-removal.js";
+import { addCommitToPreVotes, commitFromPreVote } from "./patches/pre-vote-commit.js";
+import { patchSendWindow } from "./patches/send-window.js";
 
 /**
  * Adds a timestamp to each batch of commands as the leader appends it to the Raft log. A timestamp from the
@@ -205,6 +202,7 @@ export class RaftCore {
     });
     // The window wraps the log sender, so that nothing is read for a follower whose window is full.
     patchSendWindow(this.#engine, this.#options);
+    patchCommitResponses(this.#engine);
     patchCampaignCheck(this.#engine, this.#options.log);
     this.#ownRemoval = new OwnRemoval(this.#engine, this.#options.log);
     this.#applyPause = new ApplyPause(this.#engine, this.#options.isHeld ?? (() => false));
@@ -345,17 +343,9 @@ export class RaftCore {
    * pass it to `step` between batches.
    */
   receive(message: PeerMessage): void {
-    this.#input(({ raft }) => {
-      const { committed } = raft.raftLog;
-      const tellsOfCommit = message.kind === pb.MessageType.MsgPreVote && message.rejectHint > 0;
-      if (tellsOfCommit && raft.state === StateFollower)
-        raft.raftLog.maybeCommit(message.commit, message.rejectHint);
+    this.#input((engine) => {
+      commitFromPreVote(engine, message);
       this.step(message);
-      // Detect an empty AppendEntries. If it advanced this follower's commit index, the next line drops the
-      // response, which would only repeat the previous acknowledgement. Should that acknowledgement have been
-      // lost, the leader asks again after a heartbeat.
-      const isNotice = message.kind === pb.MessageType.MsgApp && message.entries.length === 0;
-      if (isNotice && raft.raftLog.committed > committed) raft.msgs.pop();
     });
   }
 
@@ -429,18 +419,7 @@ export class RaftCore {
     assertInvariant(this.#pending === null, "a Ready was taken while another was pending");
     const ready = this.#engine.ready();
     this.#pending = ready;
-    const { raftLog } = this.#engine.raft;
-    for (const message of ready.messages) {
-      if (message.type !== pb.MessageType.MsgPreVote) continue;
-      // Add this node's commit index to each pre-vote request, so that peers learn of commits even without a
-      // leader. The term of that entry goes in the `rejectHint` field.
-      //
-      // Without this, an election could deadlock. Suppose that a learner was promoted to voter, but never
-      // heard that the promotion committed. It does not campaign, because it thinks that it is still a
-      // learner. If its log is the longest, it also refuses to vote for anyone else.
-      message.commit = raftLog.committed;
-      [message.rejectHint] = raftLog.term(raftLog.committed);
-    }
+    addCommitToPreVotes(this.#engine, ready);
     const hard = ready.hardState;
     return {
       hardState: hard.isEmptyHardState()
