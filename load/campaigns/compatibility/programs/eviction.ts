@@ -44,7 +44,7 @@ async function cameraAndThermometer(stage: Stage): Promise<Count[]> {
     await client.publish("house/thermometer", { celsius: 20 + (round % 5) });
     await client.publish("house/camera", randomBytes(750_000));
   }
-  await untilEvicted(client, 400);
+  await untilFits(client, "house/camera", (100 * 2 ** 20) / 750_000);
   return [
     good("readings kept, of 200", await stored(client, "house/thermometer")),
     good("pictures kept, of 200", await stored(client, "house/camera"), ROUGHLY),
@@ -89,9 +89,11 @@ async function zipfTopics(stage: Stage): Promise<Count[]> {
     await publishMib(34);
     await delay(RETENTION_PASS_MS);
   }
+  const client = stage.client(http);
+  await untilFits(client, "fleet/", 272 * 64);
   return [
     bad("bytes written per byte published", (writtenMib() - whenFull) / (3 * 34), { tolerance: 0.3 }),
-    good("messages kept", await stored(stage.client(http), "fleet/"), ROUGHLY),
+    good("messages kept", await stored(client, "fleet/"), ROUGHLY),
   ];
 }
 
@@ -104,4 +106,9 @@ function plugReading(index: number): object {
 async function untilEvicted(client: Jangada, published: number): Promise<void> {
   await delay(RETENTION_PASS_MS);
   await until("messages are evicted", async () => (await stored(client, "")) < published);
+}
+
+/** Waits until about as many messages are left as the store has room for. A busy node needs several passes. */
+function untilFits(client: Jangada, prefix: string, capacity: number): Promise<void> {
+  return until("the store fits its limit", async () => (await stored(client, prefix)) <= 1.05 * capacity);
 }
