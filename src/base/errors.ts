@@ -111,7 +111,7 @@ export const REQUEST_ERRORS = {
     reasons: ["MessageRateTooHigh", "ConnectionRateExceeded", "QuotaExceeded"],
     text: "the user publishes or tries to authenticate faster than allowed; wait, or raise the rate with `jangada user limit`",
     manual:
-      "Over MQTT, a publish of QoS 0 gets DISCONNECT 0x96, and a CONNECT after too many failed authentication attempts gets 0x9F.",
+      "Over MQTT, a publish at QoS 1 or 2 gets 0x97, and a CONNECT after too many failed authentication attempts gets 0x9F.",
   },
   misdirected_request: {
     status: 421,

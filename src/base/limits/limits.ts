@@ -289,10 +289,15 @@ const accessLimits = {
    */
   userBurstMs: 1_000,
   /**
-   * The longest time for which a user's rate limit delays a publish. A publish that would wait longer is
-   * rejected.
+   * The longest time for which a user's rate limit delays an HTTP publish, or an MQTT 5 client's next
+   * acknowledgement. A publish that would wait longer is rejected.
    */
   userWaitMsMax: 5_000,
+  /**
+   * When an MQTT connection ends, its throttled publishes are stored at once, unless its user is already this
+   * far ahead of its rate.
+   */
+  userOverdraftMs: 60_000,
   /**
    * The maximum total size of the publishes from one MQTT connection that may wait because the user has
    * exceeded a rate limit. Beyond this size, the node stops reading from the connection.

@@ -27,7 +27,7 @@ import { PacketType, PINGRESP, type ProtocolLevel, packetType } from "./packets/
 import { Reason } from "./packets/reason-codes.js";
 import { type MqttRefusal, type MqttRefusalCode, PacketRefused } from "./packets/refusal.js";
 import { MqttPublisher, type PublishingClient } from "./publisher.js";
-import { refusalDisconnect } from "./refusal-notices.js";
+import { refusalDisconnect, reportDiscarded } from "./refusal-notices.js";
 import { handleSubscribe } from "./subscribing.js";
 import { fullFilterOf, handleUnsubscribe, type SubscribingClient, Subscriptions } from "./subscriptions.js";
 
@@ -181,12 +181,12 @@ export class Client
     return this.#isEnded;
   }
 
-  get hasUnhandled(): boolean {
-    return this.#pacer?.isWaiting === true;
+  get countsDiscarded(): boolean {
+    return this.#pacer?.hasOverflowed === true;
   }
 
   get isIdle(): boolean {
-    return this.#publisher?.isIdle !== false && this.subscriptions.isIdle;
+    return this.#publisher?.isIdle !== false && this.#pacer?.isEmpty !== false && this.subscriptions.isIdle;
   }
 
   get isWatchingSys(): boolean {
@@ -236,11 +236,11 @@ export class Client
     const type = packetType(first);
     const isPublish = type === PacketType.Publish;
     if (isPublish && hasRates(this.access.permissions.limits)) this.#pacer ??= new Pacer(this);
-    // Queue DISCONNECT in the rate limiter too, so that it does not overtake the publishes waiting there.
-    if (this.#pacer !== null && (isPublish || type === PacketType.Disconnect)) {
-      this.#pacer.take(first, bytes.subarray(start, end), skipped);
-    } else if (isPublish) this.publisher.publish(first, bytes, start, end, skipped);
-    else this.#dispatch(type, bytes, start, end);
+    if (this.#pacer?.isClosing) {
+      if (isPublish) this.discarded();
+    } else if (!isPublish) this.#dispatch(type, bytes, start, end);
+    else if (this.#pacer === null) this.publisher.publish(first, bytes, start, end, skipped);
+    else this.#pacer.take(first, bytes.subarray(start, end), skipped);
   }
 
   #dispatch(type: number, bytes: Buffer, start: number, end: number): void {
@@ -258,9 +258,11 @@ export class Client
         else exchanges.pubcomp(packetId);
         break;
       }
-      case PacketType.Pubrel:
-        this.publisher.release(bytes, start, end);
+      case PacketType.Pubrel: {
+        const { packetId } = decodeAck(this.level, type, bytes, start, end);
+        if (!this.#pacer?.postponeRelease(packetId)) this.publisher.release(packetId);
         break;
+      }
       case PacketType.Subscribe:
         this.subscriptions.handleOrQueue(handleSubscribe, bytes, start, end);
         break;
@@ -272,7 +274,7 @@ export class Client
         this.connection.reply(PINGRESP);
         break;
       case PacketType.Disconnect:
-        this.disconnect(bytes, start, end);
+        this.#disconnect(bytes, start, end);
         break;
       case PacketType.Auth:
         checkAuth(bytes, start, end);
@@ -289,7 +291,7 @@ export class Client
    * Handles DISCONNECT (MQTT 5.0, 3.14). Only reason code 0x00 discards the will message (MQTT-3.14.4-3).
    * Throws `PacketRefused`.
    */
-  disconnect(bytes: Buffer, start: number, end: number): void {
+  #disconnect(bytes: Buffer, start: number, end: number): void {
     const { reason, expirySeconds } = decodeDisconnect(this.level, bytes, start, end);
     if (expirySeconds !== null && expirySeconds > 0 && this.connect.expirySeconds === 0) {
       throw new PacketRefused(
@@ -300,7 +302,25 @@ export class Client
     this.#withWill = reason !== Reason.Success;
     if (expirySeconds !== null)
       this.#expirySeconds = Math.min(expirySeconds, this.context.sessionExpirySecondsMax);
-    this.connection.close(DISCONNECTED);
+    this.closeAfterQueue(() => this.connection.close(DISCONNECTED));
+  }
+
+  closeAfterQueue(close: () => void): void {
+    if (this.#pacer === null) close();
+    else this.#pacer.closeAfterQueue(close);
+  }
+
+  /** Called before this process submits the same user's next CONNECT with this client id. */
+  beforeTakeover(): void {
+    this.#pacer?.beforeTakeover();
+  }
+
+  stopping(): void {
+    this.#pacer?.overdraw();
+  }
+
+  discarded(): void {
+    reportDiscarded(this, 1);
   }
 
   afterRead(): void {
@@ -314,13 +334,13 @@ export class Client
   }
 
   isPaused(): boolean {
-    // Also suspend the keep-alive while packets wait in the rate limiter: a client whose DISCONNECT is queued
-    // there sends no more pings.
-    return this.connection.isPausedBy(SERVER_PAUSES) || this.hasUnhandled;
+    return this.connection.isPausedBy(SERVER_PAUSES);
   }
 
   onSilent(): void {
-    this.connection.refuse("keep_alive_timeout", "no packet within 1.5 times the keep-alive");
+    this.closeAfterQueue(() =>
+      this.connection.refuse("keep_alive_timeout", "no packet within 1.5 times the keep-alive"),
+    );
   }
 
   flush(): void {
@@ -356,6 +376,7 @@ export class Client
   unpause(reason: Pause): void {
     this.#keepAlive?.recordActivity();
     this.connection.unpause(reason);
+    this.#pacer?.drain();
   }
 
   /**
@@ -379,7 +400,8 @@ export class Client
     }
     // The user's rate limits may have been raised. Reading `access.account` loads the new limits. If they
     // allow it, resume the client's throttled publishes now.
-    if (access.account.waitMs === 0 && this.hasUnhandled) clock.soon(() => this.#pacer?.resume());
+    if (access.account.waitMs === 0 && this.#pacer?.isEmpty === false)
+      clock.soon(() => this.#pacer?.resume());
     subscriptions.narrow(access.permissions);
     subscriptions.applyChanges();
     this.pumpSoon();
@@ -392,6 +414,9 @@ export class Client
    */
   displaced(reason: DisplacedReason): void {
     this.#isDisplaced = true;
+    // Closing submits the throttled publishes, and the same log entry may have revoked their permission.
+    if (this.#pacer?.isEmpty === false)
+      this.access.permissions = this.context.gate.permissionsOf(this.access.identity, this.id);
     this.connection.refuse(...DISPLACED[reason]);
   }
 
@@ -406,11 +431,12 @@ export class Client
   }
 
   ended(departure: DisconnectReason): void {
+    this.#pacer?.flush();
+    this.#pacer?.stop();
     this.context.connectionLog.left(this, departure);
     this.flush();
     this.#isEnded = true;
     this.#keepAlive?.stop();
-    this.#pacer?.stop();
     this.access.end();
     this.subscriptions.end();
     const sentThrough = this.#delivery?.close().sentThrough ?? 0;

@@ -16,6 +16,7 @@ import { connectionLost, type DisconnectReason, STOPPING } from "../connection-l
 import type { Channel, GatheringStream } from "../listen/channel.js";
 import { SendQueue, type SendQueueOptions } from "../send-queue.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
+import { PacketType, packetType } from "./packets/protocol.js";
 import type { Reason } from "./packets/reason-codes.js";
 import {
   type MqttRefusal,
@@ -79,11 +80,13 @@ export type Pause = (typeof Pause)[keyof typeof Pause];
 export interface PacketHandler extends FrameHandler {
   /** Whether the connection has no commands waiting for commit. */
   readonly isIdle: boolean;
-  /**
-   * Whether packets from the client are still waiting to be handled. If the client closes its side of the
-   * socket meanwhile, the server handles them before it closes the connection.
-   */
-  readonly hasUnhandled?: boolean;
+  /** Calls `close` once the publishes that the handler has queued are submitted. */
+  closeAfterQueue?(close: () => void): void;
+  /** Called when the MQTT server begins to stop. */
+  stopping?(): void;
+  /** Whether `discarded` should be called for each PUBLISH that is still unread when the connection closes. */
+  readonly countsDiscarded?: boolean;
+  discarded?(): void;
   /** Called once after all packets in a received chunk have been handled. */
   afterRead?(): void;
   /** Called when another part of a long, incomplete packet has arrived. */
@@ -265,7 +268,7 @@ export class Connection implements StreamListener, SendQueueOptions {
     this.#framer.release();
     this.#handle(null);
     if (this.#pauses === 0) this.stream.resume();
-    this.closeWhenRead();
+    this.#closeWhenRead();
   }
 
   /** Pauses reading until `unpause` has cleared this reason and all others. */
@@ -308,8 +311,10 @@ export class Connection implements StreamListener, SendQueueOptions {
   close(departure: DisconnectReason, lastPacket: Buffer | null = null): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
-    this.#framer.stop();
+    // The framer cannot continue if one of its own packets has caused the close.
+    if (this.#isReading || !this.#handler.countsDiscarded) this.#framer.stop();
     this.#handler.ended(departure);
+    this.#discard(null);
     if (lastPacket !== null) this.#addReply(lastPacket);
     this.#writeReplies();
     this.#isOpen = false;
@@ -325,6 +330,7 @@ export class Connection implements StreamListener, SendQueueOptions {
   /** Stops reading, and closes the connection as soon as no packet is waiting for its response. */
   closeWhenIdle(): void {
     this.pause(Pause.Stopping);
+    this.#handler.stopping?.();
     if (this.#handler.isIdle) this.stop();
   }
 
@@ -373,7 +379,7 @@ export class Connection implements StreamListener, SendQueueOptions {
     this.#hasInputEnded = true;
     // Stop waiting for the client to read its responses, because a destroyed stream never drains.
     if (this.stream.destroyed) this.unpause(Pause.Replies);
-    this.closeWhenRead();
+    this.#closeWhenRead();
     this.#leave();
   }
 
@@ -388,9 +394,11 @@ export class Connection implements StreamListener, SendQueueOptions {
     this.#onGone(this);
   }
 
-  closeWhenRead(): void {
-    if (this.#hasInputEnded && !this.#framer.hasUnhandled && this.#handler.hasUnhandled !== true)
-      this.close(connectionLost(this.stream.errored, CLOSED));
+  #closeWhenRead(): void {
+    if (!this.#hasInputEnded || this.#framer.hasUnhandled || this.#isClosing) return;
+    const close = (): void => this.close(connectionLost(this.stream.errored, CLOSED));
+    if (this.#handler.closeAfterQueue === undefined) close();
+    else this.#handler.closeAfterQueue(close);
   }
 
   onStreamEnd(): void {
@@ -414,6 +422,26 @@ export class Connection implements StreamListener, SendQueueOptions {
   onStreamData(chunk: Buffer): void {
     this.#context.traffic.bytesIn += chunk.length;
     if (this.#isOpen) this.#handle(chunk);
+    else this.#discard(chunk);
+  }
+
+  /** Reports the publishes in a closed connection's input. `null` stands for the input buffered in a pause. */
+  #discard(chunk: Buffer | null): void {
+    if (!this.#handler.countsDiscarded) return;
+    this.#framer.handler = {
+      header: () => 0,
+      frame: (first) => {
+        if (packetType(first) === PacketType.Publish) this.#handler.discarded?.();
+      },
+    };
+    this.#framer.release();
+    try {
+      if (chunk === null) this.#framer.resume();
+      else this.#framer.push(chunk);
+    } catch (error) {
+      this.#framer.stop();
+      this.#failed(error);
+    }
   }
 
   /**

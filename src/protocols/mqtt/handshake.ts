@@ -210,6 +210,8 @@ export class Handshake implements PacketHandler {
       connection.refuse("too_many_connections", `${context.connectionsMax} clients are connected`);
       return;
     }
+    const previous = context.clients.get(this.#clientId);
+    if (previous?.user === identity.user) previous.beforeTakeover();
     this.#isOpening = true;
     connection.pause(Pause.Opening);
     const { cleanStart } = connect;

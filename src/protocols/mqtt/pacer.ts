@@ -1,112 +1,215 @@
 /**
  * Throttles one connection's publishes to its user's rate limits, by queueing them. The socket is still read,
- * so pings and acknowledgements are handled. If pings went unanswered, the client would disconnect and lose
- * its unsent QoS 0 messages.
+ * so pings, acknowledgements and the end of the connection are noticed.
+ *
+ * When the connection ends, the queue is submitted at once, as an overdraft on the user's rate. The messages
+ * thus precede the will message and the client's next connection, without delaying either. If the user has
+ * used up its overdraft, the end waits for the queue instead, so that reconnecting does not evade the limit.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { ClientAccess } from "./authentication.js";
-import { type Connection, Pause } from "./connection.js";
-import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
-import type { MqttPublisher } from "./publisher.js";
+import { Pause } from "./connection.js";
+import { LEVEL_5 } from "./packets/protocol.js";
+import type { DeferredPublish, MqttPublisher, PublishingClient } from "./publisher.js";
+import { reportDiscarded } from "./refusal-notices.js";
 
-/** A queued PUBLISH, or a DISCONNECT that must wait for earlier publishes. */
-interface Packet {
-  readonly first: number;
-  readonly body: Buffer;
-  readonly skipped: number;
+interface Queued {
+  readonly publish: DeferredPublish;
+  readonly arrivedMs: number;
+  isCharged: boolean;
+  /** Whether a PUBREL for this packet's identifier must be handled after it. */
+  isReleased: boolean;
 }
 
 /** The memory overhead of a queued packet, in addition to its body. */
 const OVERHEAD_BYTES = 128;
 
 /** The part of `Client` that the publish rate limiter, `Pacer`, uses. */
-export interface PacedClient {
-  readonly context: { readonly clock: Clock };
-  readonly connection: Connection;
-  readonly level: ProtocolLevel;
-  readonly access: ClientAccess;
+export interface PacedClient extends PublishingClient {
   readonly publisher: MqttPublisher;
-  disconnect(bytes: Buffer, start: number, end: number): void;
-  unpause(reason: Pause): void;
 }
 
 export class Pacer {
+  /** Whether the queue has ever been full, so that more publishes may be waiting unread in the socket. */
+  hasOverflowed = false;
   readonly #client: PacedClient;
-  readonly #waiting: Packet[] = [];
+  readonly #clock: Clock;
+  readonly #queue: Queued[] = [];
+  /** The queued publishes that can get a negative acknowledgement: those of MQTT 5 at QoS 1 and 2. */
+  readonly #rejectable: Queued[] = [];
+  /** The newest queued QoS 2 publish with each packet identifier. */
+  #qos2: Map<number, Queued> | null = null;
   #bytes = 0;
-  /**
-   * While the rate limit delays a client's publishes, a timer waits to handle the first one. This function
-   * cancels that timer, and is `null` if nothing is delayed. The first publish has already been charged to
-   * the rate limit, and must not be charged again.
-   */
-  #cancel: Cancel | null = null;
+  /** When a publish at QoS 1 or 2 last left the queue without being rejected. */
+  #acceptedMs = 0;
+  /** Cancels the delay of the first queued publish. It is `null` if that publish is not being delayed. */
+  #cancelDelay: Cancel | null = null;
+  #cancelDeadline: Cancel | null = null;
+  /** Whether the queue is being submitted without delays. */
+  #isOverdrawing = false;
+  /** Closes the connection. It is set once only the queue keeps the connection open. */
+  #close: (() => void) | null = null;
 
   constructor(client: PacedClient) {
     this.#client = client;
+    this.#clock = client.context.gate.usage.clock;
   }
 
-  get isWaiting(): boolean {
-    return this.#cancel !== null;
+  get isEmpty(): boolean {
+    return this.#queue.length === 0;
+  }
+
+  get isClosing(): boolean {
+    return this.#close !== null;
   }
 
   /**
-   * Handles a client's PUBLISH or DISCONNECT now if its rate limit allows, and otherwise queues a copy.
-   * `first` is the packet's first byte, and `skipped` counts the bytes discarded from an oversized packet.
-   * Throws if handling a packet throws.
+   * Handles a PUBLISH now if the rate limit allows, and otherwise queues a copy. `first` is the packet's
+   * first byte, and `skipped` counts the bytes discarded from an oversized packet. Throws `PacketRefused`.
    */
   take(first: number, body: Buffer, skipped: number): void {
-    const copy = Buffer.from(body);
-    this.#waiting.push({ first, body: copy, skipped });
-    this.#client.connection.retain(copy);
+    const { connection, publisher, level } = this.#client;
+    const publish = publisher.defer(first, Buffer.from(body), skipped);
+    const queued = { publish, arrivedMs: this.#clock.monotonicMs(), isCharged: false, isReleased: false };
+    this.#queue.push(queued);
+    if (publish.qos > 0 && level === LEVEL_5) this.#rejectable.push(queued);
+    if (publish.qos === 2) this.#qos2 = (this.#qos2 ?? new Map()).set(publish.packetId, queued);
     this.#bytes += body.length + OVERHEAD_BYTES;
-    if (!this.isWaiting) this.#drain();
-    if (this.#bytes > limits.pacedBytesMax) this.#client.connection.pause(Pause.Rate);
+    connection.retain(publish.body);
+    this.drain();
+    if (this.#bytes <= limits.pacedBytesMax) return;
+    this.hasOverflowed = true;
+    connection.pause(Pause.Rate);
   }
 
-  /** Ends the current rate limit delay and continues to handle the queued packets. */
-  resume(): void {
-    if (!this.isWaiting) return;
-    const { connection } = this.#client;
-    this.stop();
+  /**
+   * Postpones a PUBREL if a retransmission of its PUBLISH is still queued, and returns whether it did. After
+   * the PUBREL, the retransmission would be stored as a new message.
+   */
+  postponeRelease(packetId: number): boolean {
+    const queued = this.#qos2?.get(packetId);
+    if (queued !== undefined) queued.isReleased = true;
+    return queued !== undefined;
+  }
+
+  /** Submits as many publishes as the rate limit and the node's backpressure allow. */
+  drain(): void {
+    const { connection, publisher } = this.#client;
     connection.attempt(() => {
-      this.#handleFirst(false);
-      this.#drain();
+      for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
+        const isBlocked = publisher.hasFailed || connection.isPausedBy(Pause.Publishes | Pause.Saturated);
+        if (isBlocked || this.#cancelDelay !== null) break;
+        this.#advance(next);
+      }
+      this.#rejectOverdue();
+      if (this.isEmpty) this.#close?.();
     });
     if (this.#bytes <= limits.pacedBytesMax && connection.isPausedBy(Pause.Rate))
       this.#client.unpause(Pause.Rate);
-    connection.closeWhenRead();
   }
 
+  /** Ends the current delay, and continues to submit the queue. */
+  resume(): void {
+    this.#cancelDelay?.();
+    this.#cancelDelay = null;
+    this.drain();
+  }
+
+  /** Submits the queue without further delays, however far the user is ahead of its rate. */
+  overdraw(): void {
+    this.#isOverdrawing = true;
+    this.resume();
+  }
+
+  /** Calls `close` once the queue has been submitted. Only the first call has an effect. */
+  closeAfterQueue(close: () => void): void {
+    if (this.isClosing) return;
+    this.#close = close;
+    if (this.#client.access.account.mayOverdraw) this.overdraw();
+    else this.drain();
+  }
+
+  /** Submits the whole queue synchronously, despite any backpressure, if the user's overdraft allows. */
+  flush(): void {
+    const { access, connection } = this.#client;
+    if (!this.#isOverdrawing && !access.account.mayOverdraw) return;
+    connection.attempt(() => {
+      for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) this.#submitEarly(next);
+    });
+  }
+
+  /**
+   * Submits the queue ahead of a CONNECT with the same client id. A connection that was waiting to close does
+   * so now, because the takeover would publish its will message even after a DISCONNECT.
+   */
+  beforeTakeover(): void {
+    this.flush();
+    this.#close?.();
+  }
+
+  /** Cancels the timers, and reports the publishes that are still queued as lost. */
   stop(): void {
-    this.#cancel?.();
-    this.#cancel = null;
+    this.#cancelDelay?.();
+    this.#cancelDeadline?.();
+    const discarded = this.#queue.splice(0);
+    this.#rejectable.length = 0;
+    this.#qos2 = null;
+    for (const { publish } of discarded) this.#client.connection.release(publish.body);
+    if (discarded.length > 0) reportDiscarded(this.#client, discarded.length);
   }
 
-  #drain(): void {
-    const { access, connection, context, level } = this.#client;
-    for (let next = this.#waiting[0]; next !== undefined && connection.isOpen; next = this.#waiting[0]) {
-      const { account } = access;
-      const isPublish = packetType(next.first) === PacketType.Publish;
-      // Reject a publish if its user is so far over the rate limit that it would have to wait too long. Only
-      // MQTT 5 has negative acknowledgements, so an MQTT 3.1.1 publish is delayed instead.
-      const isRefused = isPublish && level === LEVEL_5 && !account.mayPublish();
-      const waitMs = isPublish && !isRefused ? account.publish(1, next.body.length) : 0;
-      if (waitMs > 0) {
-        this.#cancel = context.clock.after(waitMs, () => this.resume());
-        return;
-      }
-      this.#handleFirst(isRefused);
+  /** Submits or rejects the first queued publish, or charges it and starts its delay. */
+  #advance(next: Queued): void {
+    const { account } = this.#client.access;
+    if (this.#isOverdrawing) this.#submitEarly(next);
+    else if (next.isCharged) this.#handle(next, false);
+    else if (next === this.#rejectable[0] && !account.mayPublish()) this.#handle(next, true);
+    else {
+      // Only the first publish is charged, so that a user's connections take turns.
+      next.isCharged = true;
+      const waitMs = account.publish(1, next.publish.body.length);
+      if (waitMs > 0) this.#cancelDelay = this.#clock.after(waitMs, () => this.resume());
     }
   }
 
-  #handleFirst(isOverRate: boolean): void {
-    const packet = this.#waiting.shift();
-    if (packet === undefined) return;
-    const { first, body, skipped } = packet;
-    this.#client.connection.release(body);
-    this.#bytes -= body.length + OVERHEAD_BYTES;
-    if (packetType(first) === PacketType.Disconnect) this.#client.disconnect(body, 0, body.length);
-    else this.#client.publisher.publish(first, body, 0, body.length, skipped, isOverRate);
+  #submitEarly(next: Queued): void {
+    if (!next.isCharged) this.#client.access.account.overdraw(1, next.publish.body.length);
+    this.#handle(next, false);
+  }
+
+  /**
+   * Rejects publishes whose client has waited too long for its next acknowledgement. Each accepted publish
+   * restarts the wait, so an upload at QoS 1 that is making progress loses nothing.
+   */
+  #rejectOverdue(): void {
+    if (this.#cancelDeadline !== null || this.isClosing) return;
+    for (let next = this.#rejectable[0]; next !== undefined; next = this.#rejectable[0]) {
+      // `#advance` decides about the first publish in the queue.
+      if (next === this.#queue[0]) return;
+      const waitedMs = this.#clock.monotonicMs() - Math.max(next.arrivedMs, this.#acceptedMs);
+      if (waitedMs < limits.userWaitMsMax) {
+        this.#cancelDeadline = this.#clock.after(limits.userWaitMsMax - waitedMs, () => {
+          this.#cancelDeadline = null;
+          this.drain();
+        });
+        return;
+      }
+      this.#client.access.account.refuse();
+      this.#handle(next, true);
+    }
+  }
+
+  #handle(queued: Queued, isOverRate: boolean): void {
+    const { connection, publisher } = this.#client;
+    const { publish } = queued;
+    if (queued === this.#queue[0]) this.#queue.shift();
+    else this.#queue.splice(this.#queue.indexOf(queued), 1);
+    if (queued === this.#rejectable[0]) this.#rejectable.shift();
+    if (queued === this.#qos2?.get(publish.packetId)) this.#qos2.delete(publish.packetId);
+    if (publish.qos > 0 && !isOverRate) this.#acceptedMs = this.#clock.monotonicMs();
+    this.#bytes -= publish.body.length + OVERHEAD_BYTES;
+    connection.release(publish.body);
+    publisher.publishDeferred(publish, isOverRate);
+    if (queued.isReleased) publisher.release(publish.packetId);
   }
 }

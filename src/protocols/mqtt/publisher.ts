@@ -1,7 +1,7 @@
 /**
  * Turns a client's PUBLISH and PUBREL packets into commands for `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and
  * 3.6). An accepted message is acknowledged only after the commit. A rejected message closes the connection
- * (MQTT 5.0, 4.13.2) only if the client has to resend it, or if it exceeds the rate limit at QoS 0.
+ * (MQTT 5.0, 4.13.2) only if the client has to resend it.
  */
 
 import { ERROR_CODES } from "../../base/errors.js";
@@ -22,7 +22,7 @@ import type { ServerContext } from "./context.js";
 import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.js";
 import type { ClientSession } from "./delivery/context.js";
 import { VERSION_PROPERTY } from "./delivery/stamp.js";
-import { type AckType, decodeAck, encodeAck } from "./packets/acknowledgement.js";
+import { type AckType, encodeAck } from "./packets/acknowledgement.js";
 import type { ConnectFields } from "./packets/connect.js";
 import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./packets/protocol.js";
 import { type MessageFault, type PublishPacket, readPublish } from "./packets/publish.js";
@@ -68,6 +68,14 @@ const VERSIONED_ACK_BYTES_MAX = 72;
  * name is rejected.
  */
 type Target = string | DelayedTopic | MessageFault;
+
+/** A valid PUBLISH that will be handled later. It stays encoded, which takes less memory. */
+export interface DeferredPublish extends Pick<PublishPacket, "qos" | "packetId"> {
+  readonly first: number;
+  readonly body: Buffer;
+  readonly skipped: number;
+  readonly target: Target;
+}
 
 /** The part of a `Client` that its publisher uses. */
 export interface PublishingClient {
@@ -120,22 +128,40 @@ export class MqttPublisher implements PublishWindowOwner {
     return this.#window.hasCapacity;
   }
 
+  /** Whether a publish has failed in a way that closes the connection. */
+  get hasFailed(): boolean {
+    return this.#ending !== null;
+  }
+
   /**
    * Handles a PUBLISH. `skipped` is the number of bytes discarded from an oversized packet. Throws
-   * `PacketRefused` for an invalid packet or topic alias, and for an exceeded rate limit at QoS 0, where no
-   * acknowledgement can report the error.
+   * `PacketRefused` for an invalid packet or topic alias.
    */
-  publish(
-    first: number,
-    bytes: Buffer,
-    start: number,
-    end: number,
-    skipped: number,
-    isOverRate = false,
-  ): void {
-    if (this.#ending !== null) return;
+  publish(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
+    if (this.hasFailed) return;
     const packet = readPublish(this.level, first, bytes, start, end, skipped);
-    const target = this.#targetOf(packet, bytes);
+    this.#handle(packet, this.#targetOf(packet, bytes), bytes, skipped, false);
+  }
+
+  /**
+   * Validates a PUBLISH for `publishDeferred`, and throws like `publish`. The topic is resolved now, because
+   * topic aliases depend on the order of arrival.
+   */
+  defer(first: number, body: Buffer, skipped: number): DeferredPublish {
+    const packet = readPublish(this.level, first, body, 0, body.length, skipped);
+    const { qos, packetId } = packet;
+    return { first, body, skipped, qos, packetId, target: this.#targetOf(packet, body) };
+  }
+
+  /** Handles a deferred PUBLISH, or rejects it with `rate_limited` if `isOverRate` is set. */
+  publishDeferred({ first, body, skipped, qos, target }: DeferredPublish, isOverRate: boolean): void {
+    // The client will resend this message after the one that failed, which it must not overtake.
+    if (this.hasFailed && qos > 0) return;
+    const packet = readPublish(this.level, first, body, 0, body.length, skipped);
+    this.#handle(packet, target, body, skipped, isOverRate);
+  }
+
+  #handle(packet: PublishPacket, target: Target, bytes: Buffer, skipped: number, isOverRate: boolean): void {
     const payloadBytes = packet.payload.length + skipped;
     if (typeof target === "string") {
       if (this.#admit(packet, target, payloadBytes, isOverRate)) this.#submit(packet, target);
@@ -157,9 +183,8 @@ export class MqttPublisher implements PublishWindowOwner {
    * An unknown identifier also gets a success, because a client may repeat PUBREL after a crash. Client
    * libraries would treat "Packet Identifier not found" (0x92, 3.7.2.1) as a failed publish.
    */
-  release(bytes: Buffer, start: number, end: number): void {
+  release(packetId: number): void {
     const { level, session, connection, context } = this.#client;
-    const { packetId } = decodeAck(level, PacketType.Pubrel, bytes, start, end);
     const { number, epoch, isPersistent } = session;
     if (isPersistent && (this.#receipts?.has(packetId) || this.#committedReceipts?.has(packetId))) {
       const settle = this.#window.open(PacketType.Pubcomp, packetId, 0);
@@ -193,9 +218,7 @@ export class MqttPublisher implements PublishWindowOwner {
       this.#client.received(messages, bytes);
     }
     const ending = this.#ending;
-    if (ending === null || !this.isIdle) return;
-    this.#ending = null;
-    this.#client.fail(ending.code, ending.detail);
+    if (ending !== null && this.isIdle) this.#client.fail(ending.code, ending.detail);
   }
 
   /**
@@ -232,7 +255,6 @@ export class MqttPublisher implements PublishWindowOwner {
     const { qos, packetId } = packet;
     const fault = packet.fault ?? this.#faultOf(topic, payloadBytes, isOverRate);
     if (fault !== null) {
-      if (fault === RATE_LIMITED && qos === 0) throw new PacketRefused(fault.code, fault.detail);
       this.#refuse(packet, topic, payloadBytes, fault);
       return false;
     }

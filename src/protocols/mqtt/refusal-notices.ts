@@ -7,6 +7,7 @@
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import { withoutReplySecret } from "../../base/topic-names/topic-name.js";
 import type { Warn } from "../../config/units.js";
 import type { NodeBroker } from "../../replica/broker.js";
@@ -106,6 +107,7 @@ interface RefusedFacts {
   readonly topic?: string;
   readonly filter?: string;
   readonly payloadBytes?: number;
+  readonly messages?: number;
 }
 
 const REFUSED = {
@@ -133,6 +135,17 @@ export function logRefused(
     { id: clientId, edge: "mqtt", user, address: connection.address },
     { kind, code, detail: facts.detail, topic: facts.topic ?? facts.filter },
   );
+}
+
+/** Counts and logs publishes that were still waiting for the rate limit when their connection was closed. */
+export function reportDiscarded(
+  client: RefusedClient & { readonly context: { readonly metrics: ProtocolMetrics } },
+  messages: number,
+): void {
+  const detail =
+    "the connection was closed while publishes were waiting for the user's rate limit; publish less, or raise the rate with `jangada user limit`";
+  client.context.metrics.dropped("rate_limited", messages);
+  logRefused(client, "rate_limited", { detail, messages }, "publish_refused");
 }
 
 /**

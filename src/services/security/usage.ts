@@ -108,6 +108,11 @@ export class UserAccount {
    */
   #paidAtMs = 0;
   /**
+   * Like `#paidAtMs`, but it also includes overdrafts. An overdraft thus delays no other publish, and is
+   * repaid only while the user stays below its rate.
+   */
+  #repaidAtMs = 0;
+  /**
    * How much of its publish rate limit the user has used on this process since the node's other processes
    * were last told. The unit is time: at a limit of 10 per second, 5 publishes count as 500 ms.
    */
@@ -157,6 +162,7 @@ export class UserAccount {
     // limiter.
     if (revision !== this.revision && !hasSameRates(limits, this.limits)) {
       this.#paidAtMs = 0;
+      this.#repaidAtMs = 0;
       this.#unreportedMs = 0;
     }
     const { sharing } = this.#usage;
@@ -174,7 +180,7 @@ export class UserAccount {
    * Returns whether `more` connections or subscriptions fit within the limit, and counts a rejection if not.
    */
   hasCapacity(kind: Counted, more: number): boolean {
-    return this.limits[kind] === 0 || this.used(kind) + more <= this.limits[kind] || this.#refuse();
+    return this.limits[kind] === 0 || this.used(kind) + more <= this.limits[kind] || this.refuse();
   }
 
   /**
@@ -182,7 +188,7 @@ export class UserAccount {
    * the delay would exceed its maximum, this returns false and counts a rejection.
    */
   mayPublish(): boolean {
-    return this.waitMs <= this.#waitMsMax || this.#refuse();
+    return this.waitMs <= this.#waitMsMax || this.refuse();
   }
 
   /** How long the user has to wait before the next publish. */
@@ -190,19 +196,31 @@ export class UserAccount {
     return Math.max(0, this.#paidAtMs - this.#usage.clock.monotonicMs() - ceilings.userBurstMs);
   }
 
+  /** How far the user is ahead of its rate, including overdrafts. */
+  get aheadMs(): number {
+    return Math.max(0, this.#repaidAtMs - this.#usage.clock.monotonicMs() - ceilings.userBurstMs);
+  }
+
+  /** Whether the publishes that a closing connection has queued may skip their delays. */
+  get mayOverdraw(): boolean {
+    return this.aheadMs <= ceilings.userOverdraftMs;
+  }
+
+  /** Records a publish that has skipped its delay. */
+  overdraw(messages: number, bytes: number): void {
+    const nowMs = this.#usage.clock.monotonicMs();
+    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + this.#costMs(messages, bytes);
+  }
+
   /** Charges a publish to the user's rate limits, and returns how many milliseconds it must be delayed. */
   publish(messages: number, bytes: number): number {
-    const { publishesPerSecond, bytesPerSecond } = this.limits;
     const { waitMs } = this;
-    const seconds = Math.max(
-      publishesPerSecond === 0 ? 0 : messages / publishesPerSecond,
-      bytesPerSecond === 0 ? 0 : bytes / bytesPerSecond,
-    );
-    this.#paidAtMs = Math.max(this.#paidAtMs, this.#usage.clock.monotonicMs()) + seconds * 1000;
+    const costMs = this.#costMs(messages, bytes);
+    this.#charge(costMs, this.#usage.clock.monotonicMs());
     const { sharing } = this.#usage;
-    if (sharing !== null && seconds > 0) {
+    if (sharing !== null && costMs > 0) {
       if (this.#unreportedMs === 0) sharing.spent(this);
-      this.#unreportedMs += seconds * 1000;
+      this.#unreportedMs += costMs;
     }
     if (waitMs > 0) {
       this.slowed += 1;
@@ -227,12 +245,27 @@ export class UserAccount {
    */
   applyNodeUsage(debtMs: number, spenders: number): void {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;
-    const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
-    this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
+    const nowMs = this.#usage.clock.monotonicMs();
+    const knownMs = Math.max(0, this.#paidAtMs - nowMs);
+    this.#charge(Math.max(0, debtMs + this.#unreportedMs - knownMs), nowMs);
     // Set the longest time for which a rate-limited publish may wait before it is rejected instead. Allow
     // longer if the user publishes through several processes (`spenders`). Each of them lets an initial burst
     // through, and later publishes must wait to make up for all of those bursts.
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
+  }
+
+  #costMs(messages: number, bytes: number): number {
+    const { publishesPerSecond, bytesPerSecond } = this.limits;
+    const seconds = Math.max(
+      publishesPerSecond === 0 ? 0 : messages / publishesPerSecond,
+      bytesPerSecond === 0 ? 0 : bytes / bytesPerSecond,
+    );
+    return seconds * 1000;
+  }
+
+  #charge(costMs: number, nowMs: number): void {
+    this.#paidAtMs = Math.max(this.#paidAtMs, nowMs) + costMs;
+    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + costMs;
   }
 
   #shareCounts(sharing: UsageSharing, limits: UserLimits): void {
@@ -241,7 +274,8 @@ export class UserAccount {
     if (this.#connections > 0) sharing.counted(this);
   }
 
-  #refuse(): false {
+  /** Counts an operation that one of the user's limits has rejected. */
+  refuse(): false {
     this.refused += 1;
     this.#usage.refused += 1;
     return false;
@@ -372,8 +406,8 @@ export class UsageTracker {
 
   #sweep(): void {
     for (const account of this.#accounts.values()) {
-      const { user, connections, waitMs } = account;
-      if (connections === 0 && waitMs === 0 && !this.sharing?.needs(account)) this.#accounts.delete(user);
+      const { user, connections, aheadMs } = account;
+      if (connections === 0 && aheadMs === 0 && !this.sharing?.needs(account)) this.#accounts.delete(user);
     }
     this.#sweepAt = Math.max(ACCOUNTS_CACHED, 2 * this.#accounts.size);
   }

@@ -129,12 +129,12 @@ it("publishes above the rate wait, also of a new connection and past its goodbye
   one.send(publishPacket("x", "m", { id: 1 }));
   await one.expect("40 03 00 01 97");
   one.send(publishPacket("x", "m"));
-  await expectDisconnect(one, 0x96);
+  await one.expectNothing();
   expect(server.broker.head).toBe(1);
   expect(waits).toContain(77_000);
   await set(limit("a", { bytesPerSecond: 1_000 }));
   await left;
-  await until(() => server.broker.head === 3);
+  await until(() => server.broker.head === 4);
 });
 
 it("the subscriptions of a session count when it is resumed", async () => {

@@ -73,6 +73,7 @@ describe("its subscriptions", () => {
     await subscribe(client, "own", 4 + 1);
     await subscribe(client, "kept", 8, "0b 07");
     client.send(publishPacket("own", "mine"));
+    await until(() => server.broker.head === 1);
     await publish(publisher, "own", "theirs");
     await client.expect(publishPacket("own", "theirs", { id: 2 }));
     await publish(publisher, "kept", "x", { retain: true });

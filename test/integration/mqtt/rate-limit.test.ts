@@ -1,0 +1,315 @@
+/** What happens to an MQTT client's publishes and connection while its user is over a rate limit. */
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import type { AccessChange } from "../../../src/base/access/model.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { Client } from "../../../src/protocols/mqtt/client.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { until } from "../../support/until.js";
+import { clientFrame, Opcode } from "../../support/websocket-frames.js";
+import { closeAll, openUpgraded, startServing } from "../../support/websocket-host.js";
+import { binary } from "../../support/websocket-mqtt.js";
+import { change, grant, limit, revoke, user } from "../../unit/access/changes.js";
+import { publishOf } from "../../unit/commands/arbitrary-command.js";
+import { bytes, packet, publishPacket, RawClient, text } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
+import * as v5 from "./support/v5.js";
+
+type Level = 4 | 5;
+
+/** The publishes that pass without a delay at ten per second. */
+const BURST = 11;
+const DISCONNECT = bytes("e0 00");
+
+let clock: ManualClock;
+let server: TestServer;
+let warnings: unknown[];
+let turns: NodeJS.Timeout;
+
+beforeEach(async () => {
+  clock = new ManualClock();
+  turns = setInterval(() => clock.turn(), 1);
+  warnings = [];
+  server = await startMqtt({
+    clock,
+    logger: { ...silentLogger, warn: (facts: unknown) => void warnings.push(facts) },
+  });
+  await set(
+    user("a"),
+    grant("a", "read", "#"),
+    grant("a", "write", "#"),
+    limit("a", { publishesPerSecond: 10 }),
+  );
+});
+afterEach(async () => {
+  await server.close();
+  await closeAll();
+  clearInterval(turns);
+});
+
+const set = (...changes: AccessChange[]) => server.broker.perform(change(...changes));
+const stored = (): string[] =>
+  server.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
+const readings = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
+const closed = (id = "dev") => until(() => server.broker.state.sessions.byClientId(id) === undefined);
+const dropped = (): number => server.metrics.of("dropped rate_limited");
+
+/** A CONNECT of the limited user, with a will on the topic of its readings. */
+function connectPacket(level: Level, id = "dev", keepAlive = 0): Buffer {
+  const rest = "00 01 't' 00 04 'will' 00 01 'a' 00 02 'pw'";
+  return level === 5
+    ? v5.connectPacket(id, { flags: 0xc6, keepAlive, rest: `00 ${rest}` })
+    : packet(0x10, text("MQTT"), Buffer.of(4, 0xc6, 0, keepAlive), text(id), bytes(rest));
+}
+
+function backlog(level: Level, payloads: readonly string[]): Buffer {
+  return Buffer.concat(
+    payloads.map((payload) => (level === 5 ? v5.publishPacket : publishPacket)("t", payload)),
+  );
+}
+
+/** Connects and sends `count` readings at QoS 0. Returns once the server has read them and answered a ping. */
+async function upload(level: Level, count: number, id = "dev", keepAlive = 0): Promise<RawClient> {
+  const client = await RawClient.open(server.port);
+  client.send(Buffer.concat([connectPacket(level, id, keepAlive), backlog(level, readings(count))]));
+  await client.expect(level === 5 ? v5.connack(0) : "20 02 00 00");
+  await client.expectNothing();
+  return client;
+}
+
+function takeOverElsewhere(): void {
+  const identity = server.broker.state.sessions.byClientId("dev")?.identity;
+  const open = {
+    kind: "open-session",
+    clientId: "dev",
+    cleanStart: true,
+    expirySeconds: 0,
+    will: null,
+  } as const;
+  server.broker.performElsewhere("2", { ...open, ...(identity && { identity }) });
+}
+
+describe.each<Level>([4, 5])("a backlog at QoS 0, protocol level %i", (level) => {
+  it("followed by DISCONNECT and a reconnect is stored completely, without the will", async () => {
+    const client = await upload(level, 200);
+    client.send(DISCONNECT);
+    clock.advance(2_000);
+    await upload(level, 0);
+    await expect.poll(stored).toEqual(readings(200));
+  });
+
+  it("that is larger than the publish window is stored at DISCONNECT", async () => {
+    (await upload(level, 3_000)).send(DISCONNECT);
+    await closed();
+    expect(stored()).toEqual(readings(3_000));
+  });
+
+  it("is stored at the allowed rate while the client stays connected", async () => {
+    const client = await upload(level, 600);
+    clock.advance(30_000);
+    await expect.poll(stored).toEqual(readings(BURST + 300));
+    clock.advance(30_000);
+    await expect.poll(stored).toEqual(readings(600));
+    await client.expectNothing();
+  });
+
+  it.each<[string, (client: RawClient) => unknown]>([
+    ["a closed socket", (client) => client.drop()],
+    ["a reset", (client) => client.dropWhenSent()],
+    ["a protocol error", (client) => client.send("c1 00")],
+    ["a keep-alive timeout", () => clock.advance(3_001)],
+    ["a takeover", () => upload(level, 0)],
+    ["a kick", () => server.mqttServer.kick("dev")],
+    ["a shutdown", () => server.close()],
+  ])("is stored before the will after %s", async (_, end) => {
+    await end(await upload(level, 200, "dev", 2));
+    await expect.poll(stored).toEqual([...readings(200), "will"]);
+  });
+
+  it("is stored when a WebSocket closes after DISCONNECT", async () => {
+    const { host } = await startServing({
+      serveMqtt: (stream, address) => server.mqttServer.attach(stream, address),
+    });
+    const socket = await openUpgraded(host);
+    socket.send(binary(Buffer.concat([connectPacket(level), backlog(level, readings(200)), DISCONNECT])));
+    await socket.send(clientFrame(Opcode.Close)).closed();
+    await expect.poll(stored).toEqual(readings(200));
+  });
+});
+
+describe("after a takeover on another node", () => {
+  beforeEach(async () => {
+    const client = await upload(5, 0);
+    for (const reading of readings(200)) client.send(v5.publishPacket("other", reading));
+    await client.expectNothing();
+    await expect.poll(stored).toEqual(readings(BURST));
+  });
+
+  it("the queue is stored", async () => {
+    takeOverElsewhere();
+    await expect.poll(stored).toEqual(readings(200).toSpliced(BURST, 0, "will"));
+  });
+
+  it("the queue is counted and logged if the cluster rejects it as too late", async () => {
+    server.broker.refusal = "session_displaced";
+    takeOverElsewhere();
+    await expect.poll(() => server.metrics.of("dropped session_displaced")).toBe(200 - BURST);
+    expect(stored()).toEqual([...readings(BURST), "will"]);
+    expect(warnings).toMatchObject([{ clientId: "dev" }]);
+  });
+});
+
+it.each<[string, AccessChange]>([
+  ["the user is blocked", { op: "set-user", name: "a", blocked: true }],
+  ["the grant is revoked", revoke("a", "write", "#")],
+])("when %s, the queue is counted and not stored", async (_, revocation) => {
+  const client = await upload(5, 200);
+  await set(revocation);
+  await client.leave();
+  await expect.poll(() => server.metrics.of("dropped not_authorized")).toBe(200 - BURST);
+  expect(stored()).toEqual(readings(BURST));
+});
+
+it("a throttled client subscribes and completes a delivery at QoS 2 without waiting", async () => {
+  const client = await upload(5, 200);
+  await v5.subscribe(client, "command", 2);
+  await server.broker.perform(publishOf("command", "m", {}, { qos: 2 }));
+  await client.expect(v5.publishPacket("command", "m", { id: 0x0c, qos: 2 }));
+  client.send("50 02 00 0c");
+  await client.expect("62 02 00 0c");
+});
+
+it("a QoS 2 publish that is retransmitted while it waits is stored once", async () => {
+  const client = await upload(4, BURST);
+  client.send("34 06 00 01 't' 00 01 'x' 3c 06 00 01 't' 00 01 'x'");
+  await client.expectNothing();
+  clock.advance(100);
+  await client.expect("50 02 00 01");
+  client.send("62 02 00 01");
+  await client.expectNothing();
+  clock.advance(100);
+  await client.expect("70 02 00 01 50 02 00 01");
+  expect(stored()).toEqual([...readings(BURST), "x"]);
+});
+
+describe("an MQTT 5 publish at QoS 1", () => {
+  it("behind 600 readings gets rate_limited after five seconds, and the readings are stored", async () => {
+    const client = await upload(5, 600);
+    client.send(v5.publishPacket("alarm", "fire", { id: 1 }));
+    await client.expectNothing();
+    clock.advance(4_999);
+    await client.expectNothing();
+    clock.advance(1);
+    await client.expect("40 03 00 01 97");
+    expect(server.metrics.of("refused rate_limited")).toBe(1);
+    expect(warnings).toMatchObject([{ clientId: "dev", code: "rate_limited", topic: "alarm" }]);
+    clock.advance(60_000);
+    await expect.poll(stored).toEqual(readings(600));
+  });
+
+  it("that is rejected redefines a topic alias only for later publishes", async () => {
+    const client = await upload(5, 100);
+    const properties = "23 00 01";
+    for (const [topic, id] of [
+      ["old", 0],
+      ["", 0],
+      ["new", 1],
+      ["", 0],
+    ] as const)
+      client.send(v5.publishPacket(topic, "m", { id, properties }));
+    await client.expectNothing();
+    clock.advance(20_000);
+    await client.expect("40 03 00 01 97");
+    const topics = () => server.broker.store.messages.slice(100).map(({ topic }) => topic.name);
+    await expect.poll(topics).toEqual(["old", "old", "new"]);
+  });
+
+  it("in a long upload that keeps being acknowledged is only delayed", async () => {
+    const client = await upload(5, BURST);
+    for (let id = 1; id <= 200; id += 1)
+      client.send(Buffer.concat([v5.publishPacket("t", "m", { id }), v5.publishPacket("t", "m")]));
+    await client.expectNothing();
+    clock.advance(40_000);
+    for (let id = 1; id <= 200; id += 1) await client.expect(Buffer.of(0x40, 2, 0, id));
+  });
+});
+
+it("80 clients of one user share its rate at QoS 0, and none is disconnected", async () => {
+  await Promise.all(readings(80).map((id) => upload(5, 3, id)));
+  clock.advance(10_000);
+  await expect.poll(stored).toHaveLength(BURST + 100);
+  clock.advance(14_000);
+  await expect.poll(stored).toHaveLength(240);
+  expect(server.mqttServer.clientCount).toBe(80);
+});
+
+it("messages that each exceed the byte rate many times are only delayed", async () => {
+  await set(limit("a", { bytesPerSecond: 100 }));
+  const client = await upload(5, 0);
+  const pictures = ["a".repeat(2_000), "b".repeat(2_000)];
+  client.send(backlog(5, pictures));
+  await client.expectNothing();
+  clock.advance(20_000);
+  await expect.poll(stored).toEqual(pictures);
+});
+
+it("when a connection with a full queue is closed, each unread publish is counted", async () => {
+  const client = await upload(4, 0);
+  client.send(backlog(4, readings(20_000)));
+  await until(isQueueFull);
+  server.mqttServer.kick("dev");
+  await expect.poll(() => stored().length + server.metrics.droppedTotal()).toBe(20_000 + 1);
+  expect(dropped()).toBeGreaterThan(0);
+  expect(warnings).toContainEqual(expect.objectContaining({ clientId: "dev", code: "rate_limited" }));
+});
+
+function isQueueFull(): boolean {
+  return server.mqttServer.clients().some((client) => client instanceof Client && client.isPaused());
+}
+
+describe("a user that is more than a minute ahead of its rate", () => {
+  const first = readings(700);
+  beforeEach(async () => {
+    (await upload(5, first.length)).send(DISCONNECT);
+    await closed();
+  });
+
+  async function uploadAndDisconnect(): Promise<void> {
+    const client = await upload(5, 50);
+    client.send("c0 00 e0 00");
+    await client.expect("d0 00");
+  }
+
+  it("cannot evade the limit by disconnecting, and loses nothing", async () => {
+    await uploadAndDisconnect();
+    clock.advance(1_100);
+    await expect.poll(stored).toEqual([...first, ...readings(10)]);
+    clock.advance(4_000);
+    await closed();
+    expect(stored()).toEqual([...first, ...readings(50)]);
+  });
+
+  it("has its queue counted and logged at a takeover, without the will", async () => {
+    await uploadAndDisconnect();
+    await upload(5, 0);
+    expect(stored()).toEqual(first);
+    expect(dropped()).toBe(50);
+    expect(warnings).toMatchObject([{ clientId: "dev", user: "a", code: "rate_limited", messages: 50 }]);
+  });
+
+  it("has its queue stored at a shutdown", async () => {
+    await uploadAndDisconnect();
+    await server.close();
+    expect(stored()).toEqual([...first, ...readings(50)]);
+  });
+
+  it("has its next queue stored at once after a pause", async () => {
+    clock.advance(20_000);
+    await uploadAndDisconnect();
+    await expect.poll(stored).toEqual([...first, ...readings(50)]);
+  });
+
+  it("still publishes at its rate", async () => {
+    clock.advance(1_000);
+    await v5.publish(await upload(5, 0), "alarm", "fire");
+  });
+});
