@@ -29,7 +29,7 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan, settingsPath: 
   const hasGrants = present.grants.length + present.issuers.length > 0;
   const lines = passwordLines(auth);
   const { changes } = translated(filesOf(auth, [...lines.values()], hasGrants), hashes.keys());
-  const allGrants = changes.filter((one) => one.op === "grant");
+  const allGrants = changes.flatMap((one) => (one.op === "grant" ? [one] : []));
   const entries = [...Array.from(lines.keys(), userEntry), ...allGrants.map(grantEntry)];
   const existing = new Set([...Array.from(hashes.keys(), userEntry), ...present.grants.map(grantEntry)]);
   const others = [...lines].filter(([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim());
