@@ -89,7 +89,10 @@ export class Batcher {
       const abort = (): void =>
         reject(message?.sending?.mayBeDone || message?.mayBeStored ? signal?.reason : unsentReason(signal));
       signal?.addEventListener("abort", abort);
-      write.onEnd(() => signal?.removeEventListener("abort", abort));
+      write.onEnd(() => {
+        signal?.removeEventListener("abort", abort);
+        if (message !== undefined) this.#remove(message);
+      });
       const run = async (): Promise<void> => {
         const publish = await prepare();
         const caller = await identified;
@@ -119,7 +122,6 @@ export class Batcher {
   async #deliver(message: Message): Promise<void> {
     const { write } = message;
     this.#messages.set(write, message);
-    write.onEnd(() => this.#remove(message));
     restartTimer(message);
     while (!write.isOver) {
       await write.turn();

@@ -292,6 +292,8 @@ export function base64Of(bytes: Uint8Array): string {
  * `invalid_request` for control characters, which a header cannot carry.
  */
 function headerOf(text: string): string {
+  // Printable ASCII needs no encoding, which would otherwise be a tenth of the cost of a batched publish.
+  if (/^[ -~]*$/.test(text)) return text;
   if (/\p{Cc}/u.test(text)) {
     throw new JangadaError(
       "invalid_request",

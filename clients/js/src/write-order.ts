@@ -64,7 +64,8 @@ export class WriteOrder {
     placement: Placement,
     { signal, timeoutMs = TIMEOUT_MS }: WaitOptions,
   ): { readonly write: Write; readonly identified: Promise<Caller> } {
-    const write = new Write(this.#lastLinks, [...new Set(topics.map(String))], placement);
+    const names = topics.map(String);
+    const write = new Write(this.#lastLinks, names.length === 1 ? names : [...new Set(names)], placement);
     this.#writes.add(write);
     if (page.document !== undefined) unloadListeners.add(this.#releaseAll);
     write.onEnd(() => {
