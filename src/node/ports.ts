@@ -211,7 +211,12 @@ export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config"
       ...limits,
       feed,
       submit: { ...limits, submitBytesMax: bounds.submitBytes, submitTimeoutMs: feed.timeoutMs },
-      fanout: { ...limits, recentBatchBytesMax: bounds.recentBatchBytes, fanoutBytesMax: bounds.fanoutBytes },
+      fanout: {
+        ...limits,
+        recentBatchBytesMax: bounds.recentBatchBytes,
+        fanoutBytesMax: bounds.fanoutBytes,
+        catchUpPageMessagesMax: Math.min(limits.catchUpPageMessagesMax, bounds.catchUpPageMessages),
+      },
       stopTimeoutMs: STOP_TIMEOUT_MS,
       stopDeadlineMs: limits.shutdownMs - CLOSING_MS,
     },
@@ -244,16 +249,17 @@ export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
 }
 
 export function raftLimits(config: ServeConfig, snapshotLogBytes: number): RaftNodeLimits {
+  const { raftWindowBytes, submitBytes } = ownBounds(config);
   return {
     tickMs: TICK_MS,
     electionTicks: Math.ceil(config.electionTimeoutMs / TICK_MS),
     heartbeatTicks: 1,
-    messageBytesMax: limits.raftMessageBytesMax,
+    messageBytesMax: Math.min(limits.raftMessageBytesMax, raftWindowBytes / limits.raftInflightMessagesMax),
     applyBytesMax: Math.min(
       limits.raftApplyBytesMax,
       Math.floor(givenMemory().heapBytes / HEAP_PER_APPLIED_BYTE),
     ),
-    uncommittedBytesMax: limits.submitBytesMax * 2,
+    uncommittedBytesMax: submitBytes * 2,
     inflightMessagesMax: limits.raftInflightMessagesMax,
     snapshotLogBytes,
     snapshotBytesPerSecondMax: limits.snapshotBytesPerSecondMax,

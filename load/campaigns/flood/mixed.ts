@@ -58,7 +58,7 @@ async function runRound(
     repeat(batches, batches, () => load.sendBatch(busy.http)),
     ...[busy, other].flatMap(({ http }) => [
       repeat(batches, batches, () => load.sendPicture(http)),
-      repeat(batches / 10, 2, () => load.importReadings(http)),
+      repeat(batches / 10, 2, () => until("an import is accepted", () => load.importReadings(http))),
     ]),
   ]);
   for (const result of results) if (result.status === "rejected") throw result.reason;

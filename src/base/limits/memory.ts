@@ -108,14 +108,18 @@ export function memoryBounds(totalBytes: number) {
      */
     submitBytes: Math.max(12 * MIB, part(32, 24)),
     /**
-     * The total size of partially received HTTP request bodies. From half of it, large uploads take turns.
-     * Complete bodies that wait to be processed may use another half.
+     * The total size of partially received HTTP request bodies. From a quarter of it, large uploads take
+     * turns. Complete bodies that wait to be processed may use another half.
      */
     httpBodyBytes: Math.max(20 * MIB, part(128, 12)),
     /** The total size of large HTTP responses that are being built, or that clients have not read yet. */
     httpResponseBytes: Math.max(20 * MIB, part(64, 12)),
     /** The total body size of the webhook requests in flight. Further deliveries wait. */
     pushBytes: part(64, 16),
+    /** The Raft entries that a leader has sent to one follower, and that are not acknowledged yet. */
+    raftWindowBytes: part(16, 64),
+    /** Caps the messages in a lagging subscriber's page. Small ones take far more heap than their size. */
+    catchUpPageMessages: Math.ceil(totalBytes / (512 * KIB)),
   };
 }
 

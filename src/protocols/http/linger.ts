@@ -95,6 +95,12 @@ export function refuseUnread(
   };
   request.once("end", end);
   request.once("close", end);
+  // Discard one chunk in each iteration of the event loop. Node would read 2 MiB from each socket, so a few
+  // dozen refused uploads could fill the memory with garbage before it is collected.
+  request.on("data", () => {
+    request.pause();
+    setImmediate(() => request.resume());
+  });
   request.resume();
 }
 

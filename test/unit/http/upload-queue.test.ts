@@ -69,6 +69,16 @@ it.each(["the queue drains", "ten seconds pass"])(
   },
 );
 
+it("when many uploads have waited ten seconds for commits, still continues them one at a time", () => {
+  const { clock, writes, outcomes, upload } = setUp();
+  writes.saturated = true;
+  const senders = Array.from({ length: 10 }, () => upload(8));
+  for (const send of senders) send();
+  clock.advance(10_000);
+  for (const send of senders) send();
+  expect(outcomes).toEqual([8]);
+});
+
 it("when an upload stalls during its turn, lets the next one continue", () => {
   const { clock, outcomes, upload } = setUp();
   upload(200)(199);

@@ -142,7 +142,7 @@ export class BodyReader {
   constructor(clock: Clock, writes: WriteQueue, bytesMax: number) {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
-    this.#queue = new UploadQueue(clock, writes, () => this.#bytesUnderWay > bytesMax / 2);
+    this.#queue = new UploadQueue(clock, writes, () => this.#bytesUnderWay > bytesMax / 4);
   }
 
   /** The total size of the request bodies that are still being received or decompressed. */

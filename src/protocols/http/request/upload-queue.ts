@@ -7,7 +7,7 @@ import type { NodeBroker } from "../../../replica/broker.js";
 
 /** If an upload takes longer than this to complete its turn, the next one continues too. */
 const TURN_MS = 250;
-/** This long after its first pause, an upload continues in any case, and may then be refused. */
+/** This long after its first pause, an upload no longer waits for commits, and may then be refused. */
 const WAIT_MS_MAX = 10_000;
 
 export type WriteQueue = Pick<NodeBroker, "saturated" | "onceDrained">;
@@ -58,8 +58,8 @@ export class UploadQueue {
     const nowMs = this.#clock.monotonicMs();
     const { saturated } = this.#writes;
     for (const [upload, sinceMs] of this.#waiting) {
-      const isNext = !saturated && (this.#turn === null || nowMs >= this.#turn.endMs);
-      if (isNext || nowMs - sinceMs >= WAIT_MS_MAX) {
+      const isTurnFree = this.#turn === null || nowMs >= this.#turn.endMs;
+      if (isTurnFree && (!saturated || nowMs - sinceMs >= WAIT_MS_MAX)) {
         this.#waiting.delete(upload);
         this.#admitted.add(upload);
         this.#turn = { upload, endMs: nowMs + TURN_MS };
