@@ -502,14 +502,8 @@ const connectLimits = {
    */
   handshakesMax: 1_024,
   /**
-   * The maximum total size of the large MQTT CONNECT packets held in memory while an external login service
-   * checks their credentials. Limiting the size of the waiting credentials is not enough, because a CONNECT
-   * can also carry a large will message.
-   */
-  waitingConnectBytesMax: 32 * MIB,
-  /**
    * MQTT CONNECT packets up to this size do not count towards the memory limit for packets that await
-   * authentication (`waitingConnectBytesMax`). An attacker who fills that limit with large packets thus
+   * authentication (`waitingConnectBytes`). An attacker who fills that limit with large packets thus
    * cannot lock out ordinary clients.
    */
   shortConnectBytesMax: 4 * KIB,
@@ -935,12 +929,6 @@ export const authenticationLimits = {
   argon2KibMax: 256 * KIB,
   argon2KibPassesMax: 1 * MIB,
 
-  /**
-   * The maximum memory for login attempts that wait to be verified. Passwords and token signatures have
-   * separate queues, each with this limit. One IP address may use half of the limit, which is about 20,000
-   * password attempts.
-   */
-  waitingBytesMax: 128 * MIB,
   /**
    * How long a client waits for its password to be checked before it is told to retry. The check still runs
    * and its result is cached, so that the retry can be answered quickly.

@@ -118,6 +118,18 @@ export function memoryBounds(totalBytes: number) {
     pushBytes: part(64, 16),
     /** The Raft entries that a leader has sent to one follower, and that are not acknowledged yet. */
     raftWindowBytes: part(16, 64),
+    /**
+     * The memory for login attempts that wait to be verified. Passwords and token signatures have separate
+     * queues, each with this limit. One IP address may use half of it, which is up to 20,000 password attempts.
+     */
+    waitingAuthenticationBytes: part(128, 8),
+    /**
+     * The total size of the large MQTT CONNECT packets that wait for an external login service. Limiting the
+     * size of the waiting credentials is not enough, because a CONNECT can also carry a large will message.
+     */
+    waitingConnectBytes: part(32, 32),
+    /** The topic aliases that the server defines for all clients together. Each takes about 100 bytes. */
+    topicAliases: Math.ceil(totalBytes / (8 * KIB)),
     /** Caps the messages in a lagging subscriber's page. Small ones take far more heap than their size. */
     catchUpPageMessages: Math.ceil(totalBytes / (512 * KIB)),
   };

@@ -5,8 +5,9 @@
  */
 import type { Duplex } from "node:stream";
 import type { Identity } from "../../base/access/model.js";
-import { limits } from "../../base/limits/limits.js";
+import { limits, memoryBounds } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import { givenMemory } from "../../base/runtime/given-memory.js";
 import type { PresenceRequest } from "../../services/presences.js";
 import { tooManyAuthentications } from "../../services/security/authentication-queue.js";
 import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/cluster-version.js";
@@ -383,7 +384,7 @@ export class PendingConnects {
    */
   reserveUntil(check: Promise<unknown>, bytes: number): void {
     if (bytes <= limits.shortConnectBytesMax) return;
-    const fits = this.#heldBytes + bytes <= limits.waitingConnectBytesMax;
+    const fits = this.#heldBytes + bytes <= memoryBounds(givenMemory().totalBytes).waitingConnectBytes;
     const held = fits ? bytes : 0;
     const release = (): void => {
       this.#heldBytes -= held;

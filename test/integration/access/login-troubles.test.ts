@@ -6,7 +6,8 @@ import { SignJWT } from "jose";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import { limits } from "../../../src/base/limits/limits.js";
+import { memoryBounds } from "../../../src/base/limits/limits.js";
+import { givenMemory } from "../../../src/base/runtime/given-memory.js";
 import {
   clientAt,
   edgeOf,
@@ -149,7 +150,9 @@ it("the wills of a crowd at a service that hangs take bounded memory, and keep n
     (question) => answered.then(() => answerTo(question)),
   );
   const will = { topic: "home/ana/will", payload: Buffer.alloc(65_000), qos: 0, retain: false } as const;
-  const fitting = Math.floor(limits.waitingConnectBytesMax / will.payload.length);
+  const fitting = Math.floor(
+    memoryBounds(givenMemory().totalBytes).waitingConnectBytes / will.payload.length,
+  );
   const crowd = Array.from({ length: fitting + 5 }, (_, nth) => hasty(node, { clientId: `c${nth}`, will }));
   await expect.poll(() => asked.length).toBe(crowd.length);
   const metrics = await (await send(node, "GET /metrics")).text();

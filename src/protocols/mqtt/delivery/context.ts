@@ -3,7 +3,9 @@
  * one connection.
  */
 import type { Permissions } from "../../../base/access/permissions.js";
+import { memoryBounds } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
+import { givenMemory } from "../../../base/runtime/given-memory.js";
 import type { ProbedSocket } from "../../../base/runtime/link-probe.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
@@ -13,6 +15,7 @@ import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";
 import { PublishEncoder } from "./publish-encoder.js";
 import { VersionedEncoder } from "./stamp.js";
+import type { AliasQuota } from "./topic-aliases.js";
 
 export interface DeliveryContextOptions {
   readonly broker: NodeBroker;
@@ -36,6 +39,7 @@ export interface DeliveryContext extends DeliveryContextOptions {
    */
   readonly encoders: Readonly<Record<4 | 5 | "versioned", PublishEncoder>>;
   readonly progress: ProgressGatherer;
+  readonly aliases: AliasQuota;
 }
 
 /** Creates the delivery components that all clients share. Called once per MQTT server. */
@@ -51,6 +55,7 @@ export function createDeliveryContext(options: DeliveryContextOptions): Delivery
       versioned: new VersionedEncoder(options.broker, packetIds),
     },
     progress: new ProgressGatherer(options),
+    aliases: { free: memoryBounds(givenMemory().totalBytes).topicAliases },
   };
 }
 

@@ -17,8 +17,9 @@ import { CongestionWindow, needsCongestionWindow } from "./congestion-window.js"
 import type { DeliveryOptions, Pump } from "./context.js";
 import { ExchangeTable } from "./exchange-table.js";
 import { type EncodedPublishes, endOfWrite, type PublishEncoder, packetsIn } from "./publish-encoder.js";
-import { type AliasUse, markDuplicate } from "./publish-packet.js";
+import { markDuplicate } from "./publish-packet.js";
 import { StreamWindow } from "./stream-window.js";
+import { TopicAliases } from "./topic-aliases.js";
 
 /** The first byte of PUBREL, including its required flags (MQTT 5.0, 3.6). */
 const PUBREL = 0x62;
@@ -95,7 +96,7 @@ export class Outbox {
     this.#delivery = delivery;
     this.encoder = context.encoders[options.wantsVersions ? "versioned" : level];
     this.table = new ExchangeTable(Math.min(receiveMax, limits.inflightMax), context.clock);
-    this.#aliases = topicAliasMax > 0 ? new TopicAliases(topicAliasMax) : null;
+    this.#aliases = topicAliasMax > 0 ? new TopicAliases(topicAliasMax, context.aliases) : null;
   }
 
   get isOpen(): boolean {
@@ -237,6 +238,7 @@ export class Outbox {
   close(): void {
     this.#isClosed = true;
     this.#queued = EMPTY;
+    this.#aliases?.close();
     this.#congestion?.close();
     this.table.close();
   }
@@ -362,31 +364,5 @@ export class Outbox {
     context.metrics.messagesOut.inc(packets);
     context.metrics.bytesOut.inc(bytes.length);
     meter?.sent(packets, bytes.length);
-  }
-}
-
-/**
- * The outgoing topic aliases of one client (MQTT 5.0, 3.3.2.3.4). The first topics that are sent each get an
- * alias for the rest of the connection. No instance is created for a client that allows no aliases.
- */
-class TopicAliases {
-  readonly #aliasMax: number;
-  readonly #known = new Map<string, AliasUse>();
-
-  /** Creates an empty alias table. `topicAliasMax` is the client's Topic Alias Maximum (MQTT-3.1.2-26). */
-  constructor(topicAliasMax: number) {
-    this.#aliasMax = Math.min(topicAliasMax, limits.topicAliasesOutMax);
-  }
-
-  /** Returns the existing or new alias for the next packet on `topic`, or `null` if no alias is available. */
-  use(topic: string): AliasUse | null {
-    const known = this.#known.get(topic);
-    if (known !== undefined) return known;
-    return this.#known.size < this.#aliasMax ? { alias: this.#known.size + 1, isKnown: false } : null;
-  }
-
-  /** Records that a packet with this alias was sent, so that later packets can omit the topic name. */
-  sent(topic: string, { alias, isKnown }: AliasUse): void {
-    if (!isKnown) this.#known.set(topic, { alias, isKnown: true });
   }
 }

@@ -63,6 +63,20 @@ it("uses topic aliases where the client allows them", () => {
   ]);
 });
 
+it("sends full topic names while other clients hold all of the node's aliases", () => {
+  server.context.aliases.free = 2;
+  const first = peer({ clientId: "first", topicAliasMax: 10 });
+  const second = peer({ clientId: "second", topicAliasMax: 10 });
+  for (const client of [first, second]) client.delivery.announce(MESSAGES, all(), false);
+  expect(second.wire.take()).toEqual(["PUBLISH $SYS/a 1 q0", "PUBLISH $SYS/b 2 q0"]);
+  first.delivery.close();
+  second.delivery.announce(MESSAGES, all(), false);
+  expect(second.wire.take()).toEqual([
+    "PUBLISH $SYS/a 1 q0 topicAlias=1",
+    "PUBLISH $SYS/b 2 q0 topicAlias=2",
+  ]);
+});
+
 it("is dropped, and counted, for a client that is slow or takes only less", () => {
   const slow = peer({ clientId: "slow" });
   slow.wire.backlogBytes = limits.subscriberBufferBytesMax;
