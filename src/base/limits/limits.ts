@@ -289,15 +289,15 @@ const accessLimits = {
    */
   userBurstMs: 1_000,
   /**
-   * The longest time for which a user's rate limit delays an HTTP publish, or an MQTT 5 client's next
-   * acknowledgement. A publish that would wait longer is rejected.
+   * The longest time for which a user's rate limit delays an HTTP publish, an MQTT CONNECT, or an MQTT 5
+   * client's next acknowledgement. An operation that would wait longer is rejected.
    */
   userWaitMsMax: 5_000,
   /**
-   * When an MQTT connection ends, its throttled publishes are stored at once, unless its user is already this
-   * far ahead of its rate.
+   * When an MQTT connection ends, its throttled publishes are stored at once. If that puts its user further
+   * ahead of its rate than this, new connections wait. It covers a full queue at ten publishes per second.
    */
-  userOverdraftMs: 60_000,
+  userOverdraftMs: 900_000,
   /**
    * The maximum total size of the publishes from one MQTT connection that may wait because the user has
    * exceeded a rate limit. Beyond this size, the node stops reading from the connection.

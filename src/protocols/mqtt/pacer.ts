@@ -3,8 +3,8 @@
  * so pings, acknowledgements and the end of the connection are noticed.
  *
  * When the connection ends, the queue is submitted at once, as an overdraft on the user's rate. The messages
- * thus precede the will message and the client's next connection, without delaying either. If the user has
- * used up its overdraft, the end waits for the queue instead, so that reconnecting does not evade the limit.
+ * thus precede the will message and the client's next connection, without delaying either. So that
+ * reconnecting does not evade the limit, `Handshake` holds back a user whose overdraft is too large.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -40,8 +40,10 @@ export class Pacer {
   /** The newest queued QoS 2 publish with each packet identifier. */
   #qos2: Map<number, Queued> | null = null;
   #bytes = 0;
-  /** When a publish at QoS 1 or 2 last left the queue without being rejected. */
-  #acceptedMs = 0;
+  /** When a publish at QoS 1 or 2 was last accepted, or the node's backpressure last ended. */
+  #progressMs = 0;
+  /** Whether the last `drain` left the queue waiting for the cluster. */
+  #wasBlocked = false;
   /** Cancels the delay of the first queued publish. It is `null` if that publish is not being delayed. */
   #cancelDelay: Cancel | null = null;
   #cancelDeadline: Cancel | null = null;
@@ -94,14 +96,15 @@ export class Pacer {
 
   /** Submits as many publishes as the rate limit and the node's backpressure allow. */
   drain(): void {
-    const { connection, publisher } = this.#client;
+    const { connection } = this.#client;
     connection.attempt(() => {
+      if (this.#wasBlocked) this.#progressMs = this.#clock.monotonicMs();
       for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
-        const isBlocked = publisher.hasFailed || connection.isPausedBy(Pause.Publishes | Pause.Saturated);
-        if (isBlocked || this.#cancelDelay !== null) break;
+        if (this.#isBlocked || this.#cancelDelay !== null) break;
         this.#advance(next);
       }
-      this.#rejectOverdue();
+      this.#wasBlocked = this.#isBlocked;
+      if (!this.#wasBlocked) this.#rejectOverdue();
       if (this.isEmpty) this.#close?.();
     });
     if (this.#bytes <= limits.pacedBytesMax && connection.isPausedBy(Pause.Rate))
@@ -125,15 +128,12 @@ export class Pacer {
   closeAfterQueue(close: () => void): void {
     if (this.isClosing) return;
     this.#close = close;
-    if (this.#client.access.account.mayOverdraw) this.overdraw();
-    else this.drain();
+    this.overdraw();
   }
 
-  /** Submits the whole queue synchronously, despite any backpressure, if the user's overdraft allows. */
+  /** Submits the whole queue synchronously, despite any backpressure. */
   flush(): void {
-    const { access, connection } = this.#client;
-    if (!this.#isOverdrawing && !access.account.mayOverdraw) return;
-    connection.attempt(() => {
+    this.#client.connection.attempt(() => {
       for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) this.#submitEarly(next);
     });
   }
@@ -158,6 +158,12 @@ export class Pacer {
     if (discarded.length > 0) reportDiscarded(this.#client, discarded.length);
   }
 
+  /** Whether the queue has to wait for the cluster, whatever the rate limit allows. */
+  get #isBlocked(): boolean {
+    const { connection, publisher } = this.#client;
+    return publisher.hasFailed || connection.isPausedBy(Pause.Publishes | Pause.Saturated);
+  }
+
   /** Submits or rejects the first queued publish, or charges it and starts its delay. */
   #advance(next: Queued): void {
     const { account } = this.#client.access;
@@ -173,7 +179,10 @@ export class Pacer {
   }
 
   #submitEarly(next: Queued): void {
-    if (!next.isCharged) this.#client.access.account.overdraw(1, next.publish.body.length);
+    const { account } = this.#client.access;
+    // Nobody waits for this charge any more. Left in place, such charges would add up without backpressure.
+    if (next.isCharged) account.refund(1, next.publish.body.length);
+    account.overdraw(1, next.publish.body.length);
     this.#handle(next, false);
   }
 
@@ -186,7 +195,7 @@ export class Pacer {
     for (let next = this.#rejectable[0]; next !== undefined; next = this.#rejectable[0]) {
       // `#advance` decides about the first publish in the queue.
       if (next === this.#queue[0]) return;
-      const waitedMs = this.#clock.monotonicMs() - Math.max(next.arrivedMs, this.#acceptedMs);
+      const waitedMs = this.#clock.monotonicMs() - Math.max(next.arrivedMs, this.#progressMs);
       if (waitedMs < limits.userWaitMsMax) {
         this.#cancelDeadline = this.#clock.after(limits.userWaitMsMax - waitedMs, () => {
           this.#cancelDeadline = null;
@@ -206,7 +215,7 @@ export class Pacer {
     else this.#queue.splice(this.#queue.indexOf(queued), 1);
     if (queued === this.#rejectable[0]) this.#rejectable.shift();
     if (queued === this.#qos2?.get(publish.packetId)) this.#qos2.delete(publish.packetId);
-    if (publish.qos > 0 && !isOverRate) this.#acceptedMs = this.#clock.monotonicMs();
+    if (publish.qos > 0 && !isOverRate) this.#progressMs = this.#clock.monotonicMs();
     this.#bytes -= publish.body.length + OVERHEAD_BYTES;
     connection.release(publish.body);
     publisher.publishDeferred(publish, isOverRate);

@@ -81,7 +81,8 @@ export class UserAccount {
   /** The user's limits as of the user's most recent operation. */
   limits: UserLimits;
   /**
-   * The number of publishes delayed by a rate limit. `refused` counts the operations rejected by any limit.
+   * The number of publishes and MQTT connections delayed by a rate limit. `refused` counts the operations
+   * rejected by any limit.
    */
   slowed = 0;
   refused = 0;
@@ -113,8 +114,14 @@ export class UserAccount {
    */
   #repaidAtMs = 0;
   /**
+   * The monotonic time from which the user may open MQTT connections. Only an overdraft moves it, so a client
+   * that keeps publishing at the full rate cannot lock the others out.
+   */
+  #connectAtMs = 0;
+  /**
    * How much of its publish rate limit the user has used on this process since the node's other processes
-   * were last told. The unit is time: at a limit of 10 per second, 5 publishes count as 500 ms.
+   * were last told. The unit is time: at a limit of 10 per second, 5 publishes count as 500 ms. A refund
+   * can make it negative.
    */
   #unreportedMs = 0;
   #reportedLimits: UserLimits;
@@ -163,6 +170,7 @@ export class UserAccount {
     if (revision !== this.revision && !hasSameRates(limits, this.limits)) {
       this.#paidAtMs = 0;
       this.#repaidAtMs = 0;
+      this.#connectAtMs = 0;
       this.#unreportedMs = 0;
     }
     const { sharing } = this.#usage;
@@ -201,15 +209,16 @@ export class UserAccount {
     return Math.max(0, this.#repaidAtMs - this.#usage.clock.monotonicMs() - ceilings.userBurstMs);
   }
 
-  /** Whether the publishes that a closing connection has queued may skip their delays. */
-  get mayOverdraw(): boolean {
-    return this.aheadMs <= ceilings.userOverdraftMs;
+  /** How long a new MQTT connection has to wait, because the user has exceeded its overdraft. */
+  get connectWaitMs(): number {
+    return Math.max(0, this.#connectAtMs - this.#usage.clock.monotonicMs());
   }
 
   /** Records a publish that has skipped its delay. */
   overdraw(messages: number, bytes: number): void {
     const nowMs = this.#usage.clock.monotonicMs();
     this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + this.#costMs(messages, bytes);
+    this.#connectAtMs = this.#repaidAtMs - ceilings.userBurstMs - ceilings.userOverdraftMs;
   }
 
   /** Charges a publish to the user's rate limits, and returns how many milliseconds it must be delayed. */
@@ -217,16 +226,17 @@ export class UserAccount {
     const { waitMs } = this;
     const costMs = this.#costMs(messages, bytes);
     this.#charge(costMs, this.#usage.clock.monotonicMs());
-    const { sharing } = this.#usage;
-    if (sharing !== null && costMs > 0) {
-      if (this.#unreportedMs === 0) sharing.spent(this);
-      this.#unreportedMs += costMs;
-    }
-    if (waitMs > 0) {
-      this.slowed += 1;
-      this.#usage.slowed += 1;
-    }
+    this.#shareCost(costMs);
+    if (waitMs > 0) this.countDelay();
     return waitMs;
+  }
+
+  /** Takes back what `publish` has charged, also from the total of the node's processes. */
+  refund(messages: number, bytes: number): void {
+    const costMs = this.#costMs(messages, bytes);
+    this.#paidAtMs -= costMs;
+    this.#repaidAtMs -= costMs;
+    this.#shareCost(-costMs);
   }
 
   takeUnreportedMs(): number {
@@ -268,10 +278,23 @@ export class UserAccount {
     this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + costMs;
   }
 
+  #shareCost(costMs: number): void {
+    const { sharing } = this.#usage;
+    if (sharing === null || costMs === 0) return;
+    if (this.#unreportedMs === 0) sharing.spent(this);
+    this.#unreportedMs += costMs;
+  }
+
   #shareCounts(sharing: UsageSharing, limits: UserLimits): void {
     if (this.isCountShared ? limits === this.limits : limits.connections + limits.subscriptions === 0) return;
     this.isCountShared = true;
     if (this.#connections > 0) sharing.counted(this);
+  }
+
+  /** Counts an operation that the user's rate limit has delayed. */
+  countDelay(): void {
+    this.slowed += 1;
+    this.#usage.slowed += 1;
   }
 
   /** Counts an operation that one of the user's limits has rejected. */

@@ -114,7 +114,7 @@ it("connections and subscriptions count for the user, and are given back", async
   await subscribe(await connected(server.port, "three", CLEAN), "x", 0);
 });
 
-it("publishes above the rate wait, also of a new connection and past its goodbye, while pings are answered", async () => {
+it("publishes above the rate wait until DISCONNECT or a higher rate, while pings are answered", async () => {
   await set(user("a", "@admins"), limit("a", { bytesPerSecond: 1 }));
   const one = await connected(server.port, "one", CLEAN);
   one.send(publishPacket("x", "m".repeat(72), { id: 1 }));
@@ -124,16 +124,17 @@ it("publishes above the rate wait, also of a new connection and past its goodbye
   await older.expect("20 02 00 00");
   older.send("30 04 00 01 'x' 'm' 30 04 00 01 'x' 'n'");
   await older.expectNothing();
+  expect(server.broker.head).toBe(1);
   older.send("e0 00");
-  const left = older.leave();
+  await older.leave();
+  await until(() => server.broker.head === 3);
   one.send(publishPacket("x", "m", { id: 1 }));
   await one.expect("40 03 00 01 97");
   one.send(publishPacket("x", "m"));
   await one.expectNothing();
-  expect(server.broker.head).toBe(1);
+  expect(server.broker.head).toBe(3);
   expect(waits).toContain(77_000);
   await set(limit("a", { bytesPerSecond: 1_000 }));
-  await left;
   await until(() => server.broker.head === 4);
 });
 

@@ -1,6 +1,7 @@
 /** What happens to an MQTT client's publishes and connection while its user is over a rate limit. */
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, assert, beforeEach, describe, expect, it } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Client } from "../../../src/protocols/mqtt/client.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -206,6 +207,34 @@ describe("an MQTT 5 publish at QoS 1", () => {
     await expect.poll(stored).toEqual(readings(600));
   });
 
+  it("is accepted after 110 short connections of its user have each published once", async () => {
+    for (let round = 0; round < 110; round += 1) {
+      const client = await upload(5, 1);
+      client.send(DISCONNECT);
+      await client.expectClosed();
+    }
+    const client = await upload(5, 0, "siren");
+    client.send(v5.publishPacket("alarm", "fire", { id: 1 }));
+    await client.expectNothing();
+    clock.advance(100);
+    await client.expect("40 02 00 01");
+    expect(stored()).toHaveLength(110 + 1);
+  });
+
+  it("that waits for a saturated node does not get rate_limited, then or afterwards", async () => {
+    const client = await upload(5, 40);
+    client.send(v5.publishPacket("alarm", "fire", { id: 1 }));
+    await client.expectNothing();
+    server.broker.isSaturated = true;
+    clock.advance(6_000);
+    await expect.poll(stored).toEqual(readings(BURST + 1));
+    server.broker.drain();
+    await client.expectNothing();
+    clock.advance(3_000);
+    await client.expect("40 02 00 01");
+    expect(stored()).toEqual([...readings(40), "fire"]);
+  });
+
   it("that is rejected redefines a topic alias only for later publishes", async () => {
     const client = await upload(5, 100);
     const properties = "23 00 01";
@@ -266,50 +295,70 @@ function isQueueFull(): boolean {
   return server.mqttServer.clients().some((client) => client instanceof Client && client.isPaused());
 }
 
-describe("a user that is more than a minute ahead of its rate", () => {
-  const first = readings(700);
+it("ten devices of one user upload, disconnect and reconnect without a loss or a will", async () => {
+  for (const id of readings(10)) {
+    const client = await upload(5, 200, id);
+    client.send("c0 00 e0 00");
+    await client.expect("d0 00");
+    await closed(id);
+    await upload(5, 0, id);
+  }
+  expect(stored()).toEqual(readings(10).flatMap(() => readings(200)));
+});
+
+describe("a user that has exceeded its overdraft by 20 seconds", () => {
+  const first = readings((limits.userBurstMs + limits.userOverdraftMs) / 1_000 + 20);
+  let other: RawClient;
   beforeEach(async () => {
+    await set(limit("a", { publishesPerSecond: 1 }));
+    other = await upload(4, 0, "other");
     (await upload(5, first.length)).send(DISCONNECT);
     await closed();
   });
 
-  async function uploadAndDisconnect(): Promise<void> {
-    const client = await upload(5, 50);
-    client.send("c0 00 e0 00");
-    await client.expect("d0 00");
-  }
-
-  it("cannot evade the limit by disconnecting, and loses nothing", async () => {
-    await uploadAndDisconnect();
-    clock.advance(1_100);
-    await expect.poll(stored).toEqual([...first, ...readings(10)]);
-    clock.advance(4_000);
-    await closed();
+  it("still has a queue stored at DISCONNECT, without the will", async () => {
+    other.send(Buffer.concat([backlog(4, readings(50)), DISCONNECT]));
+    await closed("other");
     expect(stored()).toEqual([...first, ...readings(50)]);
   });
 
-  it("has its queue counted and logged at a takeover, without the will", async () => {
-    await uploadAndDisconnect();
-    await upload(5, 0);
-    expect(stored()).toEqual(first);
-    expect(dropped()).toBe(50);
-    expect(warnings).toMatchObject([{ clientId: "dev", user: "a", code: "rate_limited", messages: 50 }]);
+  it.each<[Level, number]>([
+    [4, 0x03],
+    [5, 0x9f],
+  ])("cannot evade the limit with a new client id at protocol level %i", async (level, code) => {
+    const client = await RawClient.open(server.port);
+    client.send(connectPacket(level, "new"));
+    expect((await client.takePacket())[3]).toBe(code);
+    expect(server.metrics.of("refused rate_limited")).toBe(1);
   });
 
-  it("has its queue stored at a shutdown", async () => {
-    await uploadAndDisconnect();
-    await server.close();
-    expect(stored()).toEqual([...first, ...readings(50)]);
+  it("has a CONNECT delayed in the last five seconds, and loses nothing sent behind it", async () => {
+    const [connected] = server.mqttServer.clients();
+    assert(connected instanceof Client);
+    clock.advance(15_000);
+    const { account } = connected.access;
+    const { slowed } = account;
+    const client = await RawClient.open(server.port);
+    client.send(Buffer.concat([connectPacket(4), backlog(4, readings(50)), DISCONNECT]));
+    await until(() => account.slowed > slowed);
+    clock.advance(4_999);
+    await other.publish("t", "earlier");
+    expect(client.receivedBytes).toBe(0);
+    clock.advance(1);
+    await client.expect("20 02 00 00");
+    await expect.poll(stored).toEqual([...first, "earlier", ...readings(50)]);
   });
 
-  it("has its next queue stored at once after a pause", async () => {
+  it("keeps publishing at its rate, and may still connect after 20 seconds", async () => {
+    other.send(backlog(4, readings(50)));
+    await other.expectNothing();
     clock.advance(20_000);
-    await uploadAndDisconnect();
-    await expect.poll(stored).toEqual([...first, ...readings(50)]);
+    await expect.poll(stored).toEqual([...first, ...readings(20)]);
+    await upload(5, 0);
   });
 
-  it("still publishes at its rate", async () => {
-    clock.advance(1_000);
+  it("may connect as soon as its rate is raised", async () => {
+    await set(limit("a", { publishesPerSecond: 2 }));
     await v5.publish(await upload(5, 0), "alarm", "fire");
   });
 });

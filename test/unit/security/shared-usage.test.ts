@@ -148,6 +148,19 @@ describe("a rate", () => {
     expect(account.mayPublish()).toBe(false);
   });
 
+  it("no longer delays other workers for a reported publish that is refunded", async () => {
+    const { workers, pass } = nodeWith(2);
+    const account = workers[0].of("ann", rate);
+    account.publish(10_000, 1);
+    await pass(100);
+    account.refund(10_000, 1);
+    await pass(100);
+    const elsewhere = workers[1].of("ann", rate);
+    elsewhere.publish(1, 1);
+    await pass(100);
+    expect([account.waitMs, elsewhere.waitMs]).toEqual([0, 0]);
+  });
+
   it("takes its debt with it when it changes, also if another worker still reports the old one", async () => {
     const { workers, pass } = nodeWith(2);
     const faster = { ...rate, publishesPerSecond: 2_000 };
