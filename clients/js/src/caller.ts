@@ -5,6 +5,7 @@
 import { FIRST_WAIT_MS_MAX } from "./ask.js";
 import { type Credentials, type Token, usesCookie } from "./credentials.js";
 import { RESPONSE_MS_MAX } from "./exchange.js";
+import { OpaqueTokens, type QueuedWrite } from "./opaque-tokens.js";
 import { page } from "./page.js";
 import { fullJitterMs, pause } from "./retry.js";
 
@@ -29,9 +30,8 @@ export interface Caller {
 }
 
 /** The part of a write that `Callers` uses. */
-interface Unidentified {
+interface Unidentified extends QueuedWrite {
   readonly isOver: boolean;
-  readonly hasEarlier: boolean;
   setUser(user: User): void;
 }
 
@@ -41,10 +41,11 @@ export class Callers {
   readonly #credentials: Credentials;
   /** The writes that are waiting to call a failed token function again. */
   readonly #retries = new Set<(hasRecovered: boolean) => void>();
-  #lastOpaqueToken: string | undefined;
-  #hasStableTokens = false;
+  readonly #opaqueTokens: OpaqueTokens;
 
-  constructor(credentials: Credentials) {
+  /** `onRefresh` is called when a user has a new token, so that its unfinished writes can be reassigned. */
+  constructor(credentials: Credentials, onRefresh: (old: User, current: User) => void) {
+    this.#opaqueTokens = new OpaqueTokens(onRefresh);
     this.#credentials = credentials;
   }
 
@@ -112,22 +113,15 @@ export class Callers {
     this.#retries.delete(retry);
   }
 
-  /**
-   * Each opaque token is a user, unless the function creates a new token every time. A second call shows which
-   * it is, and is made only when the order depends on it.
-   */
   async #userOfOpaque(
     text: string,
     write: Unidentified,
     token: TokenFunction,
     signal: AbortSignal | undefined,
   ): Promise<User> {
-    const isRepeated = text === this.#lastOpaqueToken;
-    this.#lastOpaqueToken = text;
-    if (this.#hasStableTokens || isRepeated || !write.hasEarlier) return text;
-    if (text !== (await callWithTimeout(token, signal).then(String, () => text))) return UNKNOWN;
-    this.#hasStableTokens = true;
-    return text;
+    const ask = (): Promise<string | undefined> =>
+      callWithTimeout(token, signal).then(String, () => undefined);
+    return (await this.#opaqueTokens.identifies(text, write, ask)) ? text : UNKNOWN;
   }
 }
 

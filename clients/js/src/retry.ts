@@ -54,7 +54,7 @@ export function fullJitterMs(attempt: number, firstCeilingMs: number): number {
 }
 
 /** Resolves after `ms` milliseconds, or as soon as `signal` is aborted or `until` resolves. */
-export function pause(ms: number, signal: AbortSignal | undefined, until?: Promise<void>): Promise<void> {
+export function pause(ms: number, signal: AbortSignal | undefined, until?: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
       clearTimeout(timer);

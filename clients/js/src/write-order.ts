@@ -48,7 +48,9 @@ export class WriteOrder {
 
   constructor(ask: AskWithFailover, credentials: Credentials) {
     this.#ask = ask;
-    this.#callers = new Callers(credentials);
+    this.#callers = new Callers(credentials, (old, current) => {
+      for (const write of this.#writes) if (write.user === old) write.setUser(current);
+    });
   }
 
   get isIdle(): boolean {

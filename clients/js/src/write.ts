@@ -4,13 +4,8 @@
  */
 import { NOBODY, PENDING, UNKNOWN, type User } from "./caller.js";
 import type { JangadaError } from "./errors.js";
+import { TOKEN_LAG_MS_MAX } from "./opaque-tokens.js";
 import { warn } from "./warnings.js";
-
-/**
- * How much slower than a write's own token function an earlier write's may be, and still keep its place. Until
- * it returns, nothing shows whether the two have the same user.
- */
-const TOKEN_LAG_MS_MAX = 500;
 
 export interface Placement {
   /** Whether the call has `ordered: true`, so that it is never sent ahead of its turn. */
@@ -27,6 +22,8 @@ export interface Link {
   readonly write: Write;
   previous: Link | undefined;
   next: Link | undefined;
+  /** The nearest earlier write that is not concurrent. It lets a concurrent write skip thousands of its kind. */
+  previousSerial: Link | undefined;
 }
 
 export class Write {
@@ -52,7 +49,9 @@ export class Write {
     this.placement = placement;
     this.#lastLinks = lastLinks;
     this.#links = topics.map((topic) => {
-      const link: Link = { topic, write: this, previous: lastLinks.get(topic), next: undefined };
+      const previous = lastLinks.get(topic);
+      const previousSerial = previous?.write.placement.isConcurrent ? serialBefore(previous) : previous;
+      const link: Link = { topic, write: this, previous, previousSerial, next: undefined };
       if (link.previous !== undefined) link.previous.next = link;
       lastLinks.set(topic, link);
       return link;
@@ -147,6 +146,7 @@ export class Write {
       else this.#lastLinks.delete(topic);
       link.previous = undefined;
       link.next = undefined;
+      link.previousSerial = serialBefore(link);
     }
     for (const listener of this.#onEnd) listener();
     this.#wake?.();
@@ -159,9 +159,11 @@ export class Write {
 
   /** Returns the nearest earlier write that this one must wait for. */
   #blocker(): Write | undefined {
-    if (this.#isReleased) return undefined;
-    for (const { previous } of this.#links)
-      for (let link = previous; link !== undefined; link = link.previous)
+    if (this.#isReleased || this.#isOver) return undefined;
+    const { isConcurrent } = this.placement;
+    const before = (link: Link): Link | undefined => (isConcurrent ? serialBefore(link) : link.previous);
+    for (const own of this.#links)
+      for (let link = before(own); link !== undefined; link = before(link))
         if (this.#waitMsFor(link.write) > 0) return link.write;
     return undefined;
   }
@@ -172,10 +174,19 @@ export class Write {
     if (earlier.placement.isIgnored || (isConcurrent && earlier.placement.isConcurrent)) return 0;
     if (!mayBeSame(this.#user, earlier.#user)) return 0;
     if (isStrict) return Number.POSITIVE_INFINITY;
-    if (earlier.#user === PENDING)
-      return earlier.#tokenAskedAtMs + this.#tokenMs + TOKEN_LAG_MS_MAX - performance.now();
-    return earlier.#hasOwnFailure ? 0 : Number.POSITIVE_INFINITY;
+    if (earlier.#user !== PENDING) return earlier.#hasOwnFailure ? 0 : Number.POSITIVE_INFINITY;
+    const leftMs = earlier.#tokenAskedAtMs + this.#tokenMs + TOKEN_LAG_MS_MAX - performance.now();
+    if (leftMs <= 0)
+      warn("a write whose token function is slow may be overtaken: pass ordered: true to prevent that");
+    return leftMs;
   }
+}
+
+/** Returns the nearest earlier link whose write is unfinished and not concurrent. */
+function serialBefore({ previousSerial }: Link): Link | undefined {
+  let link = previousSerial;
+  while (link?.write.isOver) link = link.previousSerial;
+  return link;
 }
 
 function mayBeSame(one: User, other: User): boolean {

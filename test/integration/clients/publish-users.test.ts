@@ -115,6 +115,21 @@ it.each([
   expect([await texts(), new Set(posts.map((post) => post.token)).size]).toEqual([numbers(5), 5]);
 });
 
+it("when the only user's opaque token is refreshed, later messages wait for the earlier ones", async () => {
+  let token = "first";
+  const { client, posts } = connectTo(node.url, (deliver, nth) => sleep(nth === 0 ? 200 : 0).then(deliver), {
+    token: () => token,
+  });
+  const calls = [client.publish(topic, 0)];
+  await until(() => posts.length === 1);
+  for (token of ["second", "third"]) {
+    calls.push(client.publish(topic, calls.length), client.publish(topic, calls.length + 1));
+    await sleep(0);
+  }
+  await Promise.all(calls);
+  expect(await texts()).toEqual(numbers(5));
+});
+
 it("when the token function recovers, a new publish follows those that were waiting for it", async () => {
   const token = vi.fn<() => Promise<string>>(expired);
   const { client } = connectTo(node.url, direct, { token });

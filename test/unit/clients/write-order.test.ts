@@ -19,3 +19,14 @@ it.each([
   first?.end();
   expect(() => add("ana", "full")).not.toThrow();
 });
+
+it("a concurrent write waits for every earlier serial one, whichever ends first", () => {
+  const order = new WriteOrder(vi.fn(), {});
+  const writes = [false, true, false, true, true].map(
+    (isConcurrent) => order.enter(["a"], { isConcurrent }, {}).write,
+  );
+  writes[2]!.end();
+  expect(writes[4]!.mustWait).toBe(true);
+  writes[0]!.end();
+  expect(writes[4]!.mustWait).toBe(false);
+});
