@@ -55,7 +55,9 @@ it("adds new users and grants in a second run, but restores removed ones only wi
   expect(again.notes).toMatch(/"user bob", "grant ann write door".*--replace/);
   rmSync(site.path("jangada.yaml.imported"));
   expect((await site.import()).notes).toContain('"grant ann write door"');
-  expect(await admin("access export")).toBe(rules);
+  const withoutRecord = await admin("access export");
+  expect(withoutRecord).toContain("b/#");
+  expect(withoutRecord).not.toContain("door");
   await site.import(["--replace"]);
   expect(await admin("access export")).toMatch(/\bbob\b.*door/s);
 });

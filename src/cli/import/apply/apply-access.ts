@@ -40,8 +40,9 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan, settingsPath: 
     others.length < lines.size ||
     hashes.has(ADMINISTRATOR) ||
     record.entries?.some((one) => existing.has(one));
-  // Without a record, anything that is missing may have been removed on purpose, and the user has to decide.
-  const earlier = new Set(isRepeat ? (record.entries ?? entries) : []);
+  // Without a record, any missing grant may have been revoked, unless it belongs to a user who is new.
+  const doubtful = allGrants.filter(({ to }) => hashes.has(to) || !lines.has(to)).map(grantEntry);
+  const earlier = new Set(isRepeat ? (record.entries ?? doubtful) : []);
   const removed = new Set(
     run.replaces ? [] : entries.filter((one) => earlier.has(one) && !existing.has(one)),
   );
