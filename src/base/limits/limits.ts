@@ -898,8 +898,8 @@ assertInvariant(
   "a batch must fit into a message segment",
 );
 assertInvariant(
-  limits.historyBytesMax < memoryBounds(0).httpResponseBytes / 2,
-  "a history page must fit into the limit on unread responses",
+  3 * 1.5 * limits.historyBytesMax <= memoryBounds(0).httpResponseBytes,
+  "three history pages, half as large again in JSON, must fit into the limit on unread responses",
 );
 assertInvariant(
   limits.batchBytesMax < memoryBounds(0).submitBytes,

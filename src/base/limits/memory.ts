@@ -113,7 +113,7 @@ export function memoryBounds(totalBytes: number) {
      */
     httpBodyBytes: Math.max(20 * MIB, part(128, 12)),
     /** The total size of large HTTP responses that are being built, or that clients have not read yet. */
-    httpResponseBytes: Math.max(20 * MIB, part(64, 12)),
+    httpResponseBytes: Math.max(36 * MIB, part(64, 8)),
     /** The total body size of the webhook requests in flight. Further deliveries wait. */
     pushBytes: part(64, 16),
     /** The Raft entries that a leader has sent to one follower, and that are not acknowledged yet. */

@@ -50,6 +50,16 @@ it("with forty concurrent uploads of 4 MiB, accepts all within the total", () =>
   expect([reader.bytesUnderWay, clock.nextTimerMs]).toEqual([0, null]);
 });
 
+it("with 200 concurrent uploads of 192 KiB, pauses them at their first chunk and accepts all", () => {
+  const { clock, outcomes, upload } = setUp();
+  const senders = Array.from({ length: 200 }, () => upload(3));
+  for (let ms = 0; ms < 1_000; ms += 1) {
+    for (const send of senders) send(1);
+    clock.advance(1);
+  }
+  expect(outcomes).toEqual(new Array(200).fill(3));
+});
+
 it.each(["the queue drains", "ten seconds pass"])(
   "with a saturated write queue, pauses a large upload until %s",
   (end) => {

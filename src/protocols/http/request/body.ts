@@ -21,7 +21,7 @@ export type BodyRefused = (reason: unknown) => void;
 /** The age after which an unfinished upload counts as slow, and may be dropped to free memory for others. */
 const SLOW_AFTER_MS = 10_000;
 
-/** An upload is never paused before more than this has arrived, so small requests do not wait. */
+/** An upload of at most this size is never paused, so small requests do not wait. */
 const UNPAUSED_BYTES_MAX = 64 * 1024;
 
 const EMPTY = Buffer.alloc(0);
@@ -244,6 +244,7 @@ export class BodyReader {
     refused: BodyRefused,
   ): void {
     const pieces = new Pieces();
+    const length = announcedLength(request);
     let counted = 0;
     const settle = (): void => {
       this.#uploads.delete(upload);
@@ -271,7 +272,8 @@ export class BodyReader {
       }
       // A single body may exceed the total, because its route has a limit of its own.
       if (this.#bytesUnderWay > Math.max(this.#bytesMax, counted)) this.#slowest(upload).giveUp();
-      if (pieces.length > UNPAUSED_BYTES_MAX && this.#uploads.has(upload)) this.#queue.received(request);
+      if ((length ?? pieces.length) > UNPAUSED_BYTES_MAX && this.#uploads.has(upload))
+        this.#queue.received(request);
     };
     const end = (): void => {
       settle();

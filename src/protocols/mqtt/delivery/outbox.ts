@@ -105,7 +105,10 @@ export class Outbox {
 
   get isWritable(): boolean {
     const bytesMax = this.#backlogBytesMax;
-    return this.isOpen && this.#options.outlet.backlogBytes < bytesMax && this.#queuedBytes < bytesMax;
+    // More may wait for a commit than for the socket, or large QoS 2 messages would need a commit each.
+    const queuedMax =
+      this.#awaitedReport > this.#committedReport ? limits.subscriberBufferBytesMax : bytesMax;
+    return this.isOpen && this.#options.outlet.backlogBytes < bytesMax && this.#queuedBytes < queuedMax;
   }
 
   /**
