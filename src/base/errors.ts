@@ -111,7 +111,7 @@ export const REQUEST_ERRORS = {
     reasons: ["MessageRateTooHigh", "ConnectionRateExceeded", "QuotaExceeded"],
     text: "the user publishes or tries to authenticate faster than allowed; wait, or raise the rate with `jangada user limit`",
     manual:
-      "Over MQTT, a publish at QoS 1 or 2 gets 0x97, and a CONNECT after too many failed authentication attempts gets 0x9F.",
+      "Over MQTT, a publish at QoS 1 or 2 gets 0x97, and a CONNECT gets 0x9F after too many failed authentication attempts, or while its user is far ahead of its rate.",
   },
   misdirected_request: {
     status: 421,
