@@ -47,7 +47,7 @@ it("adds new users and grants in a second run, but restores removed ones only wi
   await admin("user rm bob");
   site.addUsers({ eve: "three" }, "more");
   site.write("passwd", ["passwd", "more"].map((name) => readFileSync(site.path(name), "utf8")).join(""));
-  site.write("acl", `${acl}user ann\ntopic read window\n`);
+  site.write("acl", `${acl}topic read c/#\nuser ann\ntopic read window\n`);
   const again = await site.import();
   const rules = await admin("access export");
   expect(rules).toMatch(/eve.*window/s);

@@ -49,7 +49,7 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan, settingsPath: 
   const isNew = (entry: string): boolean => !existing.has(entry) && !removed.has(entry);
   const kept = run.replaces ? [] : others.filter(([name]) => hashes.has(name));
   const fresh = run.replaces ? others : others.filter(([name]) => isNew(userEntry(name)));
-  const grants = allGrants.filter((one) => isNew(grantEntry(one)));
+  const grants = allGrants.filter((one) => isNew(grantEntry(one)) && !removed.has(userEntry(one.to)));
   if (removed.size > 0)
     noteWarning(
       `skipped what may have been removed on the node since an earlier import: ${abbreviateNames([...removed])}; --replace imports it`,
