@@ -60,6 +60,13 @@ export class RateLimitedLog {
     known.facts = facts;
   }
 
+  /** Logs all pending summaries now. Call it before a shutdown, which would lose their counts. */
+  flush(): void {
+    for (const { more, facts, text } of this.#kinds.values())
+      if (more > 0) this.#logger.warn({ ...facts, more }, text);
+    this.#kinds.clear();
+  }
+
   #scheduleSummary(key: string): void {
     this.#clock.after(this.#periodMs, () => {
       const kind = this.#kinds.get(key);

@@ -303,6 +303,11 @@ const accessLimits = {
    * exceeded a rate limit. Beyond this size, the node stops reading from the connection.
    */
   pacedBytesMax: 1024 * 1024,
+  /**
+   * If such a full queue takes longer than this and the client's Keep Alive, the node keeps reading, and drops
+   * further publishes at QoS 0.
+   */
+  pacedPauseMs: 60_000,
 };
 
 /** Limits on HTTP requests, event streams and WebSockets. */

@@ -235,7 +235,8 @@ export class Client
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     const type = packetType(first);
     const isPublish = type === PacketType.Publish;
-    if (isPublish && hasRates(this.access.permissions.limits)) this.#pacer ??= new Pacer(this);
+    if (isPublish && hasRates(this.access.permissions.limits))
+      this.#pacer ??= new Pacer(this, this.#keepAliveSeconds);
     if (this.#pacer?.isClosing) {
       if (isPublish) this.discarded();
     } else if (!isPublish) this.#dispatch(type, bytes, start, end);

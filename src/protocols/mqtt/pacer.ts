@@ -34,6 +34,8 @@ export class Pacer {
   hasOverflowed = false;
   readonly #client: PacedClient;
   readonly #clock: Clock;
+  /** The longest wait in a full queue for which the socket is paused. */
+  readonly #pauseMsMax: number;
   readonly #queue: Queued[] = [];
   /** The queued publishes that can get a negative acknowledgement: those of MQTT 5 at QoS 1 and 2. */
   readonly #rejectable: Queued[] = [];
@@ -52,7 +54,11 @@ export class Pacer {
   /** Closes the connection. It is set once only the queue keeps the connection open. */
   #close: (() => void) | null = null;
 
-  constructor(client: PacedClient) {
+  constructor(client: PacedClient, keepAliveSeconds: number) {
+    this.#pauseMsMax =
+      keepAliveSeconds === 0
+        ? Number.POSITIVE_INFINITY
+        : Math.max(limits.pacedPauseMs, 1_000 * keepAliveSeconds);
     this.#client = client;
     this.#clock = client.context.gate.usage.clock;
   }
@@ -72,6 +78,11 @@ export class Pacer {
   take(first: number, body: Buffer, skipped: number): void {
     const { connection, publisher, level } = this.#client;
     const publish = publisher.defer(first, Buffer.from(body), skipped);
+    if (publish.qos === 0 && this.#isTooLong) {
+      this.#client.access.account.refuse();
+      publisher.publishDeferred(publish, true);
+      return;
+    }
     const queued = { publish, arrivedMs: this.#clock.monotonicMs(), isCharged: false, isReleased: false };
     this.#queue.push(queued);
     if (publish.qos > 0 && level === LEVEL_5) this.#rejectable.push(queued);
@@ -80,6 +91,8 @@ export class Pacer {
     connection.retain(publish.body);
     this.drain();
     if (this.#bytes <= limits.pacedBytesMax) return;
+    // Publishes at QoS 1 and 2 cannot be dropped, so they get some more space before reading stops.
+    if (this.#isTooLong && (publish.qos === 0 || this.#bytes <= 2 * limits.pacedBytesMax)) return;
     this.hasOverflowed = true;
     connection.pause(Pause.Rate);
   }
@@ -156,6 +169,18 @@ export class Pacer {
     this.#qos2 = null;
     for (const { publish } of discarded) this.#client.connection.release(publish.body);
     if (discarded.length > 0) reportDiscarded(this.#client, discarded.length);
+  }
+
+  /**
+   * Whether the queue is full, and takes too long for backpressure. The client's pings and DISCONNECT would go
+   * unread, so it would reconnect, lose the unread publishes, and have its will message published.
+   */
+  get #isTooLong(): boolean {
+    if (this.#bytes <= limits.pacedBytesMax) return false;
+    const { length } = this.#queue;
+    return (
+      this.#client.access.account.costMs(length, this.#bytes - length * OVERHEAD_BYTES) > this.#pauseMsMax
+    );
   }
 
   /** Whether the queue has to wait for the cluster, whatever the rate limit allows. */

@@ -157,6 +157,7 @@ export class MqttServer implements ProtocolServer, SessionListener {
     cancel();
     this.#context.connectionLog.report();
     await this.#context.closer.settled(limits.sessionsCloseMs);
+    this.#context.refusalLog.flush();
   }
 
   /**

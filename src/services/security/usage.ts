@@ -217,14 +217,14 @@ export class UserAccount {
   /** Records a publish that has skipped its delay. */
   overdraw(messages: number, bytes: number): void {
     const nowMs = this.#usage.clock.monotonicMs();
-    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + this.#costMs(messages, bytes);
+    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + this.costMs(messages, bytes);
     this.#connectAtMs = this.#repaidAtMs - ceilings.userBurstMs - ceilings.userOverdraftMs;
   }
 
   /** Charges a publish to the user's rate limits, and returns how many milliseconds it must be delayed. */
   publish(messages: number, bytes: number): number {
     const { waitMs } = this;
-    const costMs = this.#costMs(messages, bytes);
+    const costMs = this.costMs(messages, bytes);
     this.#charge(costMs, this.#usage.clock.monotonicMs());
     this.#shareCost(costMs);
     if (waitMs > 0) this.countDelay();
@@ -233,7 +233,7 @@ export class UserAccount {
 
   /** Takes back what `publish` has charged, also from the total of the node's processes. */
   refund(messages: number, bytes: number): void {
-    const costMs = this.#costMs(messages, bytes);
+    const costMs = this.costMs(messages, bytes);
     this.#paidAtMs -= costMs;
     this.#repaidAtMs -= costMs;
     this.#shareCost(-costMs);
@@ -264,7 +264,8 @@ export class UserAccount {
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
   }
 
-  #costMs(messages: number, bytes: number): number {
+  /** Returns how long the user's rate limits take to let these publishes through. */
+  costMs(messages: number, bytes: number): number {
     const { publishesPerSecond, bytesPerSecond } = this.limits;
     const seconds = Math.max(
       publishesPerSecond === 0 ? 0 : messages / publishesPerSecond,

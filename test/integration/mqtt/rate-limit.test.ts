@@ -291,6 +291,30 @@ it("when a connection with a full queue is closed, each unread publish is counte
   expect(warnings).toContainEqual(expect.objectContaining({ clientId: "dev", code: "rate_limited" }));
 });
 
+describe("20,000 readings at QoS 0 from a client with a keep-alive", () => {
+  it("at ten per second are stored or reported, while pings and DISCONNECT still work", async () => {
+    const client = await upload(4, 20_000, "dev", 60);
+    client.send(publishPacket("t", "alarm", 1));
+    await client.expectNothing();
+    client.send(DISCONNECT);
+    await closed();
+    expect(stored().length).toBeGreaterThan(7_000);
+    expect(stored()).toEqual([...readings(20_000 - dropped()), "alarm"]);
+    await server.mqttServer.stop();
+    expect(warnings).toContainEqual(expect.objectContaining({ clientId: "dev", more: dropped() - 1 }));
+  });
+
+  it("at a thousand per second only meet backpressure", async () => {
+    await set(limit("a", { publishesPerSecond: 1_000 }));
+    (await upload(4, 0, "dev", 60)).send(backlog(4, readings(20_000)));
+    await until(() => {
+      if (isQueueFull() || stored().length > 10_000) clock.advance(200);
+      return stored().length === 20_000;
+    });
+    expect(dropped()).toBe(0);
+  });
+});
+
 function isQueueFull(): boolean {
   return server.mqttServer.clients().some((client) => client instanceof Client && client.isPaused());
 }
