@@ -397,6 +397,8 @@ function evicted(messages: readonly StoredMessage[], capacity: number): StoredMe
   const kept = new Set(messages);
   let excess = bytesOf(messages) - capacity;
   for (const threshold of [capacity / 4, capacity / 32, -1]) {
+    const largeBytes = [...sizes.values()].reduce((sum, size) => (size > threshold ? sum + size : sum), 0);
+    if (threshold === capacity / 32 && largeBytes <= capacity / 3) continue;
     for (const message of kept) {
       if (excess <= 0 || exempt.has(message) || (sizes.get(message.topic.id) ?? 0) <= threshold) continue;
       kept.delete(message);

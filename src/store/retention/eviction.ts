@@ -11,13 +11,18 @@ import type { SegmentDiskUsage } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
 /**
- * Eviction makes one pass for each of these fractions of the disk limit, until the topics fit. A pass removes
- * the oldest messages of the topics that use more than its fraction, so the last one covers all topics.
+ * Eviction makes these passes until the topics fit. A pass removes the oldest messages of the topics that each
+ * use more than the fraction `each` of the disk limit, so the last one covers all topics. It is skipped unless
+ * they use more than `together` in total, because every file would be rewritten for a small gain.
  *
  * Topics are not ranked against each other within a pass. A topic of readings looks much larger until its
  * newest file is compressed, and would lose its whole history for that.
  */
-const PASS_RATIOS = [1 / 4, 1 / 32, 0];
+const PASSES = [
+  { each: 1 / 4, together: 0 },
+  { each: 1 / 32, together: 1 / 3 },
+  { each: 0, together: 0 },
+];
 /**
  * The fraction of a disk limit that is reserved for the newest messages. They are not evicted, so that slow
  * subscribers can catch up.
@@ -107,7 +112,7 @@ async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<S
   });
 }
 
-/** One sweep over the segments, from the oldest to the newest, for one of `PASS_RATIOS`. */
+/** One sweep over the segments, from the oldest to the newest, for one of `PASSES`. */
 interface Pass extends Pick<Step, "topics" | "surplusThrough"> {
   /** The end of the last segment that the pass has covered. */
   doneThrough: number;
@@ -122,7 +127,7 @@ class Eviction {
   readonly #plan: TrimPlan;
   readonly #pool: EvictionPool;
   readonly #topics: readonly StoredTopicState[];
-  readonly #ratiosLeft = [...PASS_RATIOS];
+  readonly #passesLeft = [...PASSES];
   #pass: Pass | null = null;
   readonly #exemptSegment: ExemptSegment | null;
   #exemptFrom: number | null = null;
@@ -154,17 +159,20 @@ class Eviction {
     for (;;) {
       const step = this.#pass && (await this.#stepOf(this.#pass, usages, excessBytes));
       if (step !== null) return step;
-      const ratio = this.#ratiosLeft.shift();
-      if (ratio === undefined) return null;
-      this.#pass = await this.#beginPass(ratio * capacity);
+      const ratios = this.#passesLeft.shift();
+      if (ratios === undefined) return null;
+      this.#pass = await this.#beginPass(ratios.each * capacity, ratios.together * capacity);
     }
   }
 
-  async #beginPass(topicBytesMax: number): Promise<Pass> {
+  async #beginPass(topicBytesMax: number, totalBytesMin: number): Promise<Pass | null> {
     if (topicBytesMax === 0)
       return { topics: this.#topics, surplusThrough: () => Number.POSITIVE_INFINITY, doneThrough: 0 };
-    const large = await new NewestBytes(this.#catalog, this.#plan, topicBytesMax).ofEach(this.#topics);
-    return { topics: [...large.keys()], surplusThrough: (state) => large.get(state) ?? 0, doneThrough: 0 };
+    const sizes = new NewestBytes(this.#catalog, this.#plan, topicBytesMax);
+    const large = await sizes.ofEach(this.#topics);
+    const topics = [...large.keys()];
+    if (totalBytesMin > 0 && (await sizes.totalOf(topics)) <= totalBytesMin) return null;
+    return { topics, surplusThrough: (state) => large.get(state) ?? 0, doneThrough: 0 };
   }
 
   /** Returns the next step of a pass, or `null` if its topics have nothing more to lose. */

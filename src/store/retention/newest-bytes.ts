@@ -83,6 +83,22 @@ export class NewestBytes {
     return low;
   }
 
+  /** Returns the disk bytes of all remaining messages of `topics`. */
+  async totalOf(topics: readonly StoredTopicState[]): Promise<number> {
+    let total = 0;
+    for (const segment of this.#catalog.filled()) {
+      for (const state of topics.filter((it) => this.#mayHave(segment, it))) {
+        const floor = this.#plan.floorOf(state);
+        if (floor <= segment.basePosition) total += await this.#topicBytesIn(segment, state);
+        else {
+          const extents = await this.#catalog.suspects.unlessDamaged(this.#extentsIn(segment, [state]));
+          total += extents?.bytesFrom(floor + 1) ?? 0;
+        }
+      }
+    }
+    return total;
+  }
+
   #mayHave(segment: Segment, state: StoredTopicState): boolean {
     const first = this.#plan.firstOf(state);
     if (first === 0 || first > segment.lastPosition || state.lastPosition <= segment.basePosition)

@@ -31,7 +31,7 @@ export function withBacklog(sessionBacklogBytes: number): Conditions {
 }
 
 /** With only the last pass, all topics of a pool lose in the order of publication. */
-const OLDEST_FIRST = edit(EVICTION, "[1 / 4, 1 / 32, 0]", "[0]");
+const OLDEST_FIRST = edit(EVICTION, "[...PASSES]", "PASSES.slice(-1)");
 
 export const LOSSES: readonly Mutant[] = [
   {

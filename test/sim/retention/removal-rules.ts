@@ -19,8 +19,9 @@ import {
 
 /** More than a message takes on disk beside its payload and properties, even alone in a file. */
 const OVERHEAD_BYTES_MAX = 500;
-/** These four are the figures of docs/retention.md#eviction. */
+/** These five are the figures of docs/retention.md#eviction. */
 const PASS_SHARES = [1 / 4, 1 / 32, 0];
+const SECOND_PASS_SHARE_MIN = 1 / 3;
 const EXEMPT_SHARE = 1 / 8;
 const DEAD_SHARE_MAX = 1 / 8;
 const SECOND_POOL_SHARE_MIN = 1 / 10;
@@ -150,13 +151,16 @@ export class RemovalRules {
     if (newerBytes * ESTIMATE_FACTOR < EXEMPT_SHARE * capacityMin)
       return { objection: `it is among the newest ${newerBytes} of ${capacityMin} bytes` };
     const ownBytes = this.#diskBytesMax(own);
-    const ownPass = passOf(ownBytes * ESTIMATE_FACTOR, capacityMin);
+    const ownPass = passOf(ownBytes * ESTIMATE_FACTOR, capacityMin, true);
     const exemptBytesMax = EXEMPT_SHARE * limit + (isRounded ? this.#round.blockBytesMax : 0);
-    for (const other of neighbours) {
-      if (pool === "either" || this.#poolOf(other) !== pool) continue;
+    const rivals = neighbours.filter((other) => pool !== "either" && this.#poolOf(other) === pool);
+    const largeBytes = rivals
+      .map((other) => this.#diskBytesMin(this.#keptByEviction(other)) / ESTIMATE_FACTOR)
+      .reduce((sum, bytes) => (passOf(bytes, limit, true) < 2 ? sum + bytes : sum), 0);
+    for (const other of rivals) {
       const kept = this.#keptByEviction(other);
       const bytes = this.#diskBytesMin(kept);
-      const pass = passOf(bytes / ESTIMATE_FACTOR, limit);
+      const pass = passOf(bytes / ESTIMATE_FACTOR, limit, largeBytes > SECOND_PASS_SHARE_MIN * limit);
       const isEvictable = this.#diskBytesMin(kept.slice(1)) / ESTIMATE_FACTOR > exemptBytesMax;
       if (pass < ownPass && isEvictable)
         return { objection: `its topic has a size of ${ownBytes}, while ${other.name} keeps ${bytes}` };
@@ -233,6 +237,7 @@ function payloadOf(messages: readonly Message[]): number {
 }
 
 /** Returns the number of the first eviction pass that covers a topic of this size. */
-function passOf(bytes: number, capacity: number): number {
-  return PASS_SHARES.findIndex((share) => share === 0 || bytes > share * capacity);
+function passOf(bytes: number, capacity: number, hasSecondPass: boolean): number {
+  const pass = PASS_SHARES.findIndex((share) => share === 0 || bytes > share * capacity);
+  return pass === 1 && !hasSecondPass ? 2 : pass;
 }

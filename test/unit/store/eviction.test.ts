@@ -120,9 +120,9 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
   it.each([4_000, 10_000_000])("keep the newest eighth of a flood, in files of %i bytes", async (bytes) => {
     const { store, publish } = await started(bytes);
     for (let id = 10; id < 110; id += 1) await publish(id, 1, 1_000);
-    for (let i = 0; i < 50; i += 1) await publish(CAMERA, 1, 1_000);
+    for (let i = 0; i < 50; i += 1) await publish(1 + (i % 2), 1, 1_000);
     await store.retain(limitedTo(100_000));
-    expect(store.stats(CAMERA).messages).toBeOneOf([11, 12, 13]);
+    expect(store.stats(1).messages + store.stats(2).messages).toBeOneOf([11, 12, 13]);
   });
 });
 
@@ -145,8 +145,10 @@ it("evicts from a budget exactly the messages that the manual's rule selects", a
     const old = [...kept].filter((_, at, list) => total(list.slice(at + 1)) > capacity / 8);
     const firstExempt = [...kept][old.length];
     passes: for (const threshold of [capacity / 4, capacity / 32, 0]) {
+      const isLarge = (one: { id: number }) => total([...kept].filter(({ id }) => id === one.id)) > threshold;
+      if (threshold === capacity / 32 && total([...kept].filter(isLarge)) <= capacity / 3) continue;
       for (const next of [...kept].filter((it) => it.position <= firstExempt!.position)) {
-        if (total([...kept].filter(({ id }) => id === next.id)) <= threshold) continue;
+        if (!isLarge(next)) continue;
         if (total() - next.size < capacity) break passes;
         if (next !== firstExempt) kept.delete(next);
       }
@@ -157,7 +159,7 @@ it("evicts from a budget exactly the messages that the manual's rule selects", a
   await fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true });
 });
 
-it("rewrites less than it stores when the topics' rates follow Zipf's law", async () => {
+it("rewrites no file when the topics' rates follow Zipf's law", async () => {
   const { store, stream } = await started(64_000);
   const bytesMax = 272_000;
   let rewritten = 0;
@@ -169,7 +171,8 @@ it("rewrites less than it stores when the topics' rates follow Zipf's law", asyn
     await store.retain(policy({ bytesMax }));
     rewritten += await rewriteAll(store, undefined, { bytesMax });
   }
-  expect(rewritten).toBeLessThan(200 * stream.all.length);
+  expect(store.stats(1).messages).toBeLessThan(300);
+  expect(rewritten).toBe(0);
 });
 
 it("drops whole files of a uniform fleet, and rewrites none", async () => {
