@@ -210,7 +210,12 @@ export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config"
     limits: {
       ...limits,
       feed,
-      submit: { ...limits, submitBytesMax: bounds.submitBytes, submitTimeoutMs: feed.timeoutMs },
+      submit: {
+        ...limits,
+        submitBytesMax: bounds.submitBytes,
+        backpressureBytes: bounds.backpressureBytes,
+        submitTimeoutMs: feed.timeoutMs,
+      },
       fanout: {
         ...limits,
         recentBatchBytesMax: bounds.recentBatchBytes,
@@ -249,7 +254,7 @@ export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
 }
 
 export function raftLimits(config: ServeConfig, snapshotLogBytes: number): RaftNodeLimits {
-  const { raftWindowBytes, submitBytes } = ownBounds(config);
+  const { raftWindowBytes, backpressureBytes } = ownBounds(config);
   return {
     tickMs: TICK_MS,
     electionTicks: Math.ceil(config.electionTimeoutMs / TICK_MS),
@@ -259,7 +264,7 @@ export function raftLimits(config: ServeConfig, snapshotLogBytes: number): RaftN
       limits.raftApplyBytesMax,
       Math.floor(givenMemory().heapBytes / HEAP_PER_APPLIED_BYTE),
     ),
-    uncommittedBytesMax: submitBytes * 2,
+    uncommittedBytesMax: backpressureBytes * 4,
     inflightMessagesMax: limits.raftInflightMessagesMax,
     snapshotLogBytes,
     snapshotBytesPerSecondMax: limits.snapshotBytesPerSecondMax,

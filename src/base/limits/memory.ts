@@ -103,10 +103,12 @@ export function memoryBounds(totalBytes: number) {
     /** The total for all that grows with subscribers times topics. topics/fanout-memory.ts divides it. */
     fanoutBytes: part(1024, 12),
     /**
-     * The total size of the commands that wait for their commit. Publishers are slowed down from half of it,
-     * and rejected beyond it. The minimum leaves room for other commands beside the largest batch.
+     * The total size of the commands that wait for their commit, beyond which publishes are rejected. It is as
+     * large as the connections' buffers, because the packets in those can all be completed at once.
      */
-    submitBytes: Math.max(12 * MIB, part(32, 24)),
+    submitBytes: Math.max(12 * MIB, part(32, 8)),
+    /** The size of those commands from which publishers are slowed down. */
+    backpressureBytes: Math.max(6 * MIB, part(16, 48)),
     /**
      * The total size of partially received HTTP request bodies. From a quarter of it, large uploads take
      * turns. Complete bodies that wait to be processed may use another half.
