@@ -3,6 +3,7 @@ import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import { expect, it } from "vitest";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
+import { UploadWatch } from "../../../src/protocols/http/server/connections.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const CHUNK = Buffer.alloc(64 * 1024);
@@ -104,4 +105,17 @@ it("accepts a single body that exceeds the total but not its route's limit", () 
   const { outcomes, upload } = setUp();
   upload(400)();
   expect(outcomes).toEqual([400]);
+});
+
+it("does not time out an upload while the node has paused it", () => {
+  const clock = new ManualClock();
+  const watch = new UploadWatch(clock, 30_000);
+  const response = { req: new IncomingMessage(new Socket()).pause() };
+  const isStalledAfter = (ms: number): boolean => {
+    clock.advance(ms);
+    return watch.isStalled(response, 0);
+  };
+  expect([0, 60_000].map(isStalledAfter)).toEqual([false, false]);
+  response.req.resume();
+  expect([29_000, 1_000].map(isStalledAfter)).toEqual([false, true]);
 });

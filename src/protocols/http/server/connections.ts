@@ -215,12 +215,13 @@ export class UploadWatch {
 
   /**
    * Returns whether the upload for `response` has stayed below the minimum rate for the whole timeout.
-   * `bytes` is any counter that grows as the body arrives.
+   * `bytes` is any counter that grows as the body arrives. Time in which the node has paused the upload does
+   * not count.
    */
-  isStalled(response: object, bytes: number): boolean {
+  isStalled(response: { readonly req: { isPaused(): boolean } }, bytes: number): boolean {
     const nowMs = this.#clock.monotonicMs();
     const mark = this.#marks.get(response);
-    if (mark !== undefined && bytes - mark.bytes < this.#bytesMin)
+    if (mark !== undefined && bytes - mark.bytes < this.#bytesMin && !response.req.isPaused())
       return nowMs - mark.atMs >= this.#timeoutMs;
     this.#marks.set(response, { bytes, atMs: nowMs });
     return false;
