@@ -9,7 +9,7 @@
  * freeze does not trigger an election.
  */
 import type { NodeId, Term } from "../base/types.js";
-import type { Engine } from "./engine.js";
+import type { Engine } from "./patches/engine.js";
 
 const SPEEDUP = 4;
 /**

@@ -53,6 +53,9 @@ import { changeOf } from "../log/change-data.js";
 import type { LogStore } from "../log/log-store.js";
 import type { Transport } from "../transport/transport.js";
 import { ElectionClock } from "./election-clock.js";
+import { ApplyPause } from "./patches/apply-pause.js";
+import { patchCampaignCheck } from "./patches/campaign-check.js";
+import { patchCommitResponses } from "./patches/commit-responses.js";
 import {
   checkMembershipChange,
   checkSafeInteger,
@@ -75,10 +78,7 @@ import {
   toEngineChange,
   toEngineEntry,
   toEngineMessage,
-} from "./engine.js";
-import { ApplyPause } from "./patches/apply-pause.js";
-import { patchCampaignCheck } from "./patches/campaign-check.js";
-import { patchCommitResponses } from "./patches/commit-responses.js";
+} from "./patches/engine.js";
 import { LogSender } from "./patches/log-sender.js";
 import { OwnRemoval } from "./patches/own-removal.js";
 import { addCommitToPreVotes, commitFromPreVote } from "./patches/pre-vote-commit.js";

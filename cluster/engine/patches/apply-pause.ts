@@ -7,7 +7,7 @@
  *
  * Upstream fix: none.
  */
-import type { Engine, EngineEntry } from "../engine.js";
+import type { Engine, EngineEntry } from "./engine.js";
 
 export class ApplyPause {
   #unapplied: EngineEntry[] = [];

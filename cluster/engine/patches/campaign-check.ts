@@ -8,7 +8,7 @@
  */
 import type { LogIndex } from "../../base/types.js";
 import type { LogStore } from "../../log/log-store.js";
-import { type Engine, pb, StateLeader } from "../engine.js";
+import { type Engine, pb, StateLeader } from "./engine.js";
 
 export function patchCampaignCheck({ raft }: Engine, log: LogStore): void {
   const engineHup = raft.hup.bind(raft);

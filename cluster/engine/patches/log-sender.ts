@@ -10,7 +10,7 @@
 import { isDamage } from "../../../common/errors.js";
 import type { LogIndex, NodeId, RaftEntry, Term } from "../../base/types.js";
 import type { LogStore } from "../../log/log-store.js";
-import { type Engine, type EngineOptions, type LogStorage, StateLeader } from "../engine.js";
+import { type Engine, type EngineOptions, type LogStorage, StateLeader } from "./engine.js";
 
 export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax"> {
   readonly engine: Engine;

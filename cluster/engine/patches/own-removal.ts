@@ -12,8 +12,8 @@
 import type { Term } from "../../base/types.js";
 import { changeOf } from "../../log/change-data.js";
 import type { LogStore } from "../../log/log-store.js";
-import { type Engine, fromEngineEntry } from "../engine.js";
 import { membershipChanges } from "./campaign-check.js";
+import { type Engine, fromEngineEntry } from "./engine.js";
 
 export class OwnRemoval {
   readonly #raft: Engine["raft"];

@@ -9,7 +9,7 @@
  * Upstream fix: none.
  */
 import type { PeerMessage } from "../../base/types.js";
-import { type Engine, type EngineReady, pb, StateFollower } from "../engine.js";
+import { type Engine, type EngineReady, pb, StateFollower } from "./engine.js";
 
 export function addCommitToPreVotes({ raft: { raftLog } }: Engine, { messages }: EngineReady): void {
   for (const message of messages) {

@@ -1,7 +1,7 @@
 /** Pauses of the state machine within a batch of committed entries. */
 import { expect, test, vi } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../../cluster/base/types.js";
-import { pb } from "../../../../cluster/engine/engine.js";
+import { pb } from "../../../../cluster/engine/patches/engine.js";
 
 import { entriesOf, Member } from "./member.js";
 

@@ -1,6 +1,6 @@
 /** The search for membership changes before and after an election. */
 import { expect, test, vi } from "vitest";
-import { pb } from "../../../../cluster/engine/engine.js";
+import { pb } from "../../../../cluster/engine/patches/engine.js";
 
 import { entriesOf, Member, MIB, removalOf } from "./member.js";
 

@@ -8,7 +8,7 @@ import {
   type PeerMessage,
   type RaftEntry,
 } from "../../../../cluster/base/types.js";
-import { fromEngineEntry, pb, toEngineChange } from "../../../../cluster/engine/engine.js";
+import { fromEngineEntry, pb, toEngineChange } from "../../../../cluster/engine/patches/engine.js";
 import { type CoreOptions, type CoreReady, RaftCore } from "../../../../cluster/engine/raft-core.js";
 import { emptyLogImage, MemoryLog } from "../../../support/memory-log.js";
 

@@ -1,7 +1,7 @@
 /** The limit on the data that a follower has not acknowledged, and recovery from lost messages. */
 import { expect, test } from "vitest";
 import { EMPTY_CONF_STATE, MSG_APPEND_RESPONSE, type PeerMessage } from "../../../../cluster/base/types.js";
-import { pb } from "../../../../cluster/engine/engine.js";
+import { pb } from "../../../../cluster/engine/patches/engine.js";
 
 import { entriesOf, Member } from "./member.js";
 

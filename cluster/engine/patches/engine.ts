@@ -3,7 +3,7 @@
  * log, and converts between the library's classes and this project's plain types.
  *
  * Only this folder touches the engine. Other code uses raft-core.ts, which documents how to call it safely.
- * Each file in patches/ changes one of its behaviours.
+ * Each other file in this folder changes one of its behaviours.
  */
 
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
@@ -14,9 +14,9 @@ import pb from "@coaty/consensus.raft/ported/raftpb/raft.pb.js";
 import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
 import engineStorage from "@coaty/consensus.raft/ported/storage.js";
 import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
-import { assertInvariant, invariantError } from "../../common/errors.js";
-import { ClusterError } from "../base/errors.js";
-import type { EngineLimits } from "../base/types.js";
+import { assertInvariant, invariantError } from "../../../common/errors.js";
+import { ClusterError } from "../../base/errors.js";
+import type { EngineLimits } from "../../base/types.js";
 import {
   type ConfState,
   EntryKind,
@@ -28,11 +28,11 @@ import {
   type PeerMessage,
   type RaftEntry,
   type SnapshotMeta,
-} from "../base/types.js";
-import type { LogStore } from "../log/log-store.js";
-import { patchElectionTimeouts } from "./patches/election-timeouts.js";
-import { patchEntryCounts } from "./patches/entry-counts.js";
-import { limitSize, patchEntrySizes } from "./patches/entry-sizes.js";
+} from "../../base/types.js";
+import type { LogStore } from "../../log/log-store.js";
+import { patchElectionTimeouts } from "./election-timeouts.js";
+import { patchEntryCounts } from "./entry-counts.js";
+import { limitSize, patchEntrySizes } from "./entry-sizes.js";
 
 export { pb };
 export const { StateLeader, StateFollower } = engineRaft.StateType;
