@@ -19,6 +19,8 @@ interface Removals {
   readonly floors: Map<number, number>;
   /** The rounds that are running or were interrupted, whose removals may show later. */
   readonly rounds: Set<Round>;
+  /** The finished rounds after which compaction may remove QoS 0 messages from a backlog. That moves no floor. */
+  readonly backlogRounds: Set<Round>;
   /** The newest position at the time when the simulator last damaged a message file. */
   damagedThrough: number;
 }
@@ -62,7 +64,9 @@ export class LossAudit {
 
   roundEnded(node: string, round: Round, floors: Floors): void {
     this.check(node, floors);
-    removalsOf(this.#disks, node).rounds.delete(round);
+    const disk = removalsOf(this.#disks, node);
+    disk.rounds.delete(round);
+    if (round.hasFiles && round.cursors.length > 0) disk.backlogRounds.add(round);
   }
 
   snapshotTaken(node: string, index: number): void {
@@ -82,7 +86,7 @@ export class LossAudit {
       const accounted = disk.floors.get(id) ?? 0;
       if (topic === undefined || floor <= accounted) continue;
       for (const message of messagesBetween(topic, accounted, floor)) {
-        const verdict = this.#judge(disk, topic, message);
+        const verdict = this.#judge(disk.rounds, topic, message);
         const removal = `node ${node} removes ${message.position} of ${topic.name}`;
         if ("reason" in verdict) this.#world.counts[`removed by ${verdict.reason}`] += 1;
         else this.#world.fail(`retention: ${removal}, which its rule keeps: ${verdict.objection}`);
@@ -91,7 +95,7 @@ export class LossAudit {
     }
   }
 
-  #judge({ rounds }: Removals, topic: Topic, message: Message): Verdict {
+  #judge(rounds: Iterable<Round>, topic: Topic, message: Message): Verdict {
     let verdict: Verdict = { objection: "no round of retention has run" };
     for (const round of rounds) {
       verdict = new RemovalRules(this.log, round).judge(topic, message);
@@ -114,8 +118,9 @@ export class LossAudit {
       if (isRemovedSomewhere && disk.damagedThrough >= newest.position) continue;
       // A member that joined after the newest message may also have joined after the leader asked.
       if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
+      const rounds = newest.qos === 0 ? [...disk.rounds, ...disk.backlogRounds] : disk.rounds;
       this.#world.check(
-        "reason" in this.#judge(disk, topic, newest),
+        "reason" in this.#judge(rounds, topic, newest),
         () => `retention: ${topic.name} ends while node ${node} keeps its message ${newest.position}`,
       );
     }
@@ -123,7 +128,12 @@ export class LossAudit {
 }
 
 function removalsOf<Key>(all: Map<Key, Removals>, key: Key): Removals {
-  const removals = all.get(key) ?? { floors: new Map(), rounds: new Set(), damagedThrough: 0 };
+  const removals = all.get(key) ?? {
+    floors: new Map(),
+    rounds: new Set(),
+    backlogRounds: new Set(),
+    damagedThrough: 0,
+  };
   all.set(key, removals);
   return removals;
 }
@@ -133,6 +143,7 @@ function merge(into: Removals, from: Removals): boolean {
   const higher = [...from.floors].filter(([id, floor]) => floor > (into.floors.get(id) ?? 0));
   for (const [id, floor] of higher) into.floors.set(id, floor);
   for (const round of from.rounds) into.rounds.add(round);
+  for (const round of from.backlogRounds) into.backlogRounds.add(round);
   into.damagedThrough = Math.max(into.damagedThrough, from.damagedThrough);
   return higher.length > 0;
 }
