@@ -413,6 +413,7 @@ function responseTopics(clientId: string): string {
 
 /** Counts the connections of an MQTT server that have not authenticated yet. */
 export class PendingConnects {
+  readonly #heldBytesMax = memoryBounds(givenMemory().totalBytes).waitingConnectBytes;
   readonly clock: Clock;
   waiting = 0;
   #heldBytes = 0;
@@ -427,7 +428,7 @@ export class PendingConnects {
    */
   reserveUntil(check: Promise<unknown>, bytes: number): void {
     if (bytes <= limits.shortConnectBytesMax) return;
-    const fits = this.#heldBytes + bytes <= memoryBounds(givenMemory().totalBytes).waitingConnectBytes;
+    const fits = this.#heldBytes + bytes <= this.#heldBytesMax;
     const held = fits ? bytes : 0;
     const release = (): void => {
       this.#heldBytes -= held;
