@@ -10,7 +10,7 @@ import { warn } from "./warnings.js";
 export interface Placement {
   /** Whether the call has `ordered: true`, so that it is never sent ahead of its turn. */
   readonly isStrict?: boolean;
-  /** Two concurrent writes do not wait for each other. */
+  /** Whether the write may be in flight together with others that set this too, such as transactions. */
   readonly isConcurrent?: boolean;
   /** Whether later writes ignore this one. */
   readonly isIgnored?: boolean;
@@ -90,7 +90,7 @@ export class Write {
     this.#notify();
   }
 
-  /** Resolves when the write may be sent, or is over. */
+  /** Resolves when no earlier write has to finish first, or when this one has succeeded or failed. */
   async turn(): Promise<void> {
     for (let blocker = this.#blocker(); blocker !== undefined; blocker = this.#blocker()) {
       const woken = new Promise<void>((resolve) => {
@@ -157,7 +157,7 @@ export class Write {
     for (const waiter of this.#waiters.splice(0)) waiter.#wake?.();
   }
 
-  /** Returns the nearest earlier write that this one must wait for. */
+  /** Returns the nearest earlier write that this one must wait for. Concurrent writes skip each other. */
   #blocker(): Write | undefined {
     if (this.#isReleased || this.#isOver) return undefined;
     const { isConcurrent } = this.placement;
@@ -168,10 +168,10 @@ export class Write {
     return undefined;
   }
 
-  /** Returns how much longer this write may wait for an earlier one. This is the whole ordering rule. */
+  /** Returns how much longer this write may wait for an earlier one. */
   #waitMsFor(earlier: Write): number {
-    const { isStrict, isConcurrent } = this.placement;
-    if (earlier.placement.isIgnored || (isConcurrent && earlier.placement.isConcurrent)) return 0;
+    const { isStrict } = this.placement;
+    if (earlier.placement.isIgnored) return 0;
     if (!mayBeSame(this.#user, earlier.#user)) return 0;
     if (isStrict) return Number.POSITIVE_INFINITY;
     if (earlier.#user !== PENDING) return earlier.#hasOwnFailure ? 0 : Number.POSITIVE_INFINITY;
