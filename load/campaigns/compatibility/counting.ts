@@ -2,7 +2,7 @@
 
 import type { Jangada } from "../../../clients/js/src/index.js";
 import { waitUntil } from "../../lib/support.js";
-import { PATIENCE_MS } from "./stage.js";
+import { TIMEOUT_MS } from "./stage.js";
 
 export function times<Item>(count: number, make: (index: number) => Item): Item[] {
   return Array.from({ length: count }, (_, index) => make(index));
@@ -21,6 +21,6 @@ export async function stored(client: Jangada, prefix: string): Promise<number> {
 
 /** Like `stored`, but waits for `expected` messages, and counts no more than that. */
 export async function storedSoon(client: Jangada, prefix: string, expected: number): Promise<number> {
-  await waitUntil(async () => (await stored(client, prefix)) >= expected, PATIENCE_MS, 200);
+  await waitUntil(async () => (await stored(client, prefix)) >= expected, TIMEOUT_MS, 200);
   return Math.min(expected, await stored(client, prefix));
 }

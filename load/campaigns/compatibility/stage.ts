@@ -15,7 +15,7 @@ import type { Count } from "./verdict.js";
 export type Program = (stage: Stage) => Promise<readonly Count[]>;
 
 /** How long a program waits for something that takes milliseconds, before it counts it as missing. */
-export const PATIENCE_MS = 8_000;
+export const TIMEOUT_MS = 8_000;
 
 export interface Build {
   readonly version: string;

@@ -130,7 +130,7 @@ export function memoryBounds(totalBytes: number) {
      * size of the waiting credentials is not enough, because a CONNECT can also carry a large will message.
      */
     waitingConnectBytes: part(32, 32),
-    /** The topic aliases that the server defines for all clients together. Each takes about 100 bytes. */
+    /** The maximum number of outgoing MQTT topic aliases of all clients together, at about 100 bytes each. */
     topicAliases: Math.ceil(totalBytes / (8 * KIB)),
     /** Caps the messages in a lagging subscriber's page. Small ones take far more heap than their size. */
     catchUpPageMessages: Math.ceil(totalBytes / (512 * KIB)),

@@ -131,7 +131,7 @@ export class Pacer {
     this.drain();
   }
 
-  /** Submits the queue without further delays, however far the user is ahead of its rate. */
+  /** Submits the queued publishes without waiting for the rate limit, because the connection is ending. */
   overdraw(): void {
     this.#isOverdrawing = true;
     this.resume();

@@ -214,7 +214,10 @@ export class UserAccount {
     return Math.max(0, this.#connectAtMs - this.#usage.clock.monotonicMs());
   }
 
-  /** Records a publish that has skipped its delay. */
+  /**
+   * Records a publish that was submitted without waiting for the rate limit, because its connection ended. Too
+   * many of these delay the user's next connection.
+   */
   overdraw(messages: number, bytes: number): void {
     const nowMs = this.#usage.clock.monotonicMs();
     this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + this.costMs(messages, bytes);

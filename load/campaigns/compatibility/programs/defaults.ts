@@ -7,7 +7,7 @@ import type { JangadaError } from "../../../../clients/js/src/index.js";
 import { askOnce } from "../../../lib/http-client.js";
 import { freePort, waitUntil } from "../../../lib/support.js";
 import { stored, succeeded, times } from "../counting.js";
-import { PATIENCE_MS, type Program, type Stage, urlOf } from "../stage.js";
+import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
 import { bad, type Count, good } from "../verdict.js";
 
 export const DEFAULTS: Readonly<Record<string, Program>> = {
@@ -30,7 +30,7 @@ async function largePayloads(stage: Stage): Promise<Count[]> {
   await device.subscribeAsync("files", { qos: 1 });
   const sizes = [100, 2 ** 20, 2 ** 21, 2 ** 21 + 1, 100];
   const accepted = await succeeded(sizes.map((bytes) => client.publish("files", randomBytes(bytes))));
-  await waitUntil(() => delivered >= accepted, PATIENCE_MS);
+  await waitUntil(() => delivered >= accepted, TIMEOUT_MS);
   return [good("delivered, of 5", delivered)];
 }
 

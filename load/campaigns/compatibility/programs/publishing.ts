@@ -9,7 +9,7 @@ import type { Address } from "../../../lib/server.js";
 import { delay } from "../../../lib/support.js";
 import type { TcpProxy } from "../../../lib/tcp-proxy.js";
 import { stored, storedSoon, succeeded, times } from "../counting.js";
-import { PATIENCE_MS, type Program, type Stage } from "../stage.js";
+import { type Program, type Stage, TIMEOUT_MS } from "../stage.js";
 import { bad, type Count, good } from "../verdict.js";
 
 export const PUBLISHING: Readonly<Record<string, Program>> = {
@@ -31,7 +31,7 @@ async function expiredSession(stage: Stage): Promise<Count[]> {
   const say = await sharedClient(stage, http, USERS);
   void succeeded([say("expired")]);
   return [
-    good("others' calls that succeed, of 20", await succeeded(USERS.map((user) => say(user, PATIENCE_MS)))),
+    good("others' calls that succeed, of 20", await succeeded(USERS.map((user) => say(user, TIMEOUT_MS)))),
   ];
 }
 
@@ -43,7 +43,7 @@ async function rateLimitedUser(stage: Stage): Promise<Count[]> {
   void succeeded(times(25, () => say("hasty")));
   await delay(500);
   return [
-    good("others' calls that succeed, of 20", await succeeded(USERS.map((user) => say(user, PATIENCE_MS)))),
+    good("others' calls that succeed, of 20", await succeeded(USERS.map((user) => say(user, TIMEOUT_MS)))),
   ];
 }
 

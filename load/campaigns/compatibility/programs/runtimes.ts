@@ -6,7 +6,7 @@ import { launchBrowser } from "../../../lib/browser.js";
 import { delay } from "../../../lib/support.js";
 import { installWorkerd, startWorker } from "../../../lib/workerd.js";
 import { stored, storedSoon, succeeded, times } from "../counting.js";
-import { PATIENCE_MS, type Program, type Stage, urlOf } from "../stage.js";
+import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
 import { type Count, good } from "../verdict.js";
 
 export const RUNTIMES: Readonly<Record<string, Program>> = {
@@ -26,7 +26,7 @@ async function cloudflareWorker(stage: Stage): Promise<Count[]> {
   stage.defer(() => worker.close());
   const visit = async (index: number): Promise<void> => {
     await delay(10 * index);
-    const response = await fetch(worker.url, { signal: AbortSignal.timeout(PATIENCE_MS) });
+    const response = await fetch(worker.url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (!response.ok) throw new Error(await response.text());
   };
   return [

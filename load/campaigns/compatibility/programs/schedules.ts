@@ -4,7 +4,7 @@ import { delay } from "../../../lib/support.js";
 import { WallClocks } from "../../../lib/wall-clocks.js";
 import { until } from "../../harness/campaign.js";
 import { stored, storedSoon } from "../counting.js";
-import { PATIENCE_MS, type Program, type Stage } from "../stage.js";
+import { type Program, type Stage, TIMEOUT_MS } from "../stage.js";
 import { bad, type Count, good } from "../verdict.js";
 
 export const SCHEDULES: Readonly<Record<string, Program>> = {
@@ -46,6 +46,6 @@ async function dailySchedule(stage: Stage): Promise<Count[]> {
   clocks.set(due.getTime() + 60_000 - Date.now());
   await until("the job has run", async () => (await stored(client, "valve")) > 0);
   clocks.set(due.getTime() - NOTICE_MS - Date.now());
-  await delay(NOTICE_MS + PATIENCE_MS);
+  await delay(NOTICE_MS + TIMEOUT_MS);
   return [bad("repeated runs", (await stored(client, "valve")) - 1)];
 }
