@@ -4,7 +4,7 @@
  */
 
 import { asError } from "../common/errors.js";
-import { IdleAwareTimer } from "../common/idle-aware-timer.js";
+import type { IdleAwareTimer } from "../common/idle-aware-timer.js";
 import { RateLimitedLog } from "../common/rate-limited-log.js";
 import { ClusterError } from "./base/errors.js";
 import type {
@@ -39,6 +39,7 @@ import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.js";
 import { SnapshotReceiver } from "./snapshot-receiver.js";
 import { SnapshotSender } from "./snapshot-sender.js";
 import type { StateMachine } from "./state-machine.js";
+import { startTicks } from "./tick-timer.js";
 import type { PeerIdentity } from "./transport/handshake.js";
 import type { PeerFrame, PeerView, Transport } from "./transport/transport.js";
 import { WallClocks } from "./wall-clocks.js";
@@ -154,7 +155,7 @@ export class RaftNode {
   #running: Promise<void> = Promise.resolve();
   #isStopping = false;
   #hasFailed = false;
-  #ticks: ReturnType<typeof startTicks> | null = null;
+  #ticks: IdleAwareTimer | null = null;
   #followedTerm = 0;
   #leaderId: NodeId | "" = "";
 
@@ -274,6 +275,11 @@ export class RaftNode {
   /** Whether the cluster has no other voter or learner. */
   get isOnlyMember(): boolean {
     return this.#membership.isOnlyMember(this.#options.id);
+  }
+
+  /** Whether this member does not help to form a quorum, because its data directory may be outdated. */
+  get isAbstaining(): boolean {
+    return false;
   }
 
   get isLeader(): boolean {
@@ -570,43 +576,4 @@ export class RaftNode {
     this.#hasFailed = true;
     this.#options.onFailed(asError(error));
   }
-}
-
-/** The number of ticks between runs of the periodic membership and snapshot checks. */
-const MAINTENANCE_TICKS = 4;
-/**
- * In a single-member cluster, which needs no heartbeats or elections, the Raft timer fires only once in this
- * many ticks. After startup, it first runs at full speed for the same number of ticks.
- */
-const IDLE_TICKS = 20;
-
-interface Ticked {
-  /**
-   * Handles a timer tick. `ticks` is the number of elapsed tick periods, which exceeds 1 while the timer is
-   * slowed down.
-   */
-  tick(ticks: number): void;
-  runMaintenance(): void;
-  leadsAlone(): boolean;
-}
-
-/**
- * Starts the timer that drives Raft ticks and periodic maintenance. Unless disk space is low, the timer slows
- * down while this node is the leader and the only member, because it then needs no heartbeats or elections.
- * The caller must wake the timer when the membership changes.
- */
-function startTicks({ ticker, limits, space }: RaftNodeOptions, member: Ticked): IdleAwareTimer {
-  let runs = 0;
-  const mayRest = (): boolean =>
-    runs >= IDLE_TICKS && member.leadsAlone() && (space?.tightLogBytes() ?? null) === null;
-  return new IdleAwareTimer({
-    clock: ticker,
-    periodMs: limits.tickMs,
-    task(ticks) {
-      member.tick(ticks);
-      runs += 1;
-      if (ticks > 1 || runs % MAINTENANCE_TICKS === 0) member.runMaintenance();
-    },
-    restMs: () => (mayRest() ? IDLE_TICKS * limits.tickMs : 0),
-  });
 }
