@@ -1,4 +1,4 @@
-/** Admission control over a real machine. Every resource is ample unless a test says otherwise. */
+/** Admission control over a real state machine. No resource is scarce unless a test overrides it. */
 import { limits } from "../../src/base/limits/limits.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import { AdmissionControl } from "../../src/replica/admission/admission.js";
@@ -9,7 +9,7 @@ import { DiskQuotas } from "../../src/replica/disk-quotas.js";
 
 export interface TestAdmission extends Resources {
   readonly admission: AdmissionControl;
-  /** Reserves, and keeps an admitted command in flight as the submitter would. */
+  /** Reserves capacity for a command and, if it is admitted, records it as in flight, as the submitter would. */
   readonly admit: AdmissionControl["reserve"];
 }
 

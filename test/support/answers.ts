@@ -1,7 +1,7 @@
-/** What the HTTP server answers, as tests read it. */
+/** Types and helpers for reading the HTTP server's responses. */
 import { expect } from "vitest";
 
-/** A record of history. */
+/** A message in a history response. */
 export interface RecordAnswer {
   readonly id: string;
   readonly topic: string;
@@ -10,7 +10,7 @@ export interface RecordAnswer {
   readonly payload: string;
 }
 
-/** Every field that some answer has. */
+/** The fields of all response bodies, merged into one type. */
 export interface Answer extends RecordAnswer {
   readonly name: string;
   readonly code: string;
@@ -25,12 +25,12 @@ export interface Answer extends RecordAnswer {
   readonly sessions: readonly { readonly clientId: string }[];
 }
 
-/** The JSON of an answer. */
+/** Parses a response's JSON body. */
 export async function jsonOf(response: Response): Promise<Answer> {
   return (await response.json()) as Answer;
 }
 
-/** Holds an answer against the problem that it should be. */
+/** Asserts that a response is a problem document with this status and error code. */
 export async function expectProblem(response: Response, status: number, code: string): Promise<void> {
   expect(response.headers.get("content-type")).toBe("application/problem+json");
   expect({ status: response.status, code: (await jsonOf(response)).code }).toEqual({ status, code });

@@ -1,4 +1,4 @@
-/** Text of any code points. fast-check's own unit "binary" first builds a table of all 1.1 million, and keeps it. */
+/** Generates text from any code points. This avoids fast-check's "binary" unit, which builds and keeps a table of all 1.1 million. */
 import fc from "fast-check";
 
 const SURROGATES_FROM = 0xd800;
@@ -6,7 +6,7 @@ const SURROGATES = 0x800;
 
 const character = fc.nat(0x10ffff - SURROGATES).map(
   (index) => String.fromCodePoint(index < SURROGATES_FROM ? index : index + SURROGATES),
-  // With the inverse, fast-check mixes in its troublesome words, such as __proto__.
+  // This inverse mapping lets fast-check mix in its edge-case strings, such as __proto__.
   (text) => {
     if (typeof text !== "string" || [...text].length !== 1) throw new Error("not one character");
     const point = text.codePointAt(0)!;

@@ -1,4 +1,4 @@
-/** The production broker, state machine and topic brokers over an array of messages. A subclass stands in for the log. */
+/** The production broker, state machine and topic brokers, with messages in an array. A subclass replaces the Raft log. */
 
 import { limits } from "../../src/base/limits/limits.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
@@ -36,7 +36,7 @@ export abstract class ArrayBroker extends LocalBroker {
   readonly store: ArrayMessageStore;
   readonly brokers: TopicBrokers;
   readonly retention: RuleKeeper;
-  /** The answers of `otherNode` and `readiness`. */
+  /** The values that `otherNode` and `readiness` return. */
   elsewhere: string | null = null;
   ready: Readiness = { ready: true };
   readonly #accessEvents: AccessEvents;

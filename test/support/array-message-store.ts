@@ -1,6 +1,6 @@
 /**
- * A message store that a test has in hand: messages in an array, reads that end when the test says so, trimming of any topic
- * through any position.
+ * An in-memory message store that a test controls. Asynchronous reads complete only when the test calls `land`, and any topic can
+ * be trimmed through any position.
  */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type {
@@ -15,11 +15,11 @@ import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
 export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecent" | "pageBytes"> {
   readonly messages: StoredMessage[] = [];
-  /** By topic id, what retention has taken. */
+  /** The last position that retention has removed, by topic id. */
   readonly trimmed = new Map<number, number>();
-  /** `readRecent` answers for what is above this position. */
+  /** `readRecent` serves only the messages above this position. */
   recentAbove = 0;
-  /** Reads of either kind, and the pages they gave. */
+  /** The number of `read` calls, plus the `readRecent` calls that returned a page. */
   reads = 0;
   #forgotten = new Set<number>();
   #late: (() => void)[] = [];
@@ -46,7 +46,7 @@ export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecen
     this.#forgotten.add(topicId);
   }
 
-  /** The next late read fails. */
+  /** Makes the next asynchronous read fail. */
   failNext(error: Error): void {
     this.#failure = error;
   }
@@ -87,7 +87,7 @@ export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecen
     return this.#late.length;
   }
 
-  /** Ends one of the reads in flight and lets its readers know. */
+  /** Completes one pending read, and lets its promise callbacks run. */
   async land(index = 0): Promise<void> {
     const [read] = this.#late.splice(index, 1);
     read?.();
@@ -114,7 +114,7 @@ export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecen
     return { messages, next: through, trimmedThrough };
   }
 
-  /** Positions are 1, 2, 3, ... */
+  /** Positions are contiguous from 1, so they can index the array. */
   #between(after: number, through: number): StoredMessage[] {
     return this.messages.slice(after, through);
   }

@@ -1,4 +1,4 @@
-/** The settings of a bridge with nothing but an address. */
+/** Bridge settings in which everything but the URL has its default value. */
 import {
   type BridgeSettings,
   VERSION_7_DEFAULTS,

@@ -30,7 +30,7 @@ export function builtModules(): Plugin {
       if (usesSource || importer === undefined || !id.startsWith(".")) return null;
       return compiledPath(resolve(dirname(importer), id));
     },
-    // Modules look for the scripts of their child processes beside themselves, and only dist/ has those.
+    // Modules locate the scripts of their child processes relative to their own path, and only dist/ has those scripts.
     transform(code, id) {
       const compiled = compiledPath(id);
       if (compiled === null) return null;

@@ -1,4 +1,4 @@
-/** Peers that can only call each other, over frames that a test may hold, lose or look at. */
+/** Peers that exchange only RPCs, in frames that a test can delay, drop or inspect. */
 
 import type { NodeId } from "../../cluster/base/types.js";
 import { Calls } from "../../cluster/calls.js";
@@ -14,9 +14,9 @@ export interface SentFrame {
 export class CallingPeers {
   readonly ticker: HandTicker;
   readonly sent: SentFrame[] = [];
-  /** What is lost on its way. */
+  /** Decides which frames are dropped. */
   loses: (sent: SentFrame) => boolean = () => false;
-  /** How long the link takes for each bulk answer, one after the other. */
+  /** The transfer time of each bulk response. They are transferred one at a time. */
   bulkMs = 0;
   #freeAtMs = 0;
   readonly #peers = new Map<NodeId, Calls>();

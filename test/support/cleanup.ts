@@ -1,4 +1,4 @@
-/** Things that end with the running test, the newest first. Not for concurrent tests, which need the hooks of their own context. */
+/** Closes resources when the running test ends, newest first. Concurrent tests must use the hooks of their own context instead. */
 import { onTestFinished } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 

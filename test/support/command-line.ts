@@ -1,13 +1,13 @@
-/** What the simulator's and the fuzzer's command lines share: numbers of flags, and an end that shows how they are used. */
+/** Command-line helpers for the simulator and the fuzzer: parsing numeric flags, and printing the usage after an error. */
 
-/** A number from 0 up. Throws for anything else, and names the flag. */
+/** Parses a non-negative integer. Otherwise throws an error that names the flag. */
 export function numberOf(text: string, flag: string): number {
   const number = Number(text);
   if (!Number.isSafeInteger(number) || number < 0) throw new Error(`--${flag} takes a number from 0 up`);
   return number;
 }
 
-/** The exit code is what `main` gives; 2, with the error and `help`, when it throws. */
+/** Exits with the code that `main` returns. If it throws, prints the error and `help`, and exits with 2. */
 export function runCommand(main: () => Promise<number>, help: string): void {
   main().then(
     (code) => {

@@ -1,4 +1,4 @@
-/** A state machine for tests of replication: remembers what was applied, in order, and can be pinned and restored. */
+/** A state machine for replication tests. It records the applied commands in order, and supports snapshots. */
 import type { SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
 
@@ -20,7 +20,7 @@ export class CountingMachine implements StateMachine {
     }
   }
 
-  /** Any text but one that says so. */
+  /** Accepts any non-empty entry that does not start with "unreadable". */
   canRead(data: Uint8Array): boolean {
     return data.byteLength > 0 && !Buffer.from(data).toString().startsWith("unreadable");
   }

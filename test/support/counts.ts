@@ -1,4 +1,4 @@
-/** Figures of a machine as plain objects, which a test can compare as a whole. */
+/** A state machine's counters as plain objects, which a test can compare in one assertion. */
 import type { Machine } from "../../src/state-machine/machine.js";
 
 export function sessionCounts({ sessions: { size, connected, subscriptions }, wills }: Machine) {

@@ -1,4 +1,4 @@
-/** Servers and proxies on free ports of 127.0.0.1. They end with their test. */
+/** Servers and proxies on free ports of 127.0.0.1. They are closed when their test ends. */
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type RequestListener, type ServerResponse } from "node:http";
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
@@ -15,7 +15,7 @@ export interface Call {
 }
 
 export interface Endpoint {
-  /** Without a path. */
+  /** The base URL, without a path. */
   readonly url: string;
   readonly port: number;
   /** Every connection so far. */
@@ -41,7 +41,7 @@ export async function proxyTo(authority: string): Promise<TcpProxy> {
   return autoClose(TcpProxy.to(authority));
 }
 
-/** Answers with the status that `answer` returns. Without one, `answer` writes the response itself, or leaves it open. */
+/** An HTTP server that responds with the status that `answer` returns. If it returns none, `answer` handles the response itself. */
 export async function receiver(
   answer: (call: Call, response: ServerResponse) => number | undefined = () => 204,
   { port = 0, create = (listener: RequestListener): Server => createServer(listener) } = {},
@@ -58,12 +58,12 @@ export async function receiver(
   return { ...(await listening(server, port)), calls };
 }
 
-/** Calls `act` when the first bytes of a connection have come. */
+/** A TCP server that calls `act` when a connection's first bytes arrive. */
 export function rawEndpoint(act: (socket: Socket) => unknown): Promise<Endpoint> {
   return listening(createTcpServer((socket) => socket.once("data", () => act(socket))));
 }
 
-/** Writes `head`, and then `piece` for as long as it is read. */
+/** Writes `head`, and then repeats `piece` until the connection closes. */
 export function withoutEnd(head: string, piece: string): (socket: Socket) => void {
   return (socket) => {
     const more = (): void => void socket.write(piece, (error) => error || setImmediate(more));
@@ -71,7 +71,7 @@ export function withoutEnd(head: string, piece: string): (socket: Socket) => voi
   };
 }
 
-/** As the Standard Webhooks library judges it. */
+/** Whether the Standard Webhooks library accepts the request's signature. */
 export function isSigned(call: Call | undefined, secret: string): boolean {
   try {
     new Webhook(secret).verify(call?.body ?? "", call?.headers as Record<string, string>, {

@@ -1,6 +1,6 @@
 /**
- * A broker for tests of an edge: the production proposer, state machine and topic brokers over an array of messages. Only the log
- * is missing: what is proposed is applied at the end of the turn, or when the test says so.
+ * A broker for tests of protocol servers: the production submitter, state machine and topic brokers, with messages in an array.
+ * There is no Raft log: a proposal is applied at the end of the event loop turn, unless the test holds commits.
  */
 
 import type { Identity } from "../../src/base/access/model.js";
@@ -24,9 +24,9 @@ import { keepChanges, recordsOf } from "./kept-records.js";
 export class FakeBroker extends ArrayBroker {
   /** Every command that was submitted. */
   readonly commands: Command[] = [];
-  /** Overrides the answer of the proposer. */
+  /** Makes the broker report saturation, whatever the submitter reports. */
   isSaturated = false;
-  /** What every command is refused with. */
+  /** If set, every command is rejected with this error code. */
   refusal: ErrorCode | null = null;
   timeMs = 1_700_000_000_000;
   readonly #submitter: Submitter;
@@ -35,7 +35,7 @@ export class FakeBroker extends ArrayBroker {
   #isHeld = false;
   #lost: Command["kind"] | null = null;
   #isReplacing = false;
-  /** Those that `#copy` was made of. */
+  /** The state records from which `#copy` loads a state machine. */
   readonly #records = new Map<string, Uint8Array>();
   #drained: (() => void)[] = [];
 
@@ -54,7 +54,7 @@ export class FakeBroker extends ArrayBroker {
     adoptBehaviour(this.machine, behaviour);
   }
 
-  /** Keeps back what is proposed, until the function given back is called. */
+  /** Delays all commits until the returned function is called. */
   holdCommits(): () => void {
     this.#isHeld = true;
     return () => {
@@ -68,13 +68,13 @@ export class FakeBroker extends ArrayBroker {
     return this.commands.filter((command) => command.kind === "publish");
   }
 
-  /** Time goes on, and whatever is due happens. */
+  /** Advances the time, and applies a tick so that due timers fire. */
   async advance(ms: number): Promise<void> {
     this.timeMs += ms;
     await this.perform({ kind: "tick" });
   }
 
-  /** A command of another node, applied as if it came out of the log. */
+  /** Applies a command from another node, as if it had been committed to the log. */
   performElsewhere(node: string, command: Command): CommandResult {
     const sequence = this.machine.origins.lastOf(node).sequence + 1;
     const envelope = { origin: node, incarnation: 1, sequence, timeMs: this.timeMs, commands: [command] };
@@ -83,18 +83,18 @@ export class FakeBroker extends ArrayBroker {
     return applied.results[0] ?? { kind: "failed", code: "internal" };
   }
 
-  /** What waits for `onceDrained` is told. */
+  /** Ends the saturation, and calls the `onceDrained` listeners. */
   drain(): void {
     this.isSaturated = false;
     for (const listener of this.#drained.splice(0)) listener();
   }
 
-  /** The next command of this kind is applied as ever, and whoever waits for it told that this is not known. */
+  /** The next command of this kind is applied normally, but its caller gets `outcome_unknown`. */
   loseNext(kind: Command["kind"]): void {
     this.#lost = kind;
   }
 
-  /** What `change` does to the sessions is not told by effects: a snapshot did it. */
+  /** Simulates a snapshot install: the sessions change as `change` dictates, but no effects report it. */
   replaceState(change: () => void): void {
     const before = this.#copy();
     this.#isReplacing = true;
@@ -114,7 +114,7 @@ export class FakeBroker extends ArrayBroker {
     this.#submitter.submit(command, () => done({ kind: "failed", code: "outcome_unknown" }));
   }
 
-  /** The command's result. */
+  /** Submits a command, and resolves with its result. */
   perform(command: Command): Promise<CommandResult> {
     return new Promise((resolve) => this.submit(command, resolve));
   }

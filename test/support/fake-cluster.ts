@@ -1,4 +1,4 @@
-/** The group in a test's hand: remembers what was asked of it, lags behind and refuses when told to. */
+/** A fake `ClusterControl` that records its calls. A test can make it lag or reject them. */
 
 import { type ErrorCode, JangadaError } from "../../src/base/errors.js";
 import type { NodeBroker, NodeStatus } from "../../src/replica/broker.js";
@@ -7,9 +7,9 @@ import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cl
 export class FakeCluster implements ClusterControl {
   /** Every call, in order, with its arguments. */
   readonly calls: (readonly [string, ...unknown[]])[] = [];
-  /** What every call is refused with. */
+  /** If set, every call is rejected with this error code. */
   refusal: ErrorCode | null = null;
-  /** Runs while somebody waits for the barrier: what arrives meanwhile. */
+  /** Runs during a read barrier, so that a test can apply commands while the caller waits. */
   onBarrier: () => void | Promise<void> = () => undefined;
   leaderId = "1";
   readonly #broker: Pick<NodeBroker, "status">;

@@ -1,4 +1,4 @@
-/** A gate for protocol servers in tests: the stored "hash" of a password is the password itself. */
+/** An authentication gate for protocol server tests. It stores passwords in plain text instead of hashing them. */
 import { ANONYMOUS_IDENTITY } from "../../src/base/access/model.js";
 import { JangadaError } from "../../src/base/errors.js";
 import type { Clock } from "../../src/base/runtime/clock.js";

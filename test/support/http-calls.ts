@@ -25,7 +25,7 @@ export function sendJson(url: string, line: string, sent?: unknown, headers: obj
   return fetch(`${url}${path}`, { method, headers: { ...type, ...headers }, body });
 }
 
-/** Sends a publish, and leaves the answer to the caller. */
+/** Sends a publish request, and returns the response unchecked. */
 export function postMessage(
   url: string,
   ...[topic, body, query = "", headers = {}]: Message
@@ -37,7 +37,7 @@ export function postMessage(
   });
 }
 
-/** A publish that must be stored. Returns its id. */
+/** Publishes a message, asserts that it was stored, and returns its id. */
 export async function publishMessage(url: string, ...message: Message): Promise<string> {
   const response = await postMessage(url, ...message);
   const { id, detail } = await jsonOf(response);
@@ -45,7 +45,7 @@ export async function publishMessage(url: string, ...message: Message): Promise<
   return id;
 }
 
-/** The calls of one server. `url` is a function because a hook starts the server later. */
+/** Request helpers bound to one server. `url` is a function because a hook starts the server later. */
 export function callsTo(url: () => string) {
   return {
     get: (path: string, headers: Headers = {}) => fetch(`${url()}${path}`, { headers }),

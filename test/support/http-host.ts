@@ -1,6 +1,6 @@
 /**
- * The real HTTP server on a free port of 127.0.0.1 over the tests' broker (production proposer, state machine and topic brokers, no
- * disk), for what a whole node cannot be told to do: refuse, hold commits, trim, be not ready.
+ * The real HTTP server on a free port of 127.0.0.1, backed by a `FakeBroker`. Use it for conditions that are hard to cause in a
+ * whole node: rejected commands, delayed commits, trimmed topics, or a node that is not ready.
  */
 
 import { systemClock } from "../../src/base/runtime/clock.js";
@@ -25,13 +25,13 @@ import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";
 
-/** The host's memory for request bodies, and for responses. */
+/** The memory limit for request bodies, and the one for responses. */
 export const HTTP_BUDGET_BYTES = 64 * 2 ** 20;
 
-/** Routes reach pulls and acknowledgements only through a consumer. */
+/** An empty consumer service. It needs no other methods, because the routes first look up a consumer. */
 const NO_CONSUMERS = { byName: () => undefined, all: () => [] } as unknown as HttpServerOptions["consumers"];
 
-/** The tests' broker at today's date, which HTTP answers show. */
+/** A `FakeBroker` whose clock starts at the current date, because HTTP responses include dates. */
 export class HttpTestBroker extends FakeBroker {
   override timeMs = Date.now();
 }
@@ -42,7 +42,7 @@ export interface HttpHost {
   readonly broker: HttpTestBroker;
   readonly cluster: FakeCluster;
   readonly httpServer: HttpServer;
-  /** What the server logged as an error. */
+  /** The errors that the server logged. */
   readonly errors: readonly object[];
   metrics(): Promise<string>;
   close(): Promise<void>;
@@ -146,7 +146,7 @@ export async function startHttpHost(
     buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     corsOrigins: [],
-    // Tests call it what they like.
+    // Tests may send any Host header.
     httpHosts: ["*"],
     serveMqtt: (stream) => stream.destroy(),
     ...overrides,

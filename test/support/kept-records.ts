@@ -1,12 +1,12 @@
-/** What a store keeps of a machine, for tests that have none: records by key. */
+/** A map of records by key that replaces the state store in tests. */
 import type { Machine, StateRecord } from "../../src/state-machine/machine.js";
 
-/** Moves what changed into the records, as a checkpoint does. Returns the keys, deleted ones with a minus. */
+/** Writes the state machine's changes to `records`, as a checkpoint does. Returns the changed keys, with "-" before deleted ones. */
 export function keepChanges(machine: Machine, records: Map<string, Uint8Array>): string[] {
   const keys: string[] = [];
   for (const { key, value } of machine.takeChanges()) {
     keys.push(value === null ? `-${key}` : key);
-    // A copy, as a store makes one.
+    // Copy the value, as a real store does.
     if (value === null) records.delete(key);
     else records.set(key, Buffer.from(value));
   }

@@ -1,4 +1,4 @@
-/** The twin of the system's clock: time stands still until a test moves it, and what is due runs in order, one by one. */
+/** A fake clock. Time stands still until a test advances it, and due timers then run one at a time, in order. */
 import { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../../src/base/runtime/clock.js";
 
@@ -54,7 +54,7 @@ export class ManualClock implements Clock {
     };
   }
 
-  /** Whether something waits for the end of the present turn. */
+  /** Whether a `soon` task is waiting for the end of the current turn. */
   get hasSoon(): boolean {
     return this.#soon.length > 0;
   }
@@ -65,18 +65,18 @@ export class ManualClock implements Clock {
     return Math.min(...this.#timers.map(({ dueMs }) => dueMs)) - this.#monotonicMs;
   }
 
-  /** Runs what was put off to the end of this turn, and not what that puts off in its turn. */
+  /** Runs the pending `soon` tasks, but not those that they schedule. */
   turn(): void {
     for (let left = this.#soon.length; left > 0; left -= 1) this.#soon.shift()?.();
   }
 
-  /** Work that takes time: both clocks go on, no timer runs. */
+  /** Simulates blocking work: the wall clock and the monotonic clock advance, but no timer runs. */
   spend(ms: number): void {
     this.#nowMs += ms;
     this.#monotonicMs += ms;
   }
 
-  /** Lets time pass: timers run when they are due, each followed by the end of its turn. */
+  /** Advances the time. Each timer runs when it is due, followed by the pending `soon` tasks. */
   advance(ms: number): void {
     const endMs = this.#monotonicMs + ms;
     this.turn();
@@ -94,7 +94,7 @@ export class ManualClock implements Clock {
     this.spend(Math.max(0, endMs - this.#monotonicMs));
   }
 
-  /** The wall clock is set to another time; timers do not care. */
+  /** Steps the wall clock. Timers are not affected. */
   jump(ms: number): void {
     this.#nowMs += ms;
   }

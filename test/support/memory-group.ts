@@ -1,6 +1,6 @@
 /**
- * Members of a Raft group in one process: memory twins below, a ticker that moves when the test says so. `startMember` gives a node with
- * everything that it stands on; `until` lets time pass until something is so.
+ * A Raft group in one process, with in-memory storage and transport, and a ticker that the test advances. `member` creates a node
+ * with its dependencies, and `until` ticks until a condition holds.
  */
 
 import type { Ticker } from "../../cluster/base/types.js";
@@ -16,7 +16,7 @@ import { seededRandom } from "./seeded-random.js";
 
 export const TICK_MS = 100;
 
-/** Ticks only when the test says so. */
+/** A ticker that advances only when the test calls `tick`. */
 export class HandTicker implements Ticker {
   #tasks = new Set<() => void>();
   #nowMs = 0;
@@ -28,7 +28,7 @@ export class HandTicker implements Ticker {
     return () => this.#tasks.delete(task);
   }
 
-  /** In whole ticks. */
+  /** The delay is rounded up to whole ticks. */
   after(delayMs: number, task: () => void): () => void {
     let left = Math.ceil(delayMs / TICK_MS);
     const cancel = this.every(TICK_MS, () => {
@@ -40,7 +40,7 @@ export class HandTicker implements Ticker {
     return cancel;
   }
 
-  /** Timers that have not run. */
+  /** The number of pending timers. */
   get pending(): number {
     return this.#tasks.size;
   }
@@ -121,7 +121,7 @@ export class MemoryGroup {
     return { id, node, log, image, snapshots, machine, failures, warnings, start };
   }
 
-  /** Lets time pass until something is so. */
+  /** Ticks until the condition holds. */
   async until(condition: () => boolean, what: string, turns = 5_000): Promise<void> {
     for (let turn = 0; turn < turns; turn += 1) {
       if (condition()) return;
@@ -131,7 +131,7 @@ export class MemoryGroup {
     throw new Error(`never: ${what}`);
   }
 
-  /** Lets so many ticks pass. */
+  /** Advances by this many ticks. */
   async pass(ticks: number): Promise<void> {
     for (let tick = 0; tick < ticks; tick += 1) {
       this.ticker.tick();
@@ -139,7 +139,7 @@ export class MemoryGroup {
     }
   }
 
-  /** Time passes until a promise settles; gives what it gave. */
+  /** Ticks until the promise settles, and returns its result. */
   async settled<Result>(promise: Promise<Result>, what: string): Promise<Result> {
     let isOver = false;
     const over = (): void => {
@@ -150,7 +150,7 @@ export class MemoryGroup {
     return await promise;
   }
 
-  /** Nothing passes between a member and the others, in both directions. */
+  /** Partitions a member from the others, in both directions. */
   isolate(id: NodeId, others: readonly NodeId[]): void {
     for (const other of others) {
       this.network.cut(id, other);
@@ -163,7 +163,7 @@ export class MemoryGroup {
     this.#running.clear();
   }
 
-  /** What the handshakes do where there are real connections. */
+  /** Exchanges the members' identities, as the handshake does on real connections. */
   #introduce(id: NodeId, node: RaftNode): void {
     for (const [otherId, other] of this.#running) {
       node.meet(identityOf(otherId));
@@ -185,14 +185,14 @@ const identityOf = (id: NodeId): PeerIdentity => ({
   address: peerOf(id),
 });
 
-/** What founding members begin with: addresses, and tags that are not known yet. */
+/** The initial configuration of the founding members. It has their addresses, but not yet their tags. */
 function foundersOf(voters: readonly NodeId[]): Origin["founding"] {
   const members: Record<NodeId, Roster["members"][string]> = {};
   for (const id of voters) members[id] = { peer: peerOf(id), tag: "", wantsVote: true };
   return { ...EMPTY_CONF_STATE, voters, roster: { clusterId: CLUSTER, members, removed: [] } };
 }
 
-/** What is readable now is read, what was put off is done. */
+/** Waits one turn of the event loop, so that pending I/O and immediates run. */
 export async function turnOfLoop(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
 }

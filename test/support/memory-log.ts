@@ -1,6 +1,6 @@
 /**
- * Memory twin of the Raft log. What a crash would leave lives in an image that a new log can be opened on; what is being written is
- * not in it until its sync, which a test or the simulator may hold back or fail.
+ * An in-memory Raft log. Its durable state is an image, on which a new log can be opened to simulate a restart. A write reaches
+ * the image only after its sync, which a test or the simulator can delay or fail.
  */
 import { toDiskError } from "../../cluster/base/errors.js";
 import {
@@ -16,19 +16,19 @@ import { ByteBudget } from "../../cluster/log/entry-reader.js";
 import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.js";
 import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
 
-/** What is durable. `entries` follow the snapshot marker without a hole. */
+/** The durable state. `entries` follow the snapshot marker without a gap. */
 export interface MemoryLogImage {
   hardState: HardState;
   snapshot: SnapshotMeta | null;
   readonly entries: RaftEntry[];
 }
 
-/** The image of a log that holds nothing yet. */
+/** The image of an empty log. */
 export function emptyLogImage(): MemoryLogImage {
   return { hardState: EMPTY_HARD_STATE, snapshot: null, entries: [] };
 }
 
-/** Framing of an entry, about what the disk's is. */
+/** The framing overhead of an entry, roughly as on disk. */
 const ENTRY_BYTES = 16;
 
 function bytesOf(entries: readonly RaftEntry[]): number {
@@ -44,7 +44,7 @@ export class MemoryLog implements LogStore {
   #turn: Promise<void> = Promise.resolve();
   #failure: Error | null = null;
 
-  /** `sync` stands for the disk: an append is durable when it resolves, the log has failed when it rejects. */
+  /** `sync` simulates the disk: an append is durable when it resolves, and the log fails when it rejects. */
   constructor(image: MemoryLogImage = emptyLogImage(), sync: () => Promise<void> = async () => undefined) {
     this.#image = image;
     this.#sync = sync;
@@ -151,7 +151,7 @@ export class MemoryLog implements LogStore {
     return done;
   }
 
-  /** Changes the image when the sync worked. */
+  /** Applies the change to the image if the sync succeeds. */
   async #durably(change: () => void): Promise<void> {
     try {
       await this.#sync();

@@ -1,6 +1,4 @@
-/**
- * Memory twin of the snapshot store. What a crash would leave lives in an image that a new store can be opened on.
- */
+/** An in-memory snapshot store. Its durable state is an image, on which a new store can be opened to simulate a restart. */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { SnapshotMeta } from "../../cluster/base/types.js";
@@ -15,12 +13,12 @@ import type {
 } from "../../cluster/log/snapshot-store.js";
 import { assertInvariant } from "../../common/errors.js";
 
-/** What is durable. */
+/** The durable state. */
 export interface MemorySnapshotImage {
   latest: MemorySnapshot | null;
 }
 
-/** A finished snapshot. The bytes may be changed by a test that plays a failing disk. */
+/** A finished snapshot. A test can modify its bytes to simulate disk corruption. */
 export class MemorySnapshot implements SnapshotSource {
   readonly meta: SnapshotMeta;
   readonly files: readonly SnapshotFile[];
@@ -62,7 +60,7 @@ export class MemorySnapshotStore implements SnapshotStore {
   readonly #readSource: (path: string) => Uint8Array;
   #creating = false;
 
-  /** `readSource` gives the bytes of a file that is linked into a snapshot. */
+  /** `readSource` returns the contents of a file that is linked into a snapshot. */
   constructor(
     image: MemorySnapshotImage = { latest: null },
     readSource: (path: string) => Uint8Array = noSource,
@@ -82,7 +80,7 @@ export class MemorySnapshotStore implements SnapshotStore {
     return latest === null ? null : { source: latest, release: () => undefined };
   }
 
-  /** Every snapshot here is made from nothing. */
+  /** Does nothing, because these snapshots never reuse the files of an earlier one. */
   distrust(): void {}
 
   async create(meta: SnapshotMeta, fill: (sink: SnapshotSink) => Promise<unknown>): Promise<SnapshotSource> {

@@ -1,6 +1,6 @@
 /**
- * Memory twin of the state store. What a crash would leave lives in an image that a new store can be opened on: the result of
- * the last commit that resolved.
+ * An in-memory state store. Its durable state is an image that holds the result of the last completed commit. A new store can be
+ * opened on the image to simulate a restart.
  */
 import { assertInvariant } from "../../src/base/errors.js";
 import {
@@ -11,7 +11,7 @@ import {
   type StateView,
 } from "../../src/store/state/state-store.js";
 
-/** More than a chunk has. */
+/** More entries than fit in one chunk. */
 const SLICE = 1_000;
 
 interface Entry {
@@ -19,7 +19,7 @@ interface Entry {
   readonly value: Uint8Array;
 }
 
-/** What is durable. */
+/** The durable state. */
 export interface MemoryStateImage {
   entries: ReadonlyMap<string, Uint8Array>;
 }
@@ -95,7 +95,7 @@ export class MemoryStateStore implements StateStore {
   }
 }
 
-/** In order of the keys' UTF-8 bytes, which is not that of JavaScript's strings. */
+/** Sorts by the keys' UTF-8 bytes, which differs from JavaScript's string order. */
 function sorted(entries: ReadonlyMap<string, Uint8Array>): Entry[] {
   const rows = [...entries].map(([key, value]) => ({ bytes: Buffer.from(key), key, value }));
   rows.sort((a, b) => a.bytes.compare(b.bytes));

@@ -1,6 +1,6 @@
 /**
- * Memory twin of the message store: one array, the same answers. What a crash would leave lives in an image that a new store can
- * be opened on. Retention is by message here, where the disk goes by block and segment.
+ * An in-memory message store that returns the same results as the real one. Its durable state is an image, on which a new store
+ * can be opened to simulate a restart. Retention removes single messages here, but whole blocks and segments on disk.
  */
 
 import { assertInvariant } from "../../src/base/errors.js";
@@ -27,20 +27,20 @@ import {
 import { storeCorrupt } from "../../src/store/messages/segment-format.js";
 import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
-/** What is there after a crash: the messages up to what was synced, and the floors of topics. */
+/** The state that survives a crash: the synced messages, and each topic's floor (its last removed position). */
 export interface MemoryMessageImage {
   messages: readonly StoredMessage[];
   floors: ReadonlyMap<number, number>;
   syncedThrough: number;
 }
 
-/** What may go at most, and what is held of it. */
+/** The position through which each topic may be trimmed, and the holds that protect messages from removal. */
 interface Consent {
   readonly through: ReadonlyMap<number, number>;
   readonly holdAbove: HoldAbove;
 }
 
-/** New floors of topics. */
+/** The result of planning retention, with each topic's new floor. */
 interface Plan extends RetentionOutcome {
   readonly floors: ReadonlyMap<number, number>;
 }
@@ -211,7 +211,7 @@ export class MemoryMessageStore implements MessageStore {
       (position > consent.holdAbove(topic.id, "consumers") ||
         (qos > 0 && position > consent.holdAbove(topic.id, "sessions")));
     const readable = this.#messages.filter(({ topic }) => !this.#forgotten.has(topic.id));
-    // A floor cannot pass a needed message. The unneeded ones behind it stay, but do not count.
+    // A floor cannot move past a held message. Later messages that are not held stay too, but do not count toward the held bytes.
     const heldFrom = new Map(
       readable
         .filter(isNeeded)
@@ -241,7 +241,7 @@ export class MemoryMessageStore implements MessageStore {
     };
   }
 
-  /** Memory has no files to rewrite. */
+  /** Does nothing, because this store has no files to rewrite. */
   async rewrite(): Promise<RewriteOutcome> {
     return { freedBytes: 0, writtenBytes: 0 };
   }
@@ -270,16 +270,16 @@ export class MemoryMessageStore implements MessageStore {
     return [{ name: FILE, path, bytes: Buffer.byteLength(path) }];
   }
 
-  /** Nothing is dropped that a snapshot has named: `files` copied it. */
+  /** There is nothing to verify: `files` copies the data, so a snapshot cannot lose any. */
   async check(): Promise<void> {
-    // Memory does not change by itself.
+    // Data in memory does not get corrupted.
   }
 
   hold(): () => void {
     return () => undefined;
   }
 
-  /** The bytes of a file that `files` named: its path is the file itself. */
+  /** Returns the contents of a file listed by `files`, which encodes them in the file's path. */
   static source(path: string): Uint8Array {
     return Buffer.from(path);
   }
@@ -323,7 +323,7 @@ export class MemoryMessageStore implements MessageStore {
   }
 }
 
-/** Of messages that are there: `files` is asked for again and again. */
+/** Caches each message's JSON, because `files` is called often. */
 const TEXTS = new WeakMap<StoredMessage, string>();
 
 function textOf(message: StoredMessage): string {
@@ -358,7 +358,7 @@ function groupedByTopic(messages: readonly StoredMessage[]): Iterable<readonly S
   return byTopic.values();
 }
 
-/** The oldest messages of a topic that are too old, or not needed to fill its bytes. */
+/** Returns the oldest messages of a topic that exceed its age, count or size limit. */
 function pastTopicLimits(messages: readonly StoredMessage[], policy: RetentionPolicy): StoredMessage[] {
   const past: StoredMessage[] = [];
   let rest = bytesOf(messages);
@@ -409,7 +409,7 @@ function evicted(messages: readonly StoredMessage[], capacity: number): StoredMe
   return messages.filter((message) => !kept.has(message));
 }
 
-/** The first messages, as many as it takes for so many bytes. */
+/** Returns the shortest prefix of the messages that has at least this many payload bytes. */
 function head(messages: readonly StoredMessage[], bytes: number): StoredMessage[] {
   let left = bytes;
   return messages.filter(({ payload }) => {

@@ -1,12 +1,12 @@
 /**
- * Transport within one process: the twin for tests and the simulator. Frames arrive in
- * order, in a later microtask; links can be cut, each way by itself.
+ * An in-memory transport for tests and the simulator. Frames arrive in order, in a later microtask. Each direction of a link can
+ * be cut separately.
  */
 
 import type { NodeId } from "../../cluster/base/types.js";
 import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/transport.js";
 
-/** Where memory transports meet. */
+/** The network that connects in-memory transports. */
 export class MemoryNetwork {
   readonly #members = new Map<NodeId, MemoryTransport>();
   readonly #cut = new Set<string>();
@@ -26,17 +26,17 @@ export class MemoryNetwork {
     this.#cut.clear();
   }
 
-  /** Used by the transports: a started one can be reached. */
+  /** A transport calls this when it starts, and so becomes reachable. */
   register(id: NodeId, transport: MemoryTransport): void {
     this.#members.set(id, transport);
   }
 
-  /** Used by the transports. */
+  /** A transport calls this when it stops. */
   unregister(id: NodeId): void {
     this.#members.delete(id);
   }
 
-  /** Used by the transports: the receiver of a frame, or `null` when it cannot be reached. */
+  /** Returns the transport that receives a frame, or `null` if it is unreachable. */
   route(from: NodeId, to: NodeId): MemoryTransport | null {
     if (this.#cut.has(`${from}>${to}`)) return null;
     return this.#members.get(to) ?? null;

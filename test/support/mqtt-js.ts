@@ -1,4 +1,4 @@
-/** MQTT.js, for tests that need an ordinary client. `RawClient` is for those that choose or compare bytes. */
+/** MQTT.js, for tests that need an ordinary client. Tests that control or compare the bytes use `RawClient`. */
 import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
 

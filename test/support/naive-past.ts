@@ -1,13 +1,13 @@
-/** What `MessageStore.startOfPast` means, by a look at every message. */
+/** A reference implementation of `MessageStore.startOfHistory` that scans every message. */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type { HistoryStartQuery, ReadQuery } from "../../src/store/message-store.js";
 
-/** The read of every kept message that the query is about. */
+/** A read query for all stored messages that the history query could select. */
 export function everythingOf({ topics, through }: HistoryStartQuery): ReadQuery {
   return { topics, after: 0, through, messagesMax: Infinity, bytesMax: Infinity };
 }
 
-/** The messages that a query asks for, out of those of `everythingOf`. */
+/** Selects the messages that a history query asks for from the result of `everythingOf`. */
 export function pastAmong<Message extends Pick<StoredMessage, "timestampMs" | "expiresAtMs">>(
   kept: readonly Message[],
   { last, sinceMs, nowMs }: HistoryStartQuery,

@@ -1,4 +1,4 @@
-/** A large retained document, and the patch of a few bytes that stores all of it again. */
+/** Commands for a large retained document, and for a small patch that causes the whole document to be stored again. */
 import {
   immediateWrite,
   type PublishCommand,

@@ -1,4 +1,4 @@
-/** A member whose core a test plays: what it leads, what it knows of the others, what becomes of what it proposes. */
+/** A member with a fake Raft core. The test controls its role, its view of the peers, and the outcome of its proposals. */
 
 import type { ClusterError } from "../../cluster/base/errors.js";
 import {
@@ -28,20 +28,20 @@ export const rosterOf = (...ids: string[]): Roster => ({
 export class PlayedMember {
   readonly membership = new RaftMembership();
   readonly met = new Map<string, MetPeer>();
-  /** Where others say that members are. */
+  /** The members' addresses, as reported by other peers. */
   readonly told = new Map<string, string>();
   readonly progress = new Map<string, MemberProgress>();
   readonly proposed: MembershipChange[] = [];
   readonly transfers: string[] = [];
   dead = new Set<string>();
-  /** They do not know the group's behaviour. */
+  /** The peers that do not support the current cluster version. */
   readonly older = new Set<string>();
   isLeader: boolean;
   leaderId: string;
   isTransferring = false;
-  /** The core takes no change now. */
+  /** If set, the Raft core rejects membership changes. */
   isBusy = false;
-  /** What is proposed is applied at once. */
+  /** If set, a proposal is applied immediately. */
   isQuick = true;
   lastIndex = 100;
   readonly changes: MemberChanges;
@@ -86,7 +86,7 @@ export class PlayedMember {
     };
   }
 
-  /** An entry is applied that says `change`. */
+  /** Applies a log entry that contains `change`. */
   apply(change: MembershipChange | null, index = this.lastIndex): void {
     if (change !== null) this.membership.changed(index, this.#votesAfter(change), change);
     this.changes.applied(index, change);
@@ -112,7 +112,7 @@ export class PlayedMember {
   }
 }
 
-/** What a promise gave: its value, or the error's code. Time passes meanwhile. */
+/** Ticks until the promise settles, and returns its value or its error code. */
 export async function outcomeOf<Result>(
   ticker: HandTicker,
   promise: Promise<Result>,

@@ -1,4 +1,4 @@
-/** What a `RuleKeeper` and a `ReplicaMaintenance` need of a member that postpones nothing. */
+/** Options for a `RuleKeeper` and a `ReplicaMaintenance` on a member without a retention grace period. */
 import type { ReplicaMaintenanceOptions } from "../../src/services/retention/maintenance.js";
 import type { RuleKeeperOptions } from "../../src/services/retention/rule-keeper.js";
 

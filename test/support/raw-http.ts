@@ -1,4 +1,4 @@
-/** A TCP connection in a test's hand: what goes out is written byte by byte as given, what comes in is kept as it came. */
+/** A raw TCP client. It sends exactly the given bytes, and records everything that it receives. */
 import { connect, type Socket } from "node:net";
 
 export class RawConnection {
@@ -38,7 +38,7 @@ export class RawConnection {
     return this;
   }
 
-  /** Lines of a head, ended by an empty one. */
+  /** Sends the lines of a request head, followed by an empty line. */
   sendHead(...lines: readonly string[]): this {
     return this.send(`${lines.join("\r\n")}\r\n\r\n`);
   }
@@ -60,7 +60,7 @@ export class RawConnection {
     return this.text;
   }
 
-  /** Waits for a word. Unlike `until`, it looks through each chunk once, which matters for many megabytes. */
+  /** Waits until `word` is received. Unlike `until`, it scans each chunk only once, which matters for many megabytes. */
   async untilWord(word: string): Promise<string> {
     let tail = "";
     for (let next = 0; !tail.includes(word); ) {
@@ -74,18 +74,18 @@ export class RawConnection {
     return this.text;
   }
 
-  /** Waits for so many bytes. */
+  /** Waits until this many bytes have been received, or the connection closes. */
   async untilLength(bytes: number): Promise<void> {
     while (this.#length < bytes && !this.#isClosed) await this.#change();
   }
 
-  /** Waits until the other side has closed; gives everything received. */
+  /** Waits until the peer closes the connection, and returns everything received. */
   async closed(): Promise<string> {
     while (!this.#isClosed) await this.#change();
     return this.text;
   }
 
-  /** Forgets what was received. */
+  /** Discards the received data. */
   clear(): void {
     this.#chunks = [];
     this.#length = 0;
@@ -104,7 +104,7 @@ export class RawConnection {
   }
 }
 
-/** A response taken apart: status, lower-case header names, body as Latin-1 text. */
+/** Parses a response into its status, its headers with lower-case names, and its body as Latin-1 text. */
 export function parsedResponse(text: string): {
   status: number;
   headers: Record<string, string>;
@@ -120,7 +120,7 @@ export function parsedResponse(text: string): {
   return { status: Number(statusLine.split(" ")[1]), headers, body: text.slice(end + 4) };
 }
 
-/** The code of a problem in a whole response. */
+/** The error code in a complete response with a problem document. */
 export function problemCodeIn(text: string): string {
   return JSON.parse(parsedResponse(text).body).code;
 }

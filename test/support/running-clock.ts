@@ -1,6 +1,6 @@
 /**
- * A clock for tests of deadlines over real sockets. It runs by itself, but only while this process does: a step that comes late counts
- * as one step. So a busy machine neither ends a deadline nor lengthens a measured time.
+ * A clock for testing timeouts over real sockets. It advances by itself in fixed steps, and a late step still counts as one. So a
+ * busy machine neither triggers a timeout nor inflates a measured time.
  */
 import { type Cancel, systemClock } from "../../src/base/runtime/clock.js";
 import { ManualClock } from "./manual-clock.js";

@@ -1,20 +1,20 @@
 /**
- * A disk in memory that does what real ones do at their worst: the Nth call fails, a write is short or torn, the power goes at any
- * call. It keeps apart what was written and what was synced, so that `afterPowerLoss` gives what a restart could find.
+ * An in-memory disk with fault injection: the Nth call can fail, write short or torn data, or lose power. It tracks written and
+ * synced data separately, so `afterPowerLoss` returns what a restart could find.
  */
 import { dirname } from "node:path";
 import type { Disk, DiskFile, DiskMode } from "../../common/disk.js";
 import { seededRandom } from "../../load/lib/support.js";
 
 /**
- * `EIO`, `ENOSPC`: the call fails. `torn`: a write reaches the disk in part and fails, other calls fail. `short`: a write takes half
- * (no error), other calls fail not at all. `lost`: a write fails, stays in the page cache, and is called clean there (as Linux does).
- * `freeze`: the power goes, this call and all later ones fail.
+ * `EIO` and `ENOSPC` fail the call. `torn` writes part of the data and fails. `short` writes half without an error, and has no
+ * effect on other calls. `lost` fails a write but leaves its data in the page cache, marked clean, as Linux does. `freeze` is a
+ * power loss: this call and all later ones fail. `torn` and `lost` fail calls other than writes with EIO.
  */
 export type FaultKind = "EIO" | "ENOSPC" | "torn" | "short" | "lost" | "freeze";
 
 export interface Fault {
-  /** Which call, from 1. */
+  /** The number of the call that fails, starting at 1. */
   readonly call: number;
   readonly kind: FaultKind;
 }
@@ -39,7 +39,7 @@ class Inode {
 
 type Names = Map<string, Inode | "directory">;
 
-/** A change of names, which is durable once its directory is synced. */
+/** A change to a directory entry, which is durable once the directory is synced. */
 interface Naming {
   readonly directory: string;
   readonly change: (names: Names) => void;
@@ -70,7 +70,7 @@ function overwritten(content: Buffer, change: Change): Buffer<ArrayBuffer> {
 }
 
 export class SimulatedDisk implements Disk {
-  /** Calls so far. */
+  /** The number of calls so far. */
   calls = 0;
   fault: Fault | null = null;
   readonly #random: () => number;
@@ -86,7 +86,7 @@ export class SimulatedDisk implements Disk {
     this.#random = random;
   }
 
-  /** What a process finds that starts after this one died: everything that was written. */
+  /** The disk after a process crash, which keeps everything that was written. */
   afterProcessDeath(): SimulatedDisk {
     const next = this.#successor(this.#names);
     next.#durable = new Map(this.#durable);
@@ -94,16 +94,16 @@ export class SimulatedDisk implements Disk {
     return next;
   }
 
-  /** What is there after the power came back: what was synced, and any part of what was not. */
+  /** The disk after a power loss, which keeps all synced data and a random part of the rest. */
   afterPowerLoss(): SimulatedDisk {
     const names = new Map(this.#durable);
-    // A journal keeps their order; not every file system has one.
+    // A journal preserves the order of directory changes, but not every file system has one.
     const inOrder = this.#random() < 0.5;
     const survived = Math.floor(this.#random() * (this.#pending.length + 1));
     this.#pending.forEach(({ change }, nth) => {
       if (inOrder ? nth < survived : this.#random() < 0.5) change(names);
     });
-    // Nothing is in a directory that is not there.
+    // Remove the entries whose parent directory was lost.
     for (const path of [...names.keys()]) {
       if (this.#directories.has(dirname(path)) && names.get(dirname(path)) !== "directory")
         names.delete(path);
@@ -119,19 +119,19 @@ export class SimulatedDisk implements Disk {
     return next;
   }
 
-  /** A file whose `bytes` a test may exchange. Throws ENOENT. */
+  /** Returns a file, whose `bytes` a test may replace. Throws ENOENT if it does not exist. */
   file(path: string): Inode {
     const node = this.#names.get(path);
     if (node === undefined || node === "directory") throw systemError("ENOENT", path);
     return node;
   }
 
-  /** The bytes of a file, to look at and to damage. */
+  /** A file's contents, which a test may inspect or corrupt. */
   content(path: string): Buffer {
     return this.file(path).bytes;
   }
 
-  /** Makes these the bytes of a file, durably. */
+  /** Replaces a file's contents durably. */
   replace(path: string, bytes: Uint8Array): void {
     const inode = this.#names.has(path) ? this.file(path) : this.#created(path);
     inode.bytes = Buffer.from(bytes);
@@ -139,7 +139,7 @@ export class SimulatedDisk implements Disk {
     inode.unsynced = [];
   }
 
-  /** A disk of its own with the same contents, all of them durable. */
+  /** An independent copy of the disk, in which all contents are durable. */
   copy(): SimulatedDisk {
     const next = new SimulatedDisk(this.#random);
     const copies = new Map<Inode, Inode>();
@@ -159,7 +159,7 @@ export class SimulatedDisk implements Disk {
     return next;
   }
 
-  /** Names of all files, in order. */
+  /** The sorted paths of all files. */
   paths(): string[] {
     return [...this.#names]
       .filter(([, node]) => node !== "directory")
@@ -241,7 +241,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async idle(): Promise<void> {
-    // No time passes here.
+    // The simulated disk does not wait.
   }
 
   salt(): readonly [number, number] {
@@ -303,7 +303,7 @@ export class SimulatedDisk implements Disk {
     return write.bytes.byteLength;
   }
 
-  /** Content after some sectors of a write, or a first part of it, reached the disk. */
+  /** Returns the contents after a partial write: either random sectors or a prefix reached the disk. */
   #partly(content: Buffer, write: Change): Buffer<ArrayBuffer> {
     let result = Buffer.from(content);
     if ("size" in write) return this.#random() < 0.5 ? result : overwritten(result, write);
@@ -317,7 +317,7 @@ export class SimulatedDisk implements Disk {
     return result;
   }
 
-  /** Counts a call and plays the fault. A write plays those that reach the disk in part itself (`partial`). */
+  /** Counts a call and injects its fault. With `partial`, faults that write some data are returned for the caller to inject. */
   async #call(what: string, partial = false): Promise<FaultKind | null> {
     this.calls += 1;
     if (this.#frozen) throw systemError("EIO", `${what}: the power is gone`);

@@ -1,7 +1,7 @@
-/** The order of test files: what takes minutes begins first, so that no worker is left alone with it at the end. */
+/** Starts the slowest test files first, so that a run does not end with one worker busy for minutes. */
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
-/** From the longest on; all others follow, as vitest has them. */
+/** Path prefixes, slowest first. All other files follow in vitest's order. */
 const SLOWEST = [
   "sim/sim",
   "access/matrix",
@@ -15,7 +15,7 @@ const SLOWEST = [
 ];
 
 function rank({ moduleId, project }: TestSpecification): number {
-  // vitest ends a shared process when the next file needs its own, and the loaded and optimised code is lost.
+  // Isolated files go first. vitest ends a shared process to run one, which discards the loaded and optimised code.
   if (project.config.isolate) return -1;
   const place = SLOWEST.findIndex((part) => moduleId.replace("/integration/", "/").includes(`/test/${part}`));
   return place === -1 ? SLOWEST.length : place;

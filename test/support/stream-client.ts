@@ -1,11 +1,11 @@
-/** A reader of a stream in a test's hand: takes it apart as it comes and waits for what the test expects. */
+/** A test client for HTTP streams. It parses the stream as it arrives, and can wait for conditions. */
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 
 export class StreamClient {
   readonly response: Response;
   /** Every event so far. */
   readonly events: EventSourceMessage[] = [];
-  /** Everything so far, as text. */
+  /** The text received so far. */
   text = "";
   #isEnded = false;
   #changed: (() => void)[] = [];
@@ -17,7 +17,7 @@ export class StreamClient {
     void this.#read();
   }
 
-  /** Opens a stream; the answer has to be 200. */
+  /** Opens a stream. Throws unless the status is 200. */
   static async open(
     url: string,
     headers: Record<string, string> = {},
@@ -34,7 +34,7 @@ export class StreamClient {
     return this.events.map(({ data }) => data);
   }
 
-  /** Complete lines so far that are not blank, parsed. */
+  /** The complete, non-blank lines received so far, parsed as JSON. */
   get lines(): Record<string, unknown>[] {
     const whole = this.text.slice(0, this.text.lastIndexOf("\n") + 1);
     return whole
@@ -51,12 +51,12 @@ export class StreamClient {
     return this;
   }
 
-  /** Waits for so many events. */
+  /** Waits until this many events have arrived. */
   count(events: number): Promise<this> {
     return this.until((client) => client.events.length >= events);
   }
 
-  /** Waits until the other side has ended the stream. */
+  /** Waits until the server ends the stream. */
   async ended(): Promise<this> {
     while (!this.#isEnded) await new Promise<void>((resolve) => this.#changed.push(resolve));
     return this;
@@ -77,7 +77,7 @@ export class StreamClient {
         this.#notify();
       }
     } catch {
-      // The test closed it, or the node did without a last word: ended either way.
+      // The test aborted the stream, or the node closed it abruptly. Both count as its end.
     }
     this.#isEnded = true;
     this.#notify();

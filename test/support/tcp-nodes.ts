@@ -1,4 +1,4 @@
-/** TCP transports as tests want them: on free ports of 127.0.0.1, with everything that they tell written down. */
+/** TCP transports for tests. They listen on free ports of 127.0.0.1, and record all their events. */
 import type { HandshakeRefusalCode, PeerIdentity } from "../../cluster/transport/handshake.js";
 import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { TcpTransport } from "../../cluster/transport/tcp-transport.js";
@@ -18,10 +18,10 @@ export interface TestPeer {
   readonly warnings: string[];
 }
 
-/** The time of all these transports. */
+/** The clock that all these transports share. */
 export const peerClock = new RunningClock();
 
-/** A transport that is not started. */
+/** Creates a transport without starting it. */
 export function makePeer(id: string, other: Partial<TcpTransportOptions> = {}): TestPeer {
   const peer: Omit<TestPeer, "transport"> = {
     received: [],
@@ -60,7 +60,7 @@ export function addressOf({ transport }: { readonly transport: TcpTransport }): 
   return transport.address;
 }
 
-/** Starts two that know each other; "1" reaches "2" through a proxy. */
+/** Starts two transports as each other's peers. Peer "1" connects to "2" through a proxy. */
 export async function startPair(
   one: TestPeer,
   two: TestPeer,
@@ -77,12 +77,12 @@ export async function startPair(
   return { proxy, close };
 }
 
-/** Some time in which nothing should happen. */
+/** Waits on the peers' clock, for tests that assert that nothing happens. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => peerClock.after(ms, resolve));
 }
 
-/** For the contract suite. */
+/** Creates the pair of transports for the transport contract tests. */
 export async function startTcpPair(): Promise<TransportPair> {
   const one = makePeer("1");
   const port = await freePort();

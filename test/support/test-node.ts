@@ -1,6 +1,6 @@
 /**
- * A whole node in this process for tests: real sockets on free ports of 127.0.0.1, a directory of its own.
- * `startNode` is the production wiring; nothing here is a stand-in.
+ * A complete node in the test's process, with free ports of 127.0.0.1 and its own data directory. It uses the production
+ * `startNode`, without mocks.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -22,7 +22,7 @@ export interface TestNode {
   close(): Promise<void>;
 }
 
-/** Starts a node; `overrides` change the default configuration (ports are free ones unless given). */
+/** Starts a node on free ports. `overrides` change the default configuration, including the ports. */
 export async function startTestNode(
   overrides: Partial<ServeConfig> = {},
   logger = silentLogger,

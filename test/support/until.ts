@@ -1,9 +1,9 @@
-/** Waiting for a condition without keeping a processor busy. */
+/** Waits for a condition without spinning the CPU. */
 import { setImmediate as turnOfLoop, setTimeout as wait } from "node:timers/promises";
 
 /** Most conditions hold within a few turns of the event loop, which are shorter than any timer. */
 const EAGER_TURNS = 20;
-/** The deadline of every wait. It only ends a test that hangs: a busy machine is slow, and not wrong. */
+/** The timeout of every wait. It is long so that it fails only a test that hangs, not one on a busy machine. */
 export const PATIENCE_MS = 60_000;
 
 export async function until(condition: () => boolean): Promise<void> {

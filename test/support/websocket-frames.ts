@@ -1,4 +1,4 @@
-/** WebSocket frames byte by byte (RFC 6455, 5.2), right and wrong ones. */
+/** Encodes and decodes raw WebSocket frames (RFC 6455, 5.2). It can also build invalid ones. */
 
 export const Opcode = { Continuation: 0, Text: 1, Binary: 2, Close: 8, Ping: 9, Pong: 10 } as const;
 
@@ -7,9 +7,9 @@ const MASK = [0x37, 0xfa, 0x21, 0x3d];
 export interface FrameOptions {
   readonly fin?: boolean;
   readonly masked?: boolean;
-  /** Reserved bits: 4 says "compressed". */
+  /** The reserved bits. The value 4 (RSV1) means "compressed". */
   readonly reserved?: number;
-  /** Instead of the payload's own length. */
+  /** The length to declare, instead of the payload's real length. */
   readonly length?: number | bigint;
 }
 
@@ -42,7 +42,7 @@ export interface ServerFrame {
   readonly payload: Buffer;
 }
 
-/** The complete frames of a server in some bytes. Throws for a masked one and for one with reserved bits: servers send neither. */
+/** Parses the complete frames that a server sent. Throws if one is masked or has reserved bits, which a server must not send. */
 export function serverFrames(bytes: Buffer): ServerFrame[] {
   const frames: ServerFrame[] = [];
   for (let at = 0; at + 2 <= bytes.length; ) {

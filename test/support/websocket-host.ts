@@ -1,6 +1,6 @@
 /**
- * The HTTP server with what it serves on WebSockets in the test's hand, and clients of it: raw bytes, or another implementation. Everything
- * is closed by `closeAll`.
+ * An HTTP server that hands its WebSocket streams to the test, and two kinds of client: raw bytes and the `ws` package. `closeAll`
+ * closes them all.
  */
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
@@ -11,10 +11,10 @@ import { type HttpHost, startHttpHost } from "./http-host.js";
 import { parsedResponse, RawConnection } from "./raw-http.js";
 import { Opcode, type ServerFrame, serverFrames } from "./websocket-frames.js";
 
-/** The key and the answer to it that stand in RFC 6455, 1.3. */
+/** The sample key and accept value from RFC 6455, 1.3. */
 const KEY = "dGhlIHNhbXBsZSBub25jZQ==";
 export const ACCEPT = "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
-/** A good handshake. */
+/** The headers of a valid opening handshake. */
 export const OPENING = {
   Host: "broker.example",
   Upgrade: "websocket",
@@ -26,7 +26,7 @@ export const OPENING = {
 
 export type Headers = Readonly<Record<string, string | null>>;
 
-/** Everything that is opened, for the end of a test. */
+/** The connections to close when the test ends. */
 const opened: { close(): void }[] = [];
 const hosts: HttpHost[] = [];
 /** Closes what a test opened. */
@@ -35,7 +35,7 @@ export async function closeAll(): Promise<void> {
   for (const host of hosts.splice(0)) await host.close();
 }
 
-/** A host that keeps the streams it serves; each ends when the client ends. */
+/** Starts a server that records its WebSocket streams. Each stream ends when its client ends it. */
 export async function startServing(
   overrides: Partial<HttpServerOptions> = {},
 ): Promise<{ readonly host: HttpHost; readonly streams: Duplex[]; served(): Promise<Duplex> }> {
@@ -68,13 +68,13 @@ export async function openRaw(host: HttpHost): Promise<RawConnection> {
   return raw;
 }
 
-/** Sends an opening handshake with some headers changed (`null`: left out). */
+/** Sends an opening handshake with some headers changed. A `null` value omits the header. */
 export function sendOpening(raw: RawConnection, changes: Headers = {}, line = "GET /mqtt HTTP/1.1"): void {
   const headers = Object.entries({ ...OPENING, ...changes }).filter(([, value]) => value !== null);
   raw.sendHead(line, ...headers.map(([name, value]) => `${name}: ${value}`));
 }
 
-/** The answer to such a handshake. */
+/** Sends a modified opening handshake, and returns the response. */
 export async function answerTo(
   host: HttpHost,
   changes: Headers,
@@ -89,7 +89,7 @@ export async function answerTo(
   return { ...parsedResponse(text), status };
 }
 
-/** A connection on which the handshake is done. */
+/** Opens a connection and completes the WebSocket handshake. */
 export async function openUpgraded(host: HttpHost): Promise<RawConnection> {
   const raw = await openRaw(host);
   sendOpening(raw);
@@ -109,7 +109,7 @@ export async function closeCodeOn(raw: RawConnection): Promise<number> {
   return framesIn(text).at(-1)!.payload.readUInt16BE(0);
 }
 
-/** Another implementation's client. */
+/** Opens a client from the `ws` package. */
 export function client(host: HttpHost, protocol = "mqtt"): WebSocket {
   const socket = new WebSocket(`ws://127.0.0.1:${host.port}/mqtt`, protocol);
   socket.on("error", () => undefined);
@@ -117,7 +117,7 @@ export function client(host: HttpHost, protocol = "mqtt"): WebSocket {
   return socket;
 }
 
-/** The next bytes of a stream that nobody else reads. */
+/** Reads at least `length` bytes from a stream that has no other reader. */
 export async function bytesFrom(stream: Duplex, length: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;

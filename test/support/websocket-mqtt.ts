@@ -1,4 +1,4 @@
-/** MQTT on WebSockets as a node wires it, both protocol servers over brokers of tests; what a client has to say is put into frames byte by byte. */
+/** MQTT over WebSocket, wired as in a node, but with fake brokers behind both servers. Tests build the client's frames by hand. */
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { startMqtt, type TestServer } from "../integration/mqtt/support/server.js";
 import type { RawConnection } from "./raw-http.js";
@@ -7,12 +7,12 @@ import { closeCodeOn, framesIn, openUpgraded, startServing } from "./websocket-h
 
 export interface WebSocketMqtt {
   readonly mqtt: TestServer;
-  /** An upgraded connection that has said nothing yet. */
+  /** Opens an upgraded connection that has sent no frames yet. */
   open(): Promise<RawConnection>;
   close(): Promise<void>;
 }
 
-/** Starts both protocol servers; `clock` is that of MQTT. */
+/** Starts the HTTP and MQTT servers. `clock` is the MQTT server's clock. */
 export async function startWebSocketMqtt(overrides: { readonly clock?: Clock } = {}): Promise<WebSocketMqtt> {
   const mqtt = await startMqtt(overrides);
   const { host } = await startServing({
@@ -21,19 +21,19 @@ export async function startWebSocketMqtt(overrides: { readonly clock?: Clock } =
   return { mqtt, open: () => openUpgraded(host), close: () => mqtt.close() };
 }
 
-/** Bytes as one binary message. */
+/** Wraps bytes in one binary frame. */
 export function binary(bytes: Uint8Array): Buffer {
   return clientFrame(Opcode.Binary, bytes);
 }
 
-/** All that came in binary messages. */
+/** The concatenated payloads of all binary frames received. */
 export function mqttIn(text: string): Buffer {
   return Buffer.concat(
     framesIn(text).flatMap(({ opcode, payload }) => (opcode === Opcode.Binary ? [payload] : [])),
   );
 }
 
-/** Waits until the server has said that it closes, agrees to it, and waits for the end. */
+/** Waits for the server's close frame, replies with one, and waits for the connection to close. */
 export async function closedInOrder(raw: RawConnection): Promise<void> {
   await closeCodeOn(raw);
   await raw.send(clientFrame(Opcode.Close)).closed();

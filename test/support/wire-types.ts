@@ -1,4 +1,4 @@
-/** What goes into clients/js/src/wire.ts, the types that the client and the dashboard have of the routes. */
+/** The inputs for generating clients/js/src/wire.ts, which has the route types for the client and the dashboard. */
 import { createHash } from "node:crypto";
 import { startHttpHost } from "./http-host.js";
 
@@ -7,7 +7,7 @@ export const WIRE_COMMAND = "npm run suite snippets -- wire --update";
 /** Where the generator's part of the file begins. */
 export const TYPES_START = "export interface components";
 
-/** An editor shows a summary as plain text, and a description or a format as a tag. */
+/** Turns descriptions into summaries and drops formats, because an editor shows only a summary as plain text. */
 function forEditors(_key: string, value: { description?: unknown; format?: unknown } | null): unknown {
   if (typeof value?.description !== "string" && typeof value?.format !== "string") return value;
   const { description, format: _, ...schema } = value;

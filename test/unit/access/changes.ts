@@ -1,4 +1,4 @@
-/** Changes of access and logins, written short. */
+/** Shorthand constructors for access changes and identities. */
 import {
   type AccessChange,
   ANONYMOUS_IDENTITY,

@@ -1,4 +1,4 @@
-/** The decisions that follow from users and grants. */
+/** Authorization decisions, given users and grants. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { covers, expand, overlap } from "../../../src/base/access/filters.js";
@@ -22,7 +22,7 @@ const nameOf = (...levels: string[]) =>
     .filter(isTopicFilter);
 const anyFilter = nameOf("a", "b", "", "$SYS", "+", "#");
 
-it("a narrowed filter matches exactly the topics that it and a grant match", () => {
+it("a narrowed filter matches exactly the topics that match both the filter and a grant", () => {
   const topics = fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 300 });
   const holds = (granted: string[], filter: string) => {
     const narrowed = new FilterSet([new Permissions(granted, []).narrow({ filter, qos: 0 as const })]);
@@ -47,11 +47,11 @@ it.each([
   ["%c/#", "u", "$SYS", null],
   ["d/%u", "", "c", null],
   ["d/%c", "u", "a/b", null],
-])("%s for user %j and client %j is %s", (filter, name, clientId, expanded) => {
+])("%s for user %j and client %j expands to %s", (filter, name, clientId, expanded) => {
   expect(expand(filter, name, clientId)).toBe(expanded);
 });
 
-it("only the first added user joins @admins, and removing all users opens nothing", () => {
+it("only the first user ever added joins @admins, and removing all users does not open access", () => {
   const add = (name: string): AccessChange => ({
     op: "add-user",
     name,
@@ -72,7 +72,7 @@ it("only the first added user joins @admins, and removing all users opens nothin
   expect(rules.admits(loginOf("a"))).toBe(false);
 });
 
-it("a token confers neither @admins, nor another user, nor a name with a password", () => {
+it("a token cannot claim @admins, another user as a group, or the name of a password user", () => {
   const rules = rulesOf(...EVERY_KIND, { op: "set-user", name: "t", groups: ["@admins"] });
   expect(rules.subjectsOf({ ...TOKEN, groups: ["@admins", "zoë", "@anonymous", "@g"] })).toEqual([
     "t",
@@ -85,7 +85,7 @@ it("a token confers neither @admins, nor another user, nor a name with a passwor
   expect([1, 2].map((revision) => rules.admits({ ...TOKEN, revision }))).toEqual([false, true]);
 });
 
-it("@anonymous has no logged-in member", () => {
+it("a grant to @anonymous does not apply to authenticated users", () => {
   const rules = rulesOf(user("a"), grant("@anonymous", "read", "x"));
   expect([ANONYMOUS_IDENTITY, loginOf("a")].map((it) => rules.permissionsOf(it, "").read)).toEqual([
     ["x"],
@@ -93,7 +93,7 @@ it("@anonymous has no logged-in member", () => {
   ]);
 });
 
-it("a limit is the user's own, else the highest of the groups", () => {
+it("a user's own limit takes precedence, and otherwise the highest group limit applies", () => {
   const rules = rulesOf(
     user("a", "@g"),
     limit("a", { connections: 1 }),
@@ -108,7 +108,7 @@ it("a limit is the user's own, else the highest of the groups", () => {
   });
 });
 
-it("a filter covers another exactly if their overlap is that other one", () => {
+it("a filter covers another if and only if their overlap equals the other filter", () => {
   const levels = ["a", "ab", "", "+", "#", "$a"];
   const longer = (names: string[]) => names.flatMap((name) => levels.map((level) => `${name}/${level}`));
   const filters = [...levels, ...longer(levels), ...longer(longer(levels))].filter(isTopicFilter);

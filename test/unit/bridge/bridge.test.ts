@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { destination, dialing, linked, local } from "./played-bridge.js";
 
-it("tries its addresses in turn, and doubles the pause with each round up to a limit", async () => {
+it("a failing bridge tries its addresses in turn, doubling the backoff each round up to a limit", async () => {
   const node = await dialing({ destination: destination({ url: "one", fallbacks: ["two"] }) });
   const pauses = [];
   for (let tries = 0; tries < 16; tries += 1) {
@@ -22,7 +22,7 @@ it("tries its addresses in turn, and doubles the pause with each round up to a l
   ]);
 });
 
-it("shows its link, a refused subscription and an outage", async () => {
+it("a bridge reports an outage, then its connection and a rejected subscription", async () => {
   const node = await dialing();
   await node.hangUp();
   expect(node.consumer).toMatchObject({
@@ -39,7 +39,7 @@ it("shows its link, a refused subscription and an outage", async () => {
   });
 });
 
-it("repeats the report of its link until it is committed", async () => {
+it("a bridge retries its connection report until the report is committed", async () => {
   const node = await dialing();
   node.refuses = "report-push";
   await node.accept();
@@ -49,7 +49,7 @@ it("repeats the report of its link until it is committed", async () => {
   expect(node.consumer.link).toMatchObject({ protocol: "5.0" });
 });
 
-it("tries at once after a change, and connects again only for another destination", async () => {
+it("a settings change retries immediately, but reconnects only if the destination changed", async () => {
   const node = await dialing();
   await node.hangUp();
   await node.put({ maxOpen: 5 });
@@ -63,7 +63,7 @@ it("tries at once after a change, and connects again only for another destinatio
   ]);
 });
 
-it("is disconnected while it is paused, and spends no attempt", async () => {
+it("a paused bridge disconnects, and the pause does not count as a delivery attempt", async () => {
   const node = await linked();
   await node.run(local("a"));
   await node.put({}, { isPaused: true });
@@ -80,7 +80,7 @@ it("is disconnected while it is paused, and spends no attempt", async () => {
   expect(await node.puback()).toBe("a");
 });
 
-it("keeps the session when its node stops leading, and ends it when it is deleted", async () => {
+it("a bridge keeps its remote session on losing leadership, and ends it when deleted", async () => {
   const node = await linked();
   for (const leads of [false, true]) {
     node.leads = leads;
@@ -94,7 +94,7 @@ it("keeps the session when its node stops leading, and ends it when it is delete
   ]);
 });
 
-it("hands its jobs to a webhook that takes its place", async () => {
+it("a webhook that replaces a bridge takes over its jobs", async () => {
   const node = await linked();
   await node.run(local("a"));
   await node.put({ destination: "{}" });

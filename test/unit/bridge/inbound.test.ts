@@ -1,4 +1,4 @@
-/** What a bridge stores. */
+/** How a bridge stores the messages that it receives. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { LinkTerms } from "../../../src/services/consumers/bridge/link.js";
@@ -6,7 +6,7 @@ import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.j
 
 const RETAIN = { retain: true };
 
-it("acknowledges after the commit and in order, also what it does not store", async () => {
+it("received messages are acknowledged in order after the commit, even those not stored", async () => {
   const node = await linked();
   const { link } = node;
   link.bring("a", { expirySeconds: 7 });
@@ -25,19 +25,22 @@ it.each([
   ["its name", { topic: "site/jobs/\u0001" }],
   ["--max-payload-bytes", { payload: Buffer.alloc(1_025) }],
   ["its properties", { properties: Buffer.alloc(limits.messagePropertiesBytesMax + 1) }],
-])("counts a message that can never be stored, and says so: %s", async (words, more) => {
-  const node = await linked();
-  node.link.bring("bad", more);
-  node.link.bring("good");
-  await node.run();
-  expect([node.link.acknowledged, node.messages.map(text)]).toEqual([["bad", "good"], ["good"]]);
-  expect(node.consumer).toMatchObject({
-    counts: { refused: 1 },
-    lastError: { message: expect.stringContaining(words) },
-  });
-});
+])(
+  "a message that can never be stored is counted as refused, with an error that mentions %s",
+  async (words, more) => {
+    const node = await linked();
+    node.link.bring("bad", more);
+    node.link.bring("good");
+    await node.run();
+    expect([node.link.acknowledged, node.messages.map(text)]).toEqual([["bad", "good"], ["good"]]);
+    expect(node.consumer).toMatchObject({
+      counts: { refused: 1 },
+      lastError: { message: expect.stringContaining(words) },
+    });
+  },
+);
 
-it("leaves a message at the other broker while it cannot be stored", async () => {
+it("a message that cannot be stored for now is not acknowledged, so the remote broker keeps it", async () => {
   const node = await linked();
   node.refuses = "receive";
   node.link.bring("a");
@@ -46,7 +49,7 @@ it("leaves a message at the other broker while it cannot be stored", async () =>
   expect(node.consumer.lastError?.message).toContain("waits at the other broker");
 });
 
-it("goes on sending while there is no room for what comes in, and asks for that again later", async () => {
+it("with a full disk, a bridge keeps sending, and later disconnects to get messages redelivered", async () => {
   const node = await linked();
   [node.refuses, node.refusal] = ["receive", "disk_full"];
   node.link.bring("a");
@@ -58,7 +61,7 @@ it("goes on sending while there is no room for what comes in, and asks for that 
   expect(node.link).toMatchObject({ acknowledged: [], state: "closed" });
 });
 
-it("stops reading while the node is saturated", async () => {
+it("a bridge stops reading while the node is saturated", async () => {
   const node = await linked();
   node.isSaturated = true;
   node.link.bring("a");
@@ -68,7 +71,7 @@ it("stops reading while the node is saturated", async () => {
   expect(node.link.state).toBe("open");
 });
 
-it("stops reading while more messages wait for their commit than its Receive Maximum", async () => {
+it("a bridge stops reading while its uncommitted messages exceed its Receive Maximum", async () => {
   const node = await linked();
   for (let n = 0; n < limits.bridgeReceiveMax; n += 1) node.link.bring("a");
   expect(node.link.state).toBe("open");
@@ -78,7 +81,7 @@ it("stops reading while more messages wait for their commit than its Receive Max
   expect([node.link.state, node.link.acknowledged.length]).toEqual(["open", limits.bridgeReceiveMax + 1]);
 });
 
-describe("a retained message on a connection that subscribes anew", () => {
+describe("a retained message received after a new subscription", () => {
   const retainedAt = (node: BridgeNode) => text(node.driver.machine.retainedOf("jobs/a", 0)!);
 
   async function withUnsent(replay: LinkTerms["replay"]): Promise<BridgeNode> {
@@ -93,18 +96,21 @@ describe("a retained message on a connection that subscribes anew", () => {
     ["mixed", "old", ["ours", "old"], "ours"],
     ["mixed", "ours", ["ours"], "ours"],
     ["none", "new", ["ours", "new"], "new"],
-  ] as const)("with the replay %s, %s leaves the stream %j", async (replay, body, stream, retained) => {
-    const node = await withUnsent(replay);
-    node.link.bring(body, RETAIN);
-    await node.run();
-    expect([node.messages.map(text), retainedAt(node), node.link.acknowledged]).toEqual([
-      stream,
-      retained,
-      [body],
-    ]);
-  });
+  ] as const)(
+    "with replay mode %s and payload %s, results in the stored messages %j",
+    async (replay, body, stream, retained) => {
+      const node = await withUnsent(replay);
+      node.link.bring(body, RETAIN);
+      await node.run();
+      expect([node.messages.map(text), retainedAt(node), node.link.acknowledged]).toEqual([
+        stream,
+        retained,
+        [body],
+      ]);
+    },
+  );
 
-  it("is a copy only once for a topic", async () => {
+  it("is treated as a replayed copy only once per topic", async () => {
     const node = await withUnsent("first");
     for (const body of ["old", "new"]) node.link.bring(body, RETAIN);
     await node.run();
@@ -115,7 +121,7 @@ describe("a retained message on a connection that subscribes anew", () => {
     ]);
   });
 
-  it("is never a copy if it is a deletion", async () => {
+  it("is never treated as a replayed copy if it is a deletion", async () => {
     const node = await linked({}, { replay: "mixed" });
     node.link.bring("", { ...RETAIN, wasQueued: true });
     node.link.bring("", RETAIN);
@@ -123,7 +129,7 @@ describe("a retained message on a connection that subscribes anew", () => {
     expect(node.messages.map(text)).toEqual(["", ""]);
   });
 
-  it("is new if it may answer what was published since the connection began", async () => {
+  it("is treated as new if it could be a reply to a message sent on this connection", async () => {
     const node = await linked({}, { replay: "first" });
     await node.run(local("ours", RETAIN));
     await node.puback();
@@ -132,7 +138,7 @@ describe("a retained message on a connection that subscribes anew", () => {
     expect(retainedAt(node)).toBe("theirs");
   });
 
-  it("is new behind a live message, once the other side has taken ours", async () => {
+  it("is treated as new after a live message, once the local value has been acknowledged", async () => {
     const node = await withUnsent("mixed");
     await node.puback();
     node.link.bring("live");
@@ -141,7 +147,7 @@ describe("a retained message on a connection that subscribes anew", () => {
     expect(retainedAt(node)).toBe("theirs");
   });
 
-  it("is new after some quiet seconds, though it repeats the value", async () => {
+  it("is treated as new after 5 idle seconds, even if it repeats the local value", async () => {
     const node = await withUnsent("first");
     await node.settle(5_000);
     node.link.bring("ours", RETAIN);

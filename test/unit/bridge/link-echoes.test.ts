@@ -1,23 +1,23 @@
-/** A bridge's own messages, as a broker without No Local sends them back. */
+/** Detection of echoes: a bridge's own messages, sent back by a broker that does not support No Local. */
 import { expect, it } from "vitest";
 import { Echoes } from "../../../src/protocols/bridge/link-echoes.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { linkMessage } from "./played-bridge.js";
 
-it("knows a message by its topic and payload alone", () => {
+it("a message's fingerprint depends only on its topic and payload", () => {
   const of = (topic: string, body: string, retain = false) =>
     Echoes.fingerprintOf(linkMessage(body, { topic, retain }));
   expect(of("a", "b", true)).toBe(of("a", "b"));
   expect(new Set([of("a", "b"), of("ab", ""), of("a", "c"), of("c", "b")]).size).toBe(4);
 });
 
-it("expects a message as often as it was sent", () => {
+it("one echo is expected for each time that a message was sent", () => {
   const echoes = new Echoes(new ManualClock());
   for (const sent of "aab") echoes.expect(sent);
   expect([..."caaab"].map((it) => echoes.take(it))).toEqual([false, true, true, false, true]);
 });
 
-it("forgets an echo that has not come for half a minute", () => {
+it("an expected echo is forgotten after 30 seconds", () => {
   const clock = new ManualClock();
   const echoes = new Echoes(clock);
   for (const sent of "abc") echoes.expect(sent);
@@ -28,7 +28,7 @@ it("forgets an echo that has not come for half a minute", () => {
   expect([..."bcc"].map((it) => echoes.take(it))).toEqual([false, true, false]);
 });
 
-it("forgets the oldest when it holds too many", () => {
+it("with more than 65,536 expected echoes, the oldest is forgotten", () => {
   const echoes = new Echoes(new ManualClock());
   for (let sent = 0; sent <= 65_536; sent += 1) echoes.expect(String(sent));
   expect(["0", "1", "65536"].map((it) => echoes.take(it))).toEqual([false, true, true]);

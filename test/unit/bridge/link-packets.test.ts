@@ -1,4 +1,4 @@
-/** A bridge's PUBLISH, as an independent codec writes the same message. */
+/** A bridge's PUBLISH encoder, compared with mqtt-packet. */
 import { generate } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { encodeClientPublish } from "../../../src/protocols/mqtt-client/publish.js";
@@ -17,29 +17,37 @@ const PLAIN: LinkMessage = {
 };
 const PACKET = { cmd: "publish", topic: PLAIN.topic, dup: false } as const;
 
-it.for([4, 5])("has each length of header, each QoS and the retain flag in version %i", (protocolVersion) => {
-  const around = (edge: number): number[] => Array.from({ length: 6 }, (_, n) => edge - 17 + n);
-  for (const bytes of [0, ...around(2 ** 7), ...around(2 ** 14), 2 ** 21]) {
-    const payload = Buffer.alloc(bytes, "x");
-    for (const [messageId, qos, retain] of [
-      [0, 0, true],
-      [65_535, 1, false],
-    ] as const) {
-      const expected = generate({ ...PACKET, payload, messageId, qos, retain }, { protocolVersion });
-      expect(
-        encodeClientPublish({ ...PLAIN, payload }, messageId, retain, protocolVersion === 5).equals(expected),
-      ).toBe(true);
+it.for([4, 5])(
+  "version %i: PUBLISH matches mqtt-packet for each header size, QoS and retain flag",
+  (protocolVersion) => {
+    const around = (edge: number): number[] => Array.from({ length: 6 }, (_, n) => edge - 17 + n);
+    for (const bytes of [0, ...around(2 ** 7), ...around(2 ** 14), 2 ** 21]) {
+      const payload = Buffer.alloc(bytes, "x");
+      for (const [messageId, qos, retain] of [
+        [0, 0, true],
+        [65_535, 1, false],
+      ] as const) {
+        const expected = generate({ ...PACKET, payload, messageId, qos, retain }, { protocolVersion });
+        expect(
+          encodeClientPublish({ ...PLAIN, payload }, messageId, retain, protocolVersion === 5).equals(
+            expected,
+          ),
+        ).toBe(true);
+      }
     }
-  }
-});
+  },
+);
 
-it.for([4, 5])("has the properties only where version %i can carry them", (protocolVersion) => {
-  const [contentType, value] = ["text/plain; é", "v".repeat(200)];
-  const wire = buildMessageProperties({ ...EMPTY_PROPERTIES, userProperties: [["name", value]] });
-  const message = { ...PLAIN, contentType, expirySeconds: 70_000, properties: wire };
-  const properties = { messageExpiryInterval: 70_000, contentType, userProperties: { name: value } };
-  const packet = { ...PACKET, payload: "on", messageId: 258, qos: 1, retain: true, properties } as const;
-  expect(encodeClientPublish(message, 258, true, protocolVersion === 5)).toEqual(
-    generate(packet, { protocolVersion }),
-  );
-});
+it.for([4, 5])(
+  "version %i: PUBLISH includes properties only if the version supports them",
+  (protocolVersion) => {
+    const [contentType, value] = ["text/plain; é", "v".repeat(200)];
+    const wire = buildMessageProperties({ ...EMPTY_PROPERTIES, userProperties: [["name", value]] });
+    const message = { ...PLAIN, contentType, expirySeconds: 70_000, properties: wire };
+    const properties = { messageExpiryInterval: 70_000, contentType, userProperties: { name: value } };
+    const packet = { ...PACKET, payload: "on", messageId: 258, qos: 1, retain: true, properties } as const;
+    expect(encodeClientPublish(message, 258, true, protocolVersion === 5)).toEqual(
+      generate(packet, { protocolVersion }),
+    );
+  },
+);

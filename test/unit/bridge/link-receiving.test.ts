@@ -1,4 +1,4 @@
-/** What a bridge makes of the packets that it receives. */
+/** How a bridge decodes the packets that it receives. */
 import fc from "fast-check";
 import { generate, type IPublishPacket } from "mqtt-packet";
 import { expect, it } from "vitest";
@@ -61,7 +61,7 @@ const anyMessage: fc.Arbitrary<LinkMessage> = fc.record({
     .map(buildMessageProperties),
 });
 
-it("a message crosses whole", () => {
+it("any message survives encoding and decoding unchanged", () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
       const bytes = encodeClientPublish(message, 1, message.retain, true);
@@ -70,7 +70,7 @@ it("a message crosses whole", () => {
   );
 });
 
-it("a message at the end of its life does not become one that never expires", () => {
+it("an expiry interval of 0 is decoded as 1 second, not as no expiry", () => {
   expect(parsed(generate({ ...PACKET, properties: { messageExpiryInterval: 0 } }, V5))).toMatchObject({
     expirySeconds: 1,
   });
@@ -82,7 +82,7 @@ it.each([
   ["two content types", { contentType: ["a", "b"] }],
   ["a wildcard in the response topic", { responseTopic: "a/#" }],
   ["a NUL in a user property", { userProperties: { a: "\0" } }],
-])("a message with %s is unfit", (_, properties) => {
+])("a message with %s is marked invalid", (_, properties) => {
   expect(parsed(generate({ ...PACKET, properties } as IPublishPacket, V5))).toMatchObject({
     topic: "a",
     packetId: 1,
@@ -90,6 +90,6 @@ it.each([
   });
 });
 
-it("a PUBACK has the bytes of the standard", () => {
+it("a PUBACK is encoded as mqtt-packet encodes it", () => {
   expect(pubackOf(0x1234)).toEqual(generate({ cmd: "puback", messageId: 0x1234 }));
 });

@@ -1,4 +1,4 @@
-/** A broker sends a session's backlog before it reads the SUBSCRIBE, so the SUBACK may come late on a line that works. */
+/** A broker sends a session's backlog before it reads the SUBSCRIBE, so the SUBACK can be late on a healthy connection. */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { generate } from "mqtt-packet";
@@ -14,7 +14,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 
 const SETTINGS = bridgeSettings({ in: ["a"], protocol: "3.1.1", keepAliveSeconds: 600 });
 
-it("waits for the SUBACK for as long as messages come", async ({ onTestFinished }) => {
+it("the SUBACK timeout does not expire while messages keep arriving", async ({ onTestFinished }) => {
   const broker = createServer();
   await once(broker.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => void broker.close());

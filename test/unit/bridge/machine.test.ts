@@ -1,4 +1,4 @@
-/** Bridges in the state machine, and the bytes of their command and record, which later builds must go on reading. */
+/** Bridges in the state machine, and the encodings of their commands and record, which later builds must still read. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import {
@@ -49,7 +49,7 @@ function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions
   };
 }
 
-it("stores a message only from the process that claimed the bridge last", () => {
+it("a received message is stored only if it comes from the process that last claimed the bridge", () => {
   const { driver, view, consumer, receive } = setUp();
   driver.applyFrom("2", { kind: "claim-push", consumer });
   expect(driver.result(receive())).toEqual(CHANGED);
@@ -59,13 +59,13 @@ it("stores a message only from the process that claimed the bridge last", () => 
   expect(view().counts).toMatchObject({ received: 1, refused: 0 });
 });
 
-it("stores what was under way when the bridge was paused, so that nothing overtakes it after the pause", () => {
+it("a message in flight when the bridge is paused is still stored, to preserve the order", () => {
   const { driver, receive } = setUp();
   driver.apply(put(driver.machine, "c", {}, { isPaused: true }));
   expect(driver.result(receive()).kind).toBe("published");
 });
 
-it("offers what came in to every consumer but the bridge itself", () => {
+it("a received message is offered to every consumer except the bridge itself", () => {
   const { driver, view, receive } = setUp();
   driver.apply(put(driver.machine, "other", { destination: '{"bridge":{}}' }));
   driver.apply(receive(), publish("jobs/a"));
@@ -77,16 +77,19 @@ it.each([
   ["no topic's name", {}, "$SYS/load", true],
   ["no topic's name", {}, "$dead/c", true],
   ["--auto-create", {}, "jobs/a", false],
-])("counts a message as refused, and does not fail: %s (%#)", (words, settings, topic, autoCreate) => {
-  const { driver, view, receive } = setUp(settings);
-  expect([driver.result(receive(topic, { autoCreate })).kind, driver.machine.head]).toEqual(["done", 0]);
-  expect(view()).toMatchObject({
-    counts: { received: 0, refused: 1 },
-    lastError: { message: expect.stringContaining(words) },
-  });
-});
+])(
+  "a rejected message is counted and the command succeeds, with the error: %s (%#)",
+  (words, settings, topic, autoCreate) => {
+    const { driver, view, receive } = setUp(settings);
+    expect([driver.result(receive(topic, { autoCreate })).kind, driver.machine.head]).toEqual(["done", 0]);
+    expect(view()).toMatchObject({
+      counts: { received: 0, refused: 1 },
+      lastError: { message: expect.stringContaining(words) },
+    });
+  },
+);
 
-it("stores a message without its retain flag when there is no room to retain it", () => {
+it("at the retained message limit, a received message is stored without its retain flag", () => {
   const { driver, view, receive } = setUp({}, { retainedMessagesMax: 1 });
   expect(appended(driver.apply(receive("jobs/a"), receive("jobs/b"))).map(({ retain }) => retain)).toEqual([
     true,
@@ -98,7 +101,7 @@ it("stores a message without its retain flag when there is no room to retain it"
   });
 });
 
-it("lets a bridge without filters run while its user may write, and refuses nothing while it may not", () => {
+it("a receive-only bridge stops when its user loses write permission, and counts no refusals", () => {
   const { driver, view, receive, report } = setUp({ filters: [], user: "ann" });
   driver.apply(report("linked", "5.0"), receive(), publish("jobs/a"));
   expect(view()).toMatchObject({ isUnauthorized: false, size: 0, backlog: null, counts: { received: 1 } });
@@ -110,7 +113,7 @@ it("lets a bridge without filters run while its user may write, and refuses noth
   });
 });
 
-it("counts a refusal under any revision, and takes a link only under the present one", () => {
+it("a report with a stale revision still counts a refusal, but does not set the link", () => {
   const { driver, view, report } = setUp();
   const stale = [report("linked", "5.0"), report("refused", "too large")];
   driver.apply(put(driver.machine, "c"), ...stale);
@@ -123,14 +126,14 @@ it("counts a refusal under any revision, and takes a link only under the present
   });
 });
 
-it("has no link after a new claim", () => {
+it("a new claim clears the bridge's link", () => {
   const { driver, view, consumer, report } = setUp();
   driver.apply(report("linked", "5.0"));
   driver.applyFrom("2", { kind: "claim-push", consumer });
   expect(view().link).toBeNull();
 });
 
-it("is paused after a restore, and keeps its counts", () => {
+it("after a restore, a bridge is paused and keeps its counters", () => {
   const { driver, view, receive, report } = setUp();
   driver.apply(report("linked", "5.0"), receive());
   driver.checkpoint();
@@ -142,14 +145,14 @@ it("is paused after a restore, and keeps its counts", () => {
   expect(driver.applyFrom("new", receive()).results).toEqual([CHANGED]);
 });
 
-it("keeps the bytes of its commands", () => {
+it("bridge commands match their golden encoding", () => {
   const { receive, report } = setUp();
   const commands = [receive(), report("linked", "5.0"), report("refused", "a"), report("note", "b")];
   expect(hex(encodeEnvelope(envelopeOf(...commands)))).toBe(hex(golden.get("commands")!));
   expect(decodeEnvelope(golden.get("commands")!).commands).toEqual(commands);
 });
 
-it("keeps the bytes of its record, and after a restart still knows what it brought in", () => {
+it("a bridge's record matches its golden encoding, and a restart preserves message origins", () => {
   const { driver, view, receive, report } = setUp({}, {}, 6);
   driver.apply(report("linked", "5.0"), receive(), receive(), report("refused", "a"));
   driver.checkpoint();

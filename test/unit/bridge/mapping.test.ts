@@ -1,4 +1,4 @@
-/** Topics here and at the other broker. */
+/** The mapping between local topics and the remote broker's topics. */
 import { expect, it } from "vitest";
 import {
   type Mapping,
@@ -22,19 +22,25 @@ it.each([
   ["a", "x-", "y-", "x-a", "y-a"],
   ["", "one/topic", "another", "one/topic", "another"],
   ["#", "hub/", "$SYS/", "hub/load", "$SYS/load"],
-])("%j with the prefixes %j and %j joins %s and %s", (pattern, localPrefix, prefix, here, there) => {
-  const asMapping = bridgeSettings({ mappings: [line(pattern, "both", localPrefix, prefix)] });
-  for (const settings of [asMapping, bridgeSettings({ localPrefix, prefix, in: [localPrefix + pattern] })]) {
-    const map = new TopicMap(settings);
-    expect([map.remoteOf(here), map.localOf(there), remoteFiltersOf(settings)]).toEqual([
-      there,
-      here,
-      [prefix + pattern],
-    ]);
-  }
-});
+])(
+  "pattern %j with prefixes %j and %j maps local %s to remote %s and back",
+  (pattern, localPrefix, prefix, here, there) => {
+    const asMapping = bridgeSettings({ mappings: [line(pattern, "both", localPrefix, prefix)] });
+    for (const settings of [
+      asMapping,
+      bridgeSettings({ localPrefix, prefix, in: [localPrefix + pattern] }),
+    ]) {
+      const map = new TopicMap(settings);
+      expect([map.remoteOf(here), map.localOf(there), remoteFiltersOf(settings)]).toEqual([
+        there,
+        here,
+        [prefix + pattern],
+      ]);
+    }
+  },
+);
 
-it("takes the first mapping of the direction that matches, and then the bridge's own prefixes", () => {
+it("the first matching mapping for the direction applies, and otherwise the bridge's prefixes", () => {
   const mappings = [
     line("a/#", "in", "in/"),
     line("a/b", "out", "", "first/"),
@@ -57,7 +63,7 @@ it("takes the first mapping of the direction that matches, and then the bridge's
   expect(remoteFiltersOf(settings)).toEqual(["a/#", "second/a/#", "second/c"]);
 });
 
-it("writes equal settings as equal text, in whatever order their fields are", () => {
+it("equal settings serialize to equal text, regardless of field order", () => {
   const reversed = <Fields extends object>(fields: Fields) =>
     Object.fromEntries(Object.entries(fields).reverse()) as Fields;
   const settings = bridgeSettings({ mappings: [line("#", "in")] });

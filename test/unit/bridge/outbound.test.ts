@@ -6,7 +6,7 @@ import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.j
 
 const locals = (bodies: string) => [...bodies].map((body) => local(body));
 
-it("sends in order, in a window that grows from one to the Receive Maximum", async () => {
+it("messages are sent in order, in a window that grows from 1 to the Receive Maximum", async () => {
   const node = await linked({}, { sendMax: 3 });
   await node.run(...locals("abcdefghij"));
   expect(node.consumer.counts.done).toBe(0);
@@ -16,7 +16,7 @@ it("sends in order, in a window that grows from one to the Receive Maximum", asy
   expect(node.consumer).toMatchObject({ size: 0, counts: { done: 10 } });
 });
 
-it("sends at QoS 1 under the prefix, with the retain flag and what is left of the life", async () => {
+it("a message is sent at QoS 1 with the prefix, its retain flag and its remaining expiry", async () => {
   const node = await dialing();
   const expiring = (ms: number) => ({ expiresAtMs: node.clock.nowMs() + ms });
   await node.run(local("over", expiring(1_000)), local("a", { qos: 0, retain: true, ...expiring(9_500) }));
@@ -25,7 +25,7 @@ it("sends at QoS 1 under the prefix, with the retain flag and what is left of th
   expect(node.link.sent).toMatchObject([{ topic: "site/jobs/a", qos: 1, retain: true, expirySeconds: 8 }]);
 });
 
-it("sends again on the next connection what had no PUBACK", async () => {
+it("unacknowledged messages are resent on the next connection", async () => {
   const node = await linked();
   await node.run(...locals("abc"));
   await node.puback();
@@ -35,7 +35,7 @@ it("sends again on the next connection what had no PUBACK", async () => {
   expect([await node.puback(), await node.puback(), node.consumer.counts.done]).toEqual(["b", "c", 3]);
 });
 
-/** Plays so many connections of a broker that hangs up on these messages, and says what each one carried. */
+/** Simulates a broker that disconnects on these messages. Returns the messages sent on each of `connections` connections. */
 async function hangingUp(
   node: BridgeNode,
   bodies: string,
@@ -59,14 +59,14 @@ async function hangingUp(
   return story.join(" ");
 }
 
-it("gives a message up after maxAttempts hang-ups, when a probe has shown that another is taken", async () => {
+it("after maxAttempts disconnects, a message is dead-lettered if a probe message is accepted", async () => {
   const node = await linked({ maxAttempts: 3 });
   await node.run(...locals("ab"), publish("jobs/other", { payload: Buffer.from("c") }));
   expect(await hangingUp(node, "a", 4)).toBe("a a ca bc");
   expect(node.consumer.counts).toMatchObject({ dead: 1, done: 2 });
 });
 
-it("sets a message aside after two hang-ups once its topic has had a dead letter", async () => {
+it("after a topic's first dead letter, two disconnects mark its next message as failing", async () => {
   const node = await linked({ maxAttempts: 5 });
   const other = (body: string) => publish("jobs/other", { payload: Buffer.from(body) });
   await node.run(local("a"), other("c"));
@@ -82,7 +82,7 @@ it("sets a message aside after two hang-ups once its topic has had a dead letter
 it.each([
   ["hangs up on every message", "abc", true],
   ["is lost for another reason", "a", false],
-])("gives nothing up while the other broker %s", async (_, bodies, mayBeRefusal) => {
+])("no message is dead-lettered while the remote broker %s", async (_, bodies, mayBeRefusal) => {
   const node = await linked({ maxAttempts: 2 });
   await node.run(...locals("abc"));
   await hangingUp(node, bodies, 8, mayBeRefusal);
@@ -90,7 +90,7 @@ it.each([
   expect(node.consumer.counts).toMatchObject({ dead: 0, done: 3 });
 });
 
-it("ends a connection on which a PUBACK does not come", async () => {
+it("a PUBACK timeout closes the connection", async () => {
   const node = await linked({ ackWaitMs: 5_000 });
   await node.run(local("a"));
   await node.settle(4_999);
@@ -102,7 +102,7 @@ it("ends a connection on which a PUBACK does not come", async () => {
   ]);
 });
 
-it("repeats an answer that cannot be committed, and does not send its message again", async () => {
+it("an acknowledgement that fails to commit is retried, and its message is not resent", async () => {
   const node = await linked();
   await node.run(local("a"));
   node.refuses = "ack";
@@ -114,7 +114,7 @@ it("repeats an answer that cannot be committed, and does not send its message ag
   expect([node.link.sent, node.consumer.counts.done]).toEqual([[], 2]);
 });
 
-it("sends nothing as a leader that has been deposed without knowing it", async () => {
+it("a bridge sends nothing until its node has confirmed that it is still the leader", async () => {
   const node = await dialing();
   await node.run(local("old"));
   node.isStalled = true;
@@ -125,7 +125,7 @@ it("sends nothing as a leader that has been deposed without knowing it", async (
   expect(node.link.sent.map(text)).toEqual(["old"]);
 });
 
-/** "a" is given back only after "b" has been leased. */
+/** Pauses and resumes a bridge so that job "a" is released only after job "b" has been leased. */
 async function resumedEarly(maxOpen: number): Promise<BridgeNode> {
   const node = await linked();
   await node.run(local("a"));
@@ -142,14 +142,14 @@ async function resumedEarly(maxOpen: number): Promise<BridgeNode> {
 }
 
 it.each([1, 10])(
-  "keeps the order when it is resumed before its jobs are given back, with %i open",
+  "a bridge resumed before its jobs are released keeps their order, with maxOpen %i",
   async (maxOpen) => {
     const node = await resumedEarly(maxOpen);
     expect([await node.puback(), await node.puback()]).toEqual(["a", "b"]);
   },
 );
 
-it("lets no message overtake a refused one that was leased after it", async () => {
+it("a message does not overtake a rejected earlier one, even if it was leased first", async () => {
   const node = await resumedEarly(10);
   node.isStalled = true;
   expect(await node.puback("not authorized")).toBe("a");
@@ -158,7 +158,7 @@ it("lets no message overtake a refused one that was leased after it", async () =
   expect(node.link.sent).toEqual([]);
 });
 
-it("does not send back what came in, whether it is caught up or reads a backlog", async () => {
+it("a received message is not sent back, either live or from a backlog", async () => {
   const node = await linked();
   node.link.bring("theirs");
   await node.run(local("ours"));

@@ -1,4 +1,4 @@
-/** A bridge on one node, with another broker that the test plays. */
+/** A bridge on one node, connected to a fake remote broker that the test controls. */
 
 import { bridgesBy } from "../../../src/services/consumers/bridge/bridge.js";
 import { type BridgeSettings, writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.js";
@@ -37,7 +37,7 @@ export function destination(more: Partial<BridgeSettings> = {}): string {
 export class PlayedLink implements BridgeLink {
   readonly url: string;
   readonly listener: LinkListener;
-  /** Without a PUBACK. */
+  /** The sent messages that have no PUBACK yet. */
   readonly sent: (LinkMessage & { done(refusal: string, isCertain?: boolean): void })[] = [];
   readonly acknowledged: string[] = [];
   state: "open" | "paused" | "closed" | "closed for good" = "open";
@@ -81,7 +81,7 @@ export class BridgeNode extends Node {
     return this.links.at(-1)!;
   }
 
-  /** Lets time pass, and commits what follows. */
+  /** Advances the time, and commits the resulting commands. */
   async settle(ms = 0): Promise<void> {
     await this.pass(ms);
     await this.pass(0);
@@ -98,7 +98,7 @@ export class BridgeNode extends Node {
     await this.settle();
   }
 
-  /** Answers the messages that are under way, and says which they were. */
+  /** Sends a PUBACK for every message in flight, and returns their payloads. */
   async puback(refusal = ""): Promise<string> {
     const sent = this.link.sent.splice(0);
     for (const { done } of sent) done(refusal);
@@ -107,7 +107,7 @@ export class BridgeNode extends Node {
   }
 }
 
-/** The bridge has begun to connect. */
+/** Creates a node whose bridge has started to connect. */
 export async function dialing(settings: Partial<ConsumerSettings> = {}): Promise<BridgeNode> {
   const node = new BridgeNode();
   await node.put({ destination: destination(), ...settings });

@@ -1,4 +1,4 @@
-/** A message is blamed for its own refusals, and only for those. */
+/** A bridge dead-letters a message only if the remote broker rejects that message, and not during an outage. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { publish } from "../state-machine/fleet-commands.js";
@@ -7,7 +7,7 @@ import { type BridgeNode, linked, local, text } from "./played-bridge.js";
 const DAY_MS = 86_400_000;
 const on = (topic: string, body: string) => publish(`jobs/${topic}`, { payload: Buffer.from(body) });
 
-/** Answers for so many quarters of a second, and gives what was taken. */
+/** Acknowledges or rejects messages for `quarters` steps of 250 ms, and returns the accepted payloads. */
 async function play(
   node: BridgeNode,
   quarters: number,
@@ -27,7 +27,7 @@ async function play(
   return taken;
 }
 
-it("gives a message up that is refused while another topic is taken", async () => {
+it("a rejected message is dead-lettered if another topic's message is accepted", async () => {
   const node = await linked();
   await node.run(on("no", "bad"), on("yes", "good"));
   expect(await play(node, 10, (body) => body === "bad")).toEqual(["good"]);
@@ -36,7 +36,7 @@ it("gives a message up that is refused while another topic is taken", async () =
 });
 
 it.each([1, 100])(
-  "tells by a later message of its topic, sent once, with a window of %i",
+  "a rejected message is dead-lettered if a later one of its topic is accepted (window of %i)",
   async (sendMax) => {
     const node = await linked({}, { sendMax });
     await node.run(local("bad"), local("1"), local("2"));
@@ -45,7 +45,7 @@ it.each([1, 100])(
   },
 );
 
-it("keeps a backlog in order while everything is refused", async () => {
+it("while the remote broker rejects everything, the backlog is kept in order", async () => {
   const node = await linked();
   await node.run(local("before"));
   await play(node, 1, () => false);
@@ -57,26 +57,29 @@ it("keeps a backlog in order while everything is refused", async () => {
   expect(node.consumer.counts).toMatchObject({ dead: 0, done: 5 });
 });
 
-it.each([1, 20])("a refused topic that fills all %i places does not hold up another", async (maxOpen) => {
-  const node = await linked({ maxOpen });
-  await node.run(...Array.from({ length: 200 }, () => on("no", "bad")), on("yes", "1"), on("yes", "2"));
-  expect(await play(node, 1, (body) => body === "bad")).toEqual(["1", "2"]);
-  expect([...node.consumer.failing()]).toMatchObject([{ reason: "not authorized" }]);
-  // While others are taken, the topic's backlog becomes dead letters.
-  for (let n = 0; n < 10; n += 1) {
-    await node.run(on("yes", "more"));
-    await play(node, 20, (body) => body === "bad");
-  }
-  expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 200, done: 12 } });
-});
+it.each([1, 20])(
+  "a rejected topic that fills all %i job slots does not block another topic",
+  async (maxOpen) => {
+    const node = await linked({ maxOpen });
+    await node.run(...Array.from({ length: 200 }, () => on("no", "bad")), on("yes", "1"), on("yes", "2"));
+    expect(await play(node, 1, (body) => body === "bad")).toEqual(["1", "2"]);
+    expect([...node.consumer.failing()]).toMatchObject([{ reason: "not authorized" }]);
+    // While other messages are accepted, the rejected topic's backlog is dead-lettered.
+    for (let n = 0; n < 10; n += 1) {
+      await node.run(on("yes", "more"));
+      await play(node, 20, (body) => body === "bad");
+    }
+    expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 200, done: 12 } });
+  },
+);
 
-it("holds no message up behind more refused topics than it has places", async () => {
+it("more rejected topics than job slots do not block an accepted topic", async () => {
   const node = await linked({ maxOpen: 20 });
   await node.run(...Array.from({ length: 300 }, (_, n) => on(`no/${n}`, "bad")), on("yes", "good"));
   expect(await play(node, 1, (body) => body === "bad")).toEqual(["good"]);
 });
 
-it("gives one message up after three days in which nothing was taken", async () => {
+it("after three days in which everything is rejected, one message is dead-lettered", async () => {
   const node = await linked({ ackWaitMs: 5 * DAY_MS });
   await node.run(local("1"), local("2"));
   await play(node, 4, () => true);
@@ -88,7 +91,7 @@ it("gives one message up after three days in which nothing was taken", async () 
   expect(node.consumer.counts.dead).toBe(1);
 });
 
-it("lets time decide about hang-ups with maxOpen 1", async () => {
+it("with maxOpen 1, a message that causes disconnects is dead-lettered after three days", async () => {
   const node = await linked({ maxOpen: 1 });
   await node.run(local("bad"), local("good"));
   const hangUp = async (times: number): Promise<void> => {
@@ -107,7 +110,7 @@ it("lets time decide about hang-ups with maxOpen 1", async () => {
   expect([node.consumer.counts.dead, await node.puback()]).toEqual([1, "good"]);
 });
 
-it("gives a message up at once if no outage can be the cause", async () => {
+it("a message is dead-lettered immediately if its rejection cannot be due to an outage", async () => {
   const node = await linked();
   await node.run(local("large"));
   node.link.sent.shift()?.done("too large", true);
@@ -115,7 +118,7 @@ it("gives a message up at once if no outage can be the cause", async () => {
   expect(node.consumer.counts.dead).toBe(1);
 });
 
-/** The retained value "new" waits behind a refused message of its topic, which has a long pause. The link has been lost. */
+/** Returns a disconnected bridge whose retained message "new" is queued behind a rejected message in a long backoff. */
 async function withWaitingValue(): Promise<BridgeNode> {
   const node = await linked({ maxOpen: 1, maxAttempts: 100 });
   await node.run(local("bad"), local("new", { retain: true }));
@@ -130,13 +133,13 @@ async function withWaitingValue(): Promise<BridgeNode> {
   return node;
 }
 
-it("sends no retained message again ahead of the messages that its topic waits with", async () => {
+it("on a new remote session, a retained message does not overtake its topic's queued messages", async () => {
   const node = await withWaitingValue();
   await node.accept({ isSessionNew: true });
   expect(await play(node, 8, (body) => body === "bad")).toEqual([]);
 });
 
-it("lets no old copy replace a retained message that waits with its topic", async () => {
+it("a replayed remote copy does not replace a retained message that is still queued", async () => {
   const node = await withWaitingValue();
   await node.accept({ replay: "first" });
   node.link.bring("old", { retain: true });
@@ -147,8 +150,8 @@ it("lets no old copy replace a retained message that waits with its topic", asyn
 describe.each([
   ["in the table", 0],
   ["behind a bookmark", limits.laneJobsMax],
-])("a retained message that waits %s for a refused one", (_, between) => {
-  /** The next connection has begun. No job is open and there is no backlog, so only the topic shows what is unsent. */
+])("a retained message queued %s behind a rejected message", (_, between) => {
+  /** Returns a reconnecting bridge with no open job and no backlog, so only the topic's own queue shows the unsent messages. */
   async function redialing(): Promise<BridgeNode> {
     const node = await linked();
     await node.run(publish("jobs/b", { payload: Buffer.from("sent"), retain: true }), local("bad"));
@@ -164,14 +167,14 @@ describe.each([
     return node;
   }
 
-  it("goes once and in its turn to a broker that has lost its data", async () => {
+  it("is sent once, in order, to a broker that has lost its data", async () => {
     const node = await redialing();
     await node.accept({ isSessionNew: true });
     const taken = await play(node, 80, () => false);
     expect(taken.filter((body) => body !== "between")).toEqual(["sent", "bad", "ours"]);
   });
 
-  it("is not replaced by the other broker's older one, unlike one that has gone out", async () => {
+  it("is not replaced by the remote broker's older copy, unlike one already sent", async () => {
     const node = await redialing();
     await node.accept({ replay: "flagged" });
     for (const topic of ["site/jobs/a", "site/jobs/b"]) node.link.bring("theirs", { topic, retain: true });

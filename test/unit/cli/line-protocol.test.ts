@@ -1,4 +1,4 @@
-/** The parser of InfluxDB's line protocol. A name in brackets is a public report of the same case. */
+/** The InfluxDB line protocol parser. A project and number in a title refer to a public bug report of that case. */
 import { expect, it } from "vitest";
 import { parseLineProtocol } from "../../../src/cli/import/influx/line-protocol.js";
 
@@ -30,7 +30,7 @@ it.each([
   ['""', ""],
   ['"a, b=c 1"', "a, b=c 1"],
   [String.raw`"\"C:\new\\"`, '"C:\\new\\'],
-])("reads the value %s", async (text, value) => {
+])("parses the field value %s", async (text, value) => {
   expect(await parse(`°C v=${text},w=1 1`)).toEqual([[1, "°C", {}, { v: value, w: 1 }]]);
 });
 
@@ -75,14 +75,14 @@ it.each([
     line,
     "expected",
   ]),
-])("reports %s, and reads the next line", async (line, cause) => {
+])("reports the invalid line %s, and parses the next line", async (line, cause) => {
   expect(await parse(`${line}\nm v="a" 1\n`)).toEqual([
     [1, expect.stringContaining(cause)],
     [2, "m", {}, { v: "a" }],
   ]);
 });
 
-it.each([300_000, 2_000_000])("skips a point of %i characters", async (length) => {
+it.each([300_000, 2_000_000])("reports and skips an oversized point of %i characters", async (length) => {
   expect(await parse(`m v="${"x".repeat(length)}" 1\nm v=1 1`, 65_536)).toEqual([
     [1, expect.stringContaining("more than")],
     [2, "m", {}, { v: 1 }],

@@ -1,4 +1,4 @@
-/** The early reading of `--memory` agrees with the full configuration. */
+/** The early parsing of `--memory` agrees with the full configuration loader. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,18 +17,24 @@ it.each<[string, string[], NodeJS.ProcessEnv, number | null]>([
   ["a variable", ["--config", file], { JANGADA_MEMORY: "512Mi" }, 512],
   ["a file", ["--config", file], { JANGADA_MEMORY: "" }, 300],
   ["a file that a variable names", [], { JANGADA_CONFIG: file }, 300],
-])("takes the size from %s", async (_source, argv, environment, mib) => {
-  const memoryBytes = mib && mib * 2 ** 20;
-  expect(await memorySetting(["serve", ...argv], environment)).toBe(memoryBytes);
-  expect(loadConfig({ argv, environment, readFile: readFileSync })).toMatchObject({ memoryBytes });
-});
+])(
+  "the early parser and the configuration loader read the same memory size from %s",
+  async (_source, argv, environment, mib) => {
+    const memoryBytes = mib && mib * 2 ** 20;
+    expect(await memorySetting(["serve", ...argv], environment)).toBe(memoryBytes);
+    expect(loadConfig({ argv, environment, readFile: readFileSync })).toMatchObject({ memoryBytes });
+  },
+);
 
 it.each([
   ["--memory=256", /128MiB or more/],
   ["--memory=lots", /128MiB or more/],
   ["--memory", /--memory/],
   ["--config=missing.yml", /no such file/],
-])("leaves the error of %s to the configuration", async (flag, error) => {
-  expect(await memorySetting([flag], {})).toBeNull();
-  expect(() => loadConfig({ argv: [flag], environment: {}, readFile: readFileSync })).toThrow(error);
-});
+])(
+  "the early parser ignores the invalid %s, and the configuration loader reports it",
+  async (flag, error) => {
+    expect(await memorySetting([flag], {})).toBeNull();
+    expect(() => loadConfig({ argv: [flag], environment: {}, readFile: readFileSync })).toThrow(error);
+  },
+);
