@@ -1,4 +1,4 @@
-/** What the dashboard's charts work out: the field to open on, the steps to ask for, the line, the pins, and what is an image. */
+/** Chart logic in the dashboard: the default field, the series request, the line, pinned charts, and image detection. */
 import { describe, expect, it } from "vitest";
 import { PINS_MAX, parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
 import { POINTS_MAX, RANGES, sharedTimeAxis } from "../../../clients/dashboard/src/ranges.js";
@@ -23,7 +23,7 @@ it.each([
   ["linkquality", { battery: 97, linkquality: 80 }, { linkquality: 90 }],
   ["state", { color_temp: 370, state: "ON" }, {}],
   ["env.lux", { ts: 1, battery: 97, env: { lux: "5" } }, { ts: 2 }],
-])("a chart opens on %s when %j changes by %j", (field, before, change) => {
+])("a chart defaults to the field %s when the payload %j changes by %j", (field, before, change) => {
   const payloads = [{ ...before, ...change }, before].map((payload) =>
     numericFieldsOf(JSON.stringify(payload)),
   );
@@ -50,11 +50,11 @@ function pointsOf(all: Readings, stepMs = 10): Point[] {
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 
-describe("a chart's request", () => {
+describe("a chart's series request", () => {
   const subject = { topic: "m", field: WHOLE, kind: "reading", unit: "" } as const;
 
   it.each(["1h", "24h", "7d", "30d"] as const)(
-    "for %s has whole steps, and a bounded number",
+    "for the range %s is aligned to its step, and asks for a bounded number of points",
     async (range) => {
       const nowMs = 100 * DAY + 1_234;
       await loadChartData(
@@ -72,7 +72,7 @@ describe("a chart's request", () => {
     },
   );
 
-  it("for a week of a meter gives whole days, also the one in which the week begins", async () => {
+  it("for a week of a counter yields whole days, including the day on which the week starts", async () => {
     const read: ReadSeries = async (_, { since = "", step }) => {
       expect(step).toBe("1d");
       const days = Array.from({ length: 9 }, (_, at) => [Date.parse(String(since)) + at * DAY, at] as const);
@@ -83,7 +83,7 @@ describe("a chart's request", () => {
   });
 });
 
-it("all charts of a screen get the shortest opening range, and one axis that ends now", () => {
+it("charts on one screen share the shortest default range, and a time axis that ends now", () => {
   const [dead, young] = [
     { opening: "all", nowMs: 100 * DAY, firstMs: 70 * DAY },
     { opening: "all", nowMs: 100 * DAY - 2_000, firstMs: 99 * DAY },
@@ -101,7 +101,7 @@ it("all charts of a screen get the shortest opening range, and one axis that end
   });
 });
 
-it("a value is overdue after five of its usual pauses, and a state only after twice its longest", () => {
+it("a reading is overdue after five times its usual interval, and a state after twice its longest", () => {
   const every = (pauseMs: number, count: number, stepMs: number, fromMs = 0) =>
     pointsOf(
       Array.from({ length: count }, (_, at) => [fromMs + at * pauseMs, 1]),
@@ -114,11 +114,11 @@ it("a value is overdue after five of its usual pauses, and a state only after tw
   expect(overdueAtMs(door, 0, true)).toBe(DAY);
 });
 
-describe("a line", () => {
+describe("a chart's line", () => {
   const span = { sinceMs: 0, endMs: 1_000, stepMs: 10 };
   const shown = (line: readonly Vertex[]) => line.map(({ time, point }) => `${time}: ${point?.mean}`);
 
-  it("breaks at a silence, but not at a missed reading or between a few rare ones", () => {
+  it("breaks at a long gap, but not at one missed reading or between sparse readings", () => {
     const breaksOf = (times: number[]): number[] =>
       readingLine(pointsOf(times.map((time) => [time, 5])), span).flatMap(({ time, point }) =>
         point ? [] : time,
@@ -128,7 +128,7 @@ describe("a line", () => {
     expect(breaksOf([0, 10, 20, 900])).toEqual([]);
   });
 
-  it("of a state shows a pulse that is shorter than a step, and holds to the end", () => {
+  it("for a state shows a pulse shorter than a step, and extends the last value to the end", () => {
     const line = stateLine(
       pointsOf([
         [0, 0],
@@ -140,14 +140,14 @@ describe("a line", () => {
     expect(shown(line)).toEqual(["0: 0", "500: 1", "505: 0", "1000: 0"]);
   });
 
-  it("of a meter has the increase as a bar, beside that of another meter", () => {
+  it("for a counter draws the increase as a bar, offset from another counter's bar", () => {
     const points = [{ ...pointsOf([[0, 103]])[0]!, increase: 3 }];
     expect(shown(barLine(points, { ...span, stepMs: 4_000 }, 1, 2))).toEqual(["1700: 3", "3400: undefined"]);
   });
 });
 
-describe("the pins in an address", () => {
-  it.each([WHOLE, "a.b[0]", '["#&pin=x"]', '["#?kind=state"]'])("bring back the field %s", (field) => {
+describe("pinned charts in the URL", () => {
+  it.each([WHOLE, "a.b[0]", '["#&pin=x"]', '["#?kind=state"]'])("round-trip the field %s", (field) => {
     const topic = "a b/%23&?=é";
     const meter = { kind: "counter", unit: "m³ #?&" } as const;
     const pins = [pinOf(topic, field), pinOf(topic, field, meter)];
@@ -157,12 +157,12 @@ describe("the pins in an address", () => {
     ]);
   });
 
-  it("have a unit only where the user or the field's name gives one", () => {
+  it("have a unit only if the user or the field name specifies one", () => {
     const pins = ["a#temperature", "a#temperature_F", "a#total.kWh", "a#NOW", "a#kWh#?unit=Wh"];
     expect(pins.map((pin) => unitOf(parsePin(pin)))).toEqual(["", "°F", "kWh", "", "Wh"]);
   });
 
-  it("are bounded, each once, and have a topic", () => {
+  it("are limited in number, deduplicated, and dropped if they have no topic", () => {
     expect(routeOf("#/topics?pin=a&pin=&pin=%23b&pin=a&range=constructor")).toMatchObject({
       pins: ["a"],
       range: undefined,
@@ -182,10 +182,13 @@ it.each([
   ["RIFF\x10\0\0\0WAVE", undefined],
   ["BMP280 is ready", undefined],
   ['<svg xmlns="http://www.w3.org/2000/svg"/>', undefined],
-])("%j begins an image of the format %s, also in base64, whatever type is declared", (start, format) => {
-  const bytes = Buffer.from(start.padEnd(30), "latin1");
-  const base64 = bytes.toString("base64");
-  expect([bytes, Buffer.from(base64), Buffer.from(`data:image/png;base64,${base64}`)].map(rasterOf)).toEqual(
-    [null, 0, 22].map((base64At) => (format === undefined ? null : { format, base64At })),
-  );
-});
+])(
+  "a payload starting with %j is detected as image format %s, raw or in base64, ignoring any declared type",
+  (start, format) => {
+    const bytes = Buffer.from(start.padEnd(30), "latin1");
+    const base64 = bytes.toString("base64");
+    expect(
+      [bytes, Buffer.from(base64), Buffer.from(`data:image/png;base64,${base64}`)].map(rasterOf),
+    ).toEqual([null, 0, 22].map((base64At) => (format === undefined ? null : { format, base64At })));
+  },
+);

@@ -1,4 +1,4 @@
-/** What every reader of a chat works out for itself: who is here, and what it has been told already. */
+/** Client-side chat logic: tracking who is present, and filtering duplicate messages. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { DuplicateFilter, People } from "../../../clients/chat/protocol.js";
 
@@ -14,7 +14,7 @@ function listening() {
   return { people, changes };
 }
 
-it("somebody is here until that is taken back", () => {
+it("a user stays present until an empty presence message arrives", () => {
   const { people, changes } = listening();
   people.hear("bia", HERE);
   people.hear("ana", HERE);
@@ -26,7 +26,7 @@ it("somebody is here until that is taken back", () => {
   expect(changes).toEqual(["bia comes", "ana comes", "bia goes"]);
 });
 
-it("a page is here for as long as it says, and goes when it does not say it again", () => {
+it("a presence with a lifetime expires unless it is renewed", () => {
   const { people, changes } = listening();
   people.hear("tab", hereFor(90));
   vi.advanceTimersByTime(60_000);
@@ -38,7 +38,7 @@ it("a page is here for as long as it says, and goes when it does not say it agai
   expect(changes).toEqual(["tab comes", "tab goes"]);
 });
 
-it("no time that a stranger names is too long for a timer", () => {
+it("a presence with a huge lifetime does not overflow the timer and expire early", () => {
   const { people } = listening();
   people.hear("a", hereFor(999_999));
   people.hear("b", hereFor(99_999_999_999));
@@ -46,7 +46,7 @@ it("no time that a stranger names is too long for a timer", () => {
   expect(people.names).toEqual(["a", "b"]);
 });
 
-it("the same word is new once, and memory has an end", () => {
+it("the duplicate filter rejects a repeated id, and forgets the oldest after 10,000 ids", () => {
   const seen = new DuplicateFilter();
   const word = (id: string) => ({ id, from: "ana", text: "oi" });
   expect([word("1"), word("1"), word("2")].map((said) => seen.isNew(said))).toEqual([true, false, true]);

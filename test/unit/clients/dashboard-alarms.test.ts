@@ -1,4 +1,4 @@
-/** What the dashboard makes of alarm rules, checked against the node's own reading of them. */
+/** The dashboard's handling of alarm rules, checked against the node's own parser. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";
@@ -24,12 +24,12 @@ it.each([
   ["a/b#t", null, null, []],
   ["a/b/c#t", "t > 8", null, []],
   ["a/b#t#?kind=counter", "t > 8", null, []],
-])("the chart %s draws %s until %s at %j", (pin, when, until, levels) => {
+])("chart %s with the rule 'when %s until %s' draws thresholds at %j", (pin, when, until, levels) => {
   expect(levelsOf(pin, when, until)).toEqual(levels);
 });
 
 it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1":"7 °C"}'])(
-  "a rule from the chart of %s is raised by it, and is drawn there",
+  "a rule created from the chart of payload %s matches that payload, and is drawn on the chart",
   (text) => {
     const [field = ""] = numericFieldsOf(text).keys();
     const form: Record<string, string> = { field: field === WHOLE ? "" : field, value: " 9", until: "11" };
@@ -42,7 +42,7 @@ it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1
   },
 );
 
-it("the name that is offered is one that the node takes", () => {
+it("a suggested rule name is always valid on the node", () => {
   expect(suggestRuleName({ topic: "Câmara fria/+", field: "air.temp_C" }, "above")).toBe(
     "camara-fria-temp-c-high",
   );
@@ -52,7 +52,7 @@ it("the name that is offered is one that the node takes", () => {
   );
 });
 
-it("no chart of an alarm is suggested", () => {
+it("alarm topics are not suggested as charts", () => {
   const value = { fields: [{ path: "value", value: "7", changes: true }] };
   const rows = ["$alarms/r/a", "a"].map((name) => ({ name, published: 2, value }));
   expect(suggestionsOf(rows as never, [])).toEqual(["a#value"]);

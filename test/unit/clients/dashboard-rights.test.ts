@@ -8,7 +8,7 @@ import { filterMatches, isTopicFilter, isTopicName } from "../../../src/base/top
 const namesOf = (...levels: string[]): fc.Arbitrary<string> =>
   fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((chosen) => chosen.join("/"));
 
-it("matches a topic against a grant as the node does", () => {
+it("the dashboard's permission check matches topics against grants as the node does", () => {
   const filters = namesOf("a", "$dead", "", "+", "#").filter(isTopicFilter);
   const topics = fc.oneof(namesOf("a", "b", "").filter(isTopicName), fc.constant("$dead/a"));
   const property = fc.property(filters, topics, (filter, topic) => {

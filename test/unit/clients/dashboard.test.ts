@@ -1,4 +1,4 @@
-/** What the dashboard works out before it shows anything: addresses, commands to copy, figures, and how they are written. */
+/** The dashboard's pure logic: URL routes, commands to copy, payload display, metrics and number formatting. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.js";
@@ -8,7 +8,7 @@ import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
 import { parseMetrics, quantileOf, rateOf, sumOf } from "../../../clients/metrics-sample.js";
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
 
-describe("an address", () => {
+describe("the URL fragment", () => {
   it.each([
     ["", { view: "topics", topic: "", from: "" }],
     ["#/nowhere", { view: "topics", topic: "" }],
@@ -22,11 +22,11 @@ describe("an address", () => {
     ["#/sessions", { view: "clients" }],
     ["#/overview", { view: "cluster" }],
     ["#/node", { view: "cluster" }],
-  ] as const)("%j is a view", (hash, route) => {
+  ] as const)("%j is parsed into the expected route", (hash, route) => {
     expect(routeOf(hash)).toMatchObject(route);
   });
 
-  it.each(["room/1", "a b&c=d", "#", "sensors/+/é"])("brings back the name %j", (name) => {
+  it.each(["room/1", "a b&c=d", "#", "sensors/+/é"])("round-trips the name %j in every parameter", (name) => {
     const open = {
       topic: name,
       from: "7-0-x",
@@ -47,17 +47,20 @@ describe("an address", () => {
   });
 });
 
-describe("a command", () => {
+describe("a shell command to copy", () => {
   const usual = { mqttPort: 1883, mqttAdvertise: null };
 
   it.each([
     ["https://127.0.0.1:8443/", null, "-h 127.0.0.1 -p 8883 -t a -v --tls-use-os-certs"],
     ["https://b.example/", "m.example:443", "-h m.example -p 443 -t a -v --tls-use-os-certs"],
     ["http://127.0.0.1:8080/", "m.example:443", "-t a -v"],
-  ])("reaches a node with a certificate from the page at %s", (home, mqttAdvertise, flags) => {
-    const lines = followLines(new URL(home), "a", "", { ...usual, mqttsPort: 8883, mqttAdvertise });
-    expect(lines.at(-1)?.line).toBe(`mosquitto_sub ${flags}`);
-  });
+  ])(
+    "for a node with TLS uses the right MQTT address when the page is at %s",
+    (home, mqttAdvertise, flags) => {
+      const lines = followLines(new URL(home), "a", "", { ...usual, mqttsPort: 8883, mqttAdvertise });
+      expect(lines.at(-1)?.line).toBe(`mosquitto_sub ${flags}`);
+    },
+  );
 
   it.each([
     [{ ...usual, mqttPort: 1884 }, ["mosquitto_sub -p 1884 -t '$SYS/#' -v"]],
@@ -67,7 +70,7 @@ describe("a command", () => {
     ],
     [{ mqttPort: 1884, mqttAdvertise: "[fd00::1]:1883" }, ["mosquitto_sub -h fd00::1 -t '$SYS/#' -v"]],
     [null, []],
-  ])("has the MQTT address of a node that says %j", (place, expected) => {
+  ])("uses the right MQTT address for a node that reports %j", (place, expected) => {
     const lines = followLines(new URL("http://127.0.0.1:8081/"), "$SYS/#", "", place);
     expect(lines.map(({ line }) => line)).toEqual(expected);
   });
@@ -79,7 +82,7 @@ describe("a command", () => {
     ["it's $HOME", "'it'\\''s $HOME'"],
   ])("quotes %j for a shell", (text, expected) => expect(quoted(text)).toBe(expected));
 
-  it("names the host where that is another machine", () => {
+  it("includes the MQTT host only if it is not the local machine", () => {
     const draft = { topic: "a", payload: "b c", retain: true, qos: 2 } as const;
     const home = new URL("http://broker.example:8080/");
     expect(publishLines(home, draft, usual).map(({ line }) => line)).toEqual([
@@ -91,7 +94,7 @@ describe("a command", () => {
     expect(mqtt("http://[fe80::1]:8080/")).toBe("mosquitto_sub -h fe80::1 -t a -v");
   });
 
-  it("names the user, and never a password", () => {
+  it("includes the user name, but never a password", () => {
     const lines = followLines(new URL("http://localhost/"), "a", "", usual, "d'Ávila");
     expect(lines.map(({ line }) => line)).toEqual([
       "curl -u 'd'\\''Ávila' -N 'http://localhost/topic/stream?topic=a'",
@@ -100,17 +103,17 @@ describe("a command", () => {
     ]);
   });
 
-  it("keeps the path below which a proxy has put the node", () => {
+  it("keeps the path prefix of a reverse proxy", () => {
     const [curl] = followLines(new URL("https://example.org/broker/"), "a/b", "earliest", usual);
     expect(curl?.line).toBe("curl -N 'https://example.org/broker/topic/stream?topic=a/b&from=earliest'");
   });
 });
 
-describe("a payload", () => {
+describe("a displayed payload", () => {
   const shown = (payload: string | number[], lengthMax = 2_048) =>
     shownPayload(Buffer.from(payload), "formatted", lengthMax);
 
-  it("of JSON is indented like JSON.stringify does it", () => {
+  it("in JSON is indented as by JSON.stringify", () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(shown(JSON.stringify(value), Infinity).text).toBe(JSON.stringify(value, null, 2));
@@ -119,7 +122,7 @@ describe("a payload", () => {
     );
   });
 
-  it("keeps its numbers, its escapes, and its keys in their order", () => {
+  it("in JSON keeps its exact numbers, escapes and key order", () => {
     expect(shown('{"b":12345678901234567891,"1":1.10,"b":1e999,"s":"\\u00e9\\",{"}').text).toBe(
       '{\n  "b": 12345678901234567891,\n  "1": 1.10,\n  "b": 1e999,\n  "s": "\\u00e9\\",{"\n}',
     );
@@ -135,13 +138,13 @@ describe("a payload", () => {
   });
 });
 
-describe("typed text", () => {
-  it("names groups with or without their @", () => {
+describe("form input", () => {
+  it("accepts group names with or without @", () => {
     expect(groupsIn(" a, @b @night shift,, a")).toEqual(["@a", "@b", "@night shift"]);
   });
 
   it.each(['{"kty":"EC"}', '[{"kty":"EC"}]', '\ufeff{"keys":[{"kty":"EC"}]}\r\n'])(
-    "%j has one key",
+    "%j is parsed as one JWK",
     (text) => {
       expect(keysIn(text)).toEqual([{ kty: "EC" }]);
     },
@@ -150,12 +153,12 @@ describe("typed text", () => {
   it.each([
     ["-----BEGIN", "not JSON"],
     ['{"kty":"EC","d":"x"}', "private"],
-  ])("%j is not sent as a key", (text, words) => {
+  ])("%j is rejected as a public key", (text, words) => {
     expect(() => keysIn(text)).toThrow(words);
   });
 });
 
-describe("figures", () => {
+describe("metrics", () => {
   const text = (count: number, quick: number): string => `# HELP n Things
 # TYPE n counter
 n{edge="http"} ${count}
@@ -166,14 +169,14 @@ t_seconds_bucket{le="+Inf"} ${quick + 10}
 `;
   const [before, now] = [parseMetrics(text(5, 0), 1_000), parseMetrics(text(25, 90), 3_000)];
 
-  it("are summed over their labels, and become rates", () => {
+  it("are summed across labels, and converted to rates", () => {
     expect(sumOf(before, "n")).toBe(6);
     expect(rateOf(before, now, "n")).toBe(10);
     expect(rateOf(now, before, "n"), "after a restart").toBe(0);
     expect(sumOf(now, "unheard of")).toBe(0);
   });
 
-  it("of a histogram give the time that a share stays below", () => {
+  it("yield a quantile from a histogram, or null if it has no new samples", () => {
     expect(quantileOf(before, now, "t_seconds", 0.5)).toBeCloseTo(0.5, 5);
     expect(quantileOf(now, now, "t_seconds", 0.5)).toBeNull();
   });
@@ -186,5 +189,5 @@ t_seconds_bucket{le="+Inf"} ${quick + 10}
     [formatSpan(0.25), "0.3 ms"],
     [formatSpan(90_000), "1.5 min"],
     [formatSpan(172_800_000), "2 d"],
-  ])("are written as %s", (written, expected) => expect(written).toBe(expected));
+  ])("are formatted as %s", (written, expected) => expect(written).toBe(expected));
 });

@@ -1,4 +1,4 @@
-/** The dashboard's types of device, compared with the manual. */
+/** The dashboard's device types, compared with the manual. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -10,7 +10,7 @@ import {
 import { mqttAddressOf } from "../../../clients/dashboard/src/command-lines.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 
-it("has exactly the grants of home.md", () => {
+it("the device types have exactly the grants in docs/home.md", () => {
   const page = readFileSync(join(repositoryRoot(), "docs/home.md"), "utf8");
   const documented = page.replaceAll("'", "").match(/(?<=^ {4}npx jangada grant ).*/gm);
   const offered = Object.entries<DeviceType>(DEVICE_TYPES).flatMap(([user, type]) =>
@@ -24,13 +24,16 @@ it.each([
   ["http://[2001:db8::1]/", {}, "mqtt://[2001:db8::1]:1884"],
   ["https://pi.example/", { mqttsPort: 8883 }, "mqtts://pi.example:8883"],
   ["https://pi.example/broker/", { mqttAdvertise: "mqtt.example:21883" }, "mqtt://mqtt.example:21883"],
-])("gives zigbee2mqtt the address of %s with %j, and quotes a numeric name", (home, facts, server) => {
-  const address = mqttAddressOf(
-    new URL(home),
-    { mqttPort: 1884, mqttAdvertise: null, ...facts },
-    "mqttsPort" in facts,
-  );
-  expect(DEVICE_TYPES.zigbee2mqtt.settings({ ...address, user: "007", password: "-x" })).toEqual({
-    "configuration.yaml": `mqtt:\n  server: "${server}"\n  user: "007"\n  password: "-x"`,
-  });
-});
+])(
+  "the zigbee2mqtt config for page %s with %j has the MQTT address, and quotes a numeric user name",
+  (home, facts, server) => {
+    const address = mqttAddressOf(
+      new URL(home),
+      { mqttPort: 1884, mqttAdvertise: null, ...facts },
+      "mqttsPort" in facts,
+    );
+    expect(DEVICE_TYPES.zigbee2mqtt.settings({ ...address, user: "007", password: "-x" })).toEqual({
+      "configuration.yaml": `mqtt:\n  server: "${server}"\n  user: "007"\n  password: "-x"`,
+    });
+  },
+);

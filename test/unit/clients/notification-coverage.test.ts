@@ -1,4 +1,4 @@
-/** What the dashboard says about who is notified of an alarm rule. */
+/** The dashboard's summary of which notifications cover an alarm rule. */
 import { expect, it } from "vitest";
 import { coverageOf, isNotification } from "../../../clients/dashboard/src/consumers/coverage.js";
 import type { Consumer } from "../../../clients/js/src/wire.js";
@@ -29,7 +29,7 @@ it.each<[object, string]>([
   [{ state: "down" }, "phone is down"],
   [{ lastError, open: 1 }, "phone has failed"],
   [{ lastError, dead: 1 }, "phone has failed"],
-])("a consumer with %j: %s", (change, text) => {
+])("for a consumer with %j, the summary says: %s", (change, text) => {
   const notifications = [{ ...PHONE, ...change } as unknown as Consumer].filter(isNotification);
   expect(coverageOf({ name: "leak", filter: "cellar/+" }, notifications)).toEqual({
     isCovered: text.startsWith("sent"),

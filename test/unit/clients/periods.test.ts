@@ -23,12 +23,12 @@ it.each([
   ["2025-03-29..2025-03-31", "month", "2025-02-28..2025-03-02"],
   ["2025-03-30T10:00Z..2025-03-30T11:00Z", "day", "2025-03-29T11:00:00Z..2025-03-29T12:00:00Z"],
   ["2025-03-31T02:00..2025-03-31T03:00", "day", "2025-03-30T01:00:00Z..2025-03-30T02:00:00Z"],
-] as const)("%s steps back by a %s to %s", (from, unit, to) => {
+] as const)("the period %s, moved back by a %s, is %s", (from, unit, to) => {
   expect(periodText(shiftPeriod(parsePeriod(from)!, unit, -1))).toBe(to);
 });
 
 it.each(["Europe/London", "America/Santiago", "America/Havana", "Australia/Lord_Howe"])(
-  "steps through each day of a year in %s",
+  "a one-day period steps through a whole year in %s, across DST changes",
   (zone) => {
     vi.stubEnv("TZ", zone);
     const lengths = new Set<number>();
@@ -45,13 +45,13 @@ it.each(["Europe/London", "America/Santiago", "America/Havana", "Australia/Lord_
 );
 
 it.each(["2025-02-30", "2025-13", "0025", "2025..2024", "2025..", "2025-03-01T10:00Z", "2025-03-01Tx..2026"])(
-  "ignores the range %s in an address",
+  "the invalid range %s in a URL is ignored",
   (range) => {
     expect(routeOf(`#/topics?range=${range}`).range).toBeUndefined();
   },
 );
 
-it("rounds a selection to local days or hours", () => {
+it("a selected period is rounded to local days or hours", () => {
   vi.stubEnv("TZ", "Asia/Kolkata");
   const rounded = (text: string) => roundPeriod(parsePeriod(text)!);
   expect(rounded("2025-03-02T22:10..2025-03-09T03:00")).toEqual(parsePeriod("2025-03-03..2025-03-08"));
@@ -60,12 +60,12 @@ it("rounds a selection to local days or hours", () => {
   );
 });
 
-it("has bars of hours for a day, of days for a month, and of months for a year", () => {
+it("bars are hourly for a day, daily for a month, and monthly for a year", () => {
   const steps = ["2025-10-26", "2025-10", "2024"].map((text) => periodStepFor(parsePeriod(text)!, true));
   expect(steps).toEqual(["1h", "1d", "1mo"]);
 });
 
-it("labels an axis with each year once, unless it lies in the current year", () => {
+it("a time axis shows each year once, and omits the current year", () => {
   const labels = (hours: number, ...times: string[]) =>
     timeLabels(
       times.map((time) => Date.parse(time) / 1_000),
@@ -84,26 +84,29 @@ it.each([
   ["m#?where=id%3D7", "1h", 20, 5_000],
   ["m#?where=id%3D7", "24h", 20, 120_000],
   ["m#?where=id%3D7", "all", 20, 600_000],
-])("in June 2025, a busy chart %s of %s that loads in %i ms waits %i ms", (pin, range, tookMs, delayMs) => {
-  const load = { atMs: Date.parse("2025-06-15"), firstMs: Date.parse("2025-01-01"), tookMs, failure: null };
-  expect(reloadDelayMs(parsePin(pin), range, load, true)).toBe(delayMs);
-  expect(reloadDelayMs(parsePin(pin), range, { ...load, failure: "no" }, false)).toBeLessThanOrEqual(
-    10 * tookMs,
-  );
-});
+])(
+  "in June 2025, a busy chart %s with range %s that loads in %i ms reloads after %i ms",
+  (pin, range, tookMs, delayMs) => {
+    const load = { atMs: Date.parse("2025-06-15"), firstMs: Date.parse("2025-01-01"), tookMs, failure: null };
+    expect(reloadDelayMs(parsePin(pin), range, load, true)).toBe(delayMs);
+    expect(reloadDelayMs(parsePin(pin), range, { ...load, failure: "no" }, false)).toBeLessThanOrEqual(
+      10 * tookMs,
+    );
+  },
+);
 
-it("splits conditions outside of quotes", () => {
+it("conditions are split at 'and' or '&&', except inside quotes", () => {
   expect(conditionsOf('band = "a and b" AND t < 80&&id=7')).toEqual(['band = "a and b"', "t < 80", "id=7"]);
 });
 
-it("keeps the text of a 1.0.0 pin, and every setting of a new one", () => {
+it("a pin from 1.0.0 keeps its text, and a new pin round-trips every setting", () => {
   const old = "meter#ENERGY.Total#?kind=counter&unit=kWh";
   expect(pinOf("meter", "ENERGY.Total", parsePin(old))).toBe(old);
   const chart = { ...parsePin(old), title: "Ana's (#?) ~", also: ['["a,b"]', "c"], where: "id != 7" };
   expect(parsePin(pinOf(chart.topic, chart.field, chart))).toEqual(chart);
 });
 
-it("writes both repeated hours, gaps and names as a spreadsheet of the locale reads them", () => {
+it("a CSV export handles the repeated DST hour, gaps and unsafe names, in the locale's format", () => {
   const point = (hour: number, sum: number) => ({
     time: Date.UTC(2025, 9, 26, hour),
     count: 1,

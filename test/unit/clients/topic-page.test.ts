@@ -1,4 +1,4 @@
-/** What the topic's page works out: fields, differences, rights, and which pages of history it reads. */
+/** Logic of the dashboard's topic page: fields, payload diffs, permissions and history paging. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { overlaps } from "../../../clients/dashboard/src/permissions.js";
@@ -10,7 +10,7 @@ import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
 import { flattenJsonFields, numericFieldsOf, parseNumericValue, WHOLE } from "../../../common/fields.js";
 
 describe("the fields of a payload", () => {
-  it("have paths, and every digit as published", () => {
+  it("are listed by path, with numbers exactly as published", () => {
     const text = '{"a":{"b":[1.10,{"c":9007199254740993}],"d":{ }},"x.y":"{[,","":null,"\\u00e9":[]}';
     expect([...flattenJsonFields(text)!]).toEqual([
       ["a.b[0]", "1.10"],
@@ -22,7 +22,7 @@ describe("the fields of a payload", () => {
     ]);
   });
 
-  it("are the leaves of any JSON, each under a path of its own", () => {
+  it("are the leaves of any JSON document, each with a distinct path", () => {
     const leaves = (value: unknown): string[] =>
       typeof value === "object" && value !== null && Object.keys(value).length > 0
         ? Object.values(value).flatMap(leaves)
@@ -34,7 +34,7 @@ describe("the fields of a payload", () => {
     );
   });
 
-  it("are not listed for other text, nor where their paths would fill the memory", () => {
+  it("are not listed for a scalar, invalid JSON, or paths that would use too much memory", () => {
     for (const text of ["21.5", '{"a":', `{"${"k".repeat(100_000)}":[${"1,".repeat(50_000)}1]}`]) {
       expect(flattenJsonFields(text)).toBeNull();
     }
@@ -61,7 +61,7 @@ describe("the fields of a payload", () => {
     expect(parseNumericValue(text)).toBe(number);
   });
 
-  it("offer their numbers to the chart", () => {
+  it("are offered for charts if they have a numeric value", () => {
     const fields = numericFieldsOf('{"ts":1700000000,"state":"ON","name":"a","env":{"temp":"21.5"}}');
     expect([...fields.keys()]).toEqual(["ts", "state", "env.temp"]);
     expect([...numericFieldsOf("21.5\n")]).toEqual([[WHOLE, "21.5"]]);
@@ -69,7 +69,7 @@ describe("the fields of a payload", () => {
   });
 });
 
-describe("the difference of two payloads", () => {
+describe("the diff of two payloads", () => {
   const changes = (before: string, after: string): unknown => {
     const difference = differenceOf(before, after);
     return "changes" in difference ? difference.changes.map(Object.values) : difference.kind;
@@ -86,7 +86,7 @@ describe("the difference of two payloads", () => {
     expect(changes('{"a":1,"b":2}', '{"b":2, "a":1}')).toBe("same fields");
   });
 
-  it("goes by line for other text", () => {
+  it("compares other text line by line", () => {
     expect(changes("ON", "OFF")).toEqual([["", "ON", "OFF"]]);
     expect(changes("a\nb\nc\nd\ne", "new\na\nB\nc\ne")).toEqual([
       ["line 1", undefined, "new"],
@@ -97,7 +97,7 @@ describe("the difference of two payloads", () => {
     expect(changes("a", "b".repeat(300_000))).toBe("too large");
   });
 
-  it("accounts for every line", () => {
+  it("accounts for every added and removed line", () => {
     const lines = fc.array(fc.constantFrom("a", "b", "c", ""), { minLength: 1 });
     fc.assert(
       fc.property(lines, lines, (old, now) => {
@@ -118,12 +118,12 @@ describe("the difference of two payloads", () => {
     ["1.0", "1", null],
     ["9007199254740992", "9007199254740995", null],
     ["ON", "1", null],
-  ])("from %s to %s is a step of %s", (before, after, step) => {
+  ])("shows a change from %s to %s with the delta %s", (before, after, step) => {
     expect(stepOf({ place: "", before, after })).toBe(step);
   });
 });
 
-it("a payload's line is text unless it is binary, also when it is cut within a character", () => {
+it("a payload preview is text, even if truncated inside a character, and hex only for binary data", () => {
   const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
   expect(lineOf(bytes('{\n  "a": 1\n}'), "formatted")).toBe('{ "a": 1 }');
   expect(lineOf(bytes(`a${"é".repeat(500)}`), "formatted")).toMatch(/^aé+…$/);
@@ -138,16 +138,16 @@ it.each([
   ["a/#", "a", "a"],
   ["a/+", "a/b/c", undefined],
   ["$dead/x", "#", undefined],
-])("the filter %s and the grant %s share the topic %s", (filter, grant, topic) => {
+])("the overlap of filter %s and grant %s gives the example topic %s", (filter, grant, topic) => {
   expect(topicWithin(filter, [grant])).toBe(topic);
   expect(overlaps(grant, filter)).toBe(topic !== undefined);
 });
 
-/** The history of one topic among others, as a node pages it. */
+/** A fake of one topic's history among other topics, paged as a node pages it. */
 class History {
   readonly messages: Stored[] = [];
   head = 0;
-  /** Stands for the node's limit of bytes. */
+  /** Simulates the node's byte limit on a page. */
   pageMax = 1_000;
   sent = 0;
 
@@ -193,7 +193,7 @@ const offsetsOf = (feed: MessageList): number[] =>
   feed.state.lines.map(({ message }) => message.offset).reverse();
 
 describe("the list of messages", () => {
-  it("pages back through bursts and silences, and has each message once", async () => {
+  it("pages back through dense and sparse history, and lists each message once", async () => {
     const bursts = fc.array(
       fc.tuple(fc.integer({ min: 1, max: 120 }), fc.constantFrom(0, 3, 1_000, 50_000_000)),
       { minLength: 1, maxLength: 5 },
@@ -211,7 +211,7 @@ describe("the list of messages", () => {
     );
   });
 
-  it("shows the newest of a flood at a bounded cost, and marks only real gaps", async () => {
+  it("under a flood, fetches only the newest messages, and marks only real gaps", async () => {
     const history = new History();
     const feed = new MessageList(history.read, "now");
     const gaps = (): number[] =>
@@ -234,7 +234,7 @@ describe("the list of messages", () => {
     expect([offsetsOf(feed), gaps()]).toEqual([upTo(10_200, 9_950), []]);
   });
 
-  it("has the very newest message when a page holds only a few large ones", async () => {
+  it("includes the newest message when a page holds only a few large messages", async () => {
     const history = new History();
     history.pageMax = 7;
     history.publish(60);
@@ -243,7 +243,7 @@ describe("the list of messages", () => {
     expect(offsetsOf(feed)).toEqual([57, 58, 59]);
   });
 
-  it("stays in the past until its pages have reached the present, in both directions", async () => {
+  it("opened at the earliest message, pages both ways, and follows live only after catching up", async () => {
     const history = new History();
     history.publish(1_200);
     const feed = new MessageList(history.read, "earliest");

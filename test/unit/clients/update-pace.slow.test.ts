@@ -1,4 +1,4 @@
-/** Writers that compete for one value, against a played node in simulated time. */
+/** Writers that contend for one value, against a fake node in simulated time. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ContentionBackoff } from "../../../clients/js/src/contention-backoff.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
@@ -20,7 +20,7 @@ afterEach(() => {
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** A request takes `wayMs` or a little more each way. The result has how long each call took. */
+/** Runs the writers, and returns the duration of each update. A request takes one to two times `wayMs` in each direction. */
 async function race(paces: readonly ContentionBackoff[], forMs: number, wayMs = 2): Promise<number[]> {
   let count = 0;
   const ask: Ask = async ({ method, body }) => {
@@ -52,18 +52,18 @@ it.each([
   ["2 clients", () => clients(2), 1_000],
   ["50 clients", () => clients(50), 6_000],
   ["50 loops of one client", () => Array(50).fill(new ContentionBackoff()), 1_000],
-])("none of %s that write without a pause waits for long", async (_, paces, longestMs) => {
+])("with %s writing continuously, no update is starved", async (_, paces, longestMs) => {
   const took = await race(paces(), 30_000);
   expect(Math.max(...took)).toBeLessThan(longestMs);
-  // A writer by itself makes 2,700 changes in that time.
+  // A single writer would make 2,700 updates in that time.
   expect(took.length).toBeGreaterThan(900);
 });
 
-it("a burst of 200 writers gets through", async () => {
+it("a burst of 200 writers completes within 5 simulated seconds", async () => {
   expect(Math.max(...(await race(clients(200), 0)))).toBeLessThan(5_000);
 });
 
-it("one client's calls run in their order, and one that hangs holds up the next for only a second", async () => {
+it("one client's updates run in order, and a hung one delays the next by only a second", async () => {
   const pace = new ContentionBackoff();
   const begun: [number, number][] = [];
   const start = performance.now();
@@ -76,7 +76,7 @@ it("one client's calls run in their order, and one that hangs holds up the next 
   expect(begun.join(" ")).toBe("0,0 1,30 2,1030 3,1040");
 });
 
-it("a writer does not wait if it is alone, or has been for a while", async () => {
+it("a writer stops backing off once the contention has ended", async () => {
   const pace = new ContentionBackoff();
   await race([pace, ...clients(2)], 1_000);
   expect(Math.max(...(await race([pace], 1_000)))).toBeLessThanOrEqual(16);

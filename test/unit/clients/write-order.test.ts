@@ -5,7 +5,7 @@ import { queueFull, WAITING_MAX, WriteOrder } from "../../../clients/js/src/writ
 it.each([
   ["writes", WAITING_MAX, 0],
   ["bytes", 2, 128 * 1_024 * 1_024],
-])("bounds the %s that wait for each user and topic", (_, count, bytes) => {
+])("the number of queued %s is limited per user and topic", (_, count, bytes) => {
   const order = new WriteOrder(vi.fn(), {});
   const add = (user: string, name: string) => {
     const { write } = order.enter([name], {}, {});
@@ -20,7 +20,7 @@ it.each([
   expect(() => add("ana", "full")).not.toThrow();
 });
 
-it("a concurrent write waits for every earlier serial one, whichever ends first", () => {
+it("a concurrent write waits for all earlier serial writes, in whatever order they finish", () => {
   const order = new WriteOrder(vi.fn(), {});
   const writes = [false, true, false, true, true].map(
     (isConcurrent) => order.enter(["a"], { isConcurrent }, {}).write,

@@ -1,4 +1,4 @@
-/** Settings of a cluster: who founds it, who joins, where peers meet, and the secret that they share. */
+/** Cluster settings: the initial members, joining, the peer listener, and the cluster secret. */
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ function load(argv: readonly string[], file = ""): ServeConfig {
   return config;
 }
 
-/** The one line that somebody reads. */
+/** Returns the message of the `ConfigError` that the task throws, and asserts that it is a single line. */
 function complaintOf(task: () => unknown): string {
   try {
     task();
@@ -41,7 +41,7 @@ describe("host:port", () => {
     ["node-1.example.org:65535", { host: "node-1.example.org", port: 65_535 }],
     ["[::1]:1", { host: "::1", port: 1 }],
     ["[fe80::1]:7001", { host: "fe80::1", port: 7001 }],
-  ])("%s is taken apart and put together", (text, parts) => {
+  ])("%s is split and rejoined unchanged", (text, parts) => {
     expect(splitPeer(text)).toEqual(parts);
     expect(joinPeer(parts)).toBe(text);
   });
@@ -59,29 +59,29 @@ describe("host:port", () => {
     "[127.0.0.1]:1",
     "a b:1",
     "a:1:2",
-  ])("%j is none", (text) => {
+  ])("%j is rejected", (text) => {
     expect(splitPeer(text)).toBeUndefined();
   });
 
   test.each(["127.0.0:1", "-a:1", `${"a".repeat(64)}:1`, "[::1]", "http://a:1"])(
-    "%j is none either",
+    "%j is rejected for a bad host or a missing port",
     (text) => {
       expect(splitPeer(text)).toBeUndefined();
     },
   );
 });
 
-describe("the founders", () => {
+describe("initial-cluster", () => {
   test.each([
     ["text", JSON.stringify(LOCAL)],
     ["text with blanks", JSON.stringify(LOCAL.replaceAll(",", " , "))],
     ["a list", JSON.stringify(LOCAL.split(","))],
     ["a mapping", "{ 1: 127.0.0.1:7001, 2: 127.0.0.1:7002, 3: 127.0.0.1:7003 }"],
-  ])("may be %s in a file", (_what, text) => {
+  ])("is accepted as %s in a file", (_what, text) => {
     expect(load([], `initial-cluster: ${text}`).initialCluster).toEqual(FOUNDERS);
   });
 
-  it("make the node no single one", () => {
+  it("turns off single-node mode, as does --join", () => {
     expect(load([]).singleNode).toBe(true);
     expect(load(["--initial-cluster", LOCAL]).singleNode).toBe(false);
     expect(load(["--initial-cluster", LOCAL, "--no-single-node"]).singleNode).toBe(false);
@@ -89,15 +89,15 @@ describe("the founders", () => {
   });
 
   test.each([
-    ["nothing", "", "must be ID=HOST:PORT separated by commas"],
-    ["no number", "127.0.0.1:7001", "must be ID=HOST:PORT separated by commas"],
-    ["a bad number", "n1=127.0.0.1:7001", "must be a positive whole number"],
+    ["an empty value", "", "must be ID=HOST:PORT separated by commas"],
+    ["no node id", "127.0.0.1:7001", "must be ID=HOST:PORT separated by commas"],
+    ["an invalid node id", "n1=127.0.0.1:7001", "must be a positive whole number"],
     ["a bad port", "1=127.0.0.1:0", "must be host:port with a port from 1 to 65535, IPv6 in brackets"],
     ["IPv6 without brackets", "1=::1:7001", "must be host:port"],
-    ["one number twice", "1=127.0.0.1:1,1=127.0.0.1:2", "must name every number once"],
-    ["one address twice", "1=127.0.0.1:1,2=127.0.0.1:1", "must name every address once"],
+    ["a duplicate node id", "1=127.0.0.1:1,1=127.0.0.1:2", "must name every number once"],
+    ["a duplicate address", "1=127.0.0.1:1,2=127.0.0.1:1", "must name every address once"],
     ["a comma at the end", `${LOCAL},`, "must be ID=HOST:PORT separated by commas"],
-  ])("are refused with %s", (_what, text, expected) => {
+  ])("is rejected with %s", (_what, text, expected) => {
     expect(complaintOf(() => load([`--initial-cluster=${text}`]))).toContain(
       `flag --initial-cluster: ${expected}`,
     );
@@ -108,104 +108,112 @@ describe("the founders", () => {
     "initial-cluster: [1]",
     "initial-cluster: { 1: 7001 }",
     "initial-cluster: []",
-  ])("are refused as %j in a file", (file) => {
+  ])("is rejected as %j in a file", (file) => {
     expect(complaintOf(() => load([], file))).toMatch(/^key initial-cluster in "f": must be /);
   });
 });
 
-describe("what contradicts", () => {
+describe("combinations of cluster flags", () => {
   const secret = "--cluster-secret-file=s";
   const everywhere = "1=10.0.0.1:7001,2=10.0.0.2:7001";
 
   test.each<[string, readonly string[], string]>([
     [
-      "founders without this node",
+      "--initial-cluster without this node",
       [`--initial-cluster=${LOCAL}`, "--node-id=4"],
       "flag --initial-cluster: must name this node too, which is 4 (flag --node-id); add 4=HOST:PORT",
     ],
     [
-      "founding and joining",
+      "--initial-cluster with --join",
       [...JOINING, `--initial-cluster=${LOCAL}`],
       "flag --join: a node founds a cluster or joins one",
     ],
     [
-      "alone and founding",
+      "--single-node with --initial-cluster",
       [`--initial-cluster=${LOCAL}`, "--single-node"],
       "flag --single-node: a single node cannot be part of a cluster",
     ],
-    ["alone and joining", [...JOINING, "--single-node"], "leave it out, or leave out flag --join"],
+    ["--single-node with --join", [...JOINING, "--single-node"], "leave it out, or leave out flag --join"],
     [
-      "neither alone nor with others",
+      "--no-single-node without a cluster",
       ["--no-single-node"],
       "flag --no-single-node: a node that is not single needs a cluster",
     ],
-    ["a learner that joins nobody", ["--learner"], "flag --learner: only with --join"],
+    ["--learner without --join", ["--learner"], "flag --learner: only with --join"],
     [
-      "a learner that founds",
+      "--learner with --initial-cluster",
       [`--initial-cluster=${LOCAL}`, "--learner"],
       "flag --learner: only with --join",
     ],
-    ["joining without a number", JOINING.slice(1), "flag --join: needs --node-id"],
-    ["joining without a port", JOINING.slice(0, 2), "flag --join: needs --peer-port"],
-    ["joining by no URL", ["--join=127.0.0.1:8080"], "flag --join: must be a URL that begins with http://"],
-    ["a peer host of no listener", ["--peer-host=127.0.0.2"], "flag --peer-host: needs --peer-port"],
-    ["an address of no listener", ["--peer-advertise=a:1"], "flag --peer-advertise: needs --peer-port"],
+    ["--join without --node-id", JOINING.slice(1), "flag --join: needs --node-id"],
+    ["--join without --peer-port", JOINING.slice(0, 2), "flag --join: needs --peer-port"],
     [
-      "everywhere, and nowhere to dial",
+      "--join with a value that is not a URL",
+      ["--join=127.0.0.1:8080"],
+      "flag --join: must be a URL that begins with http://",
+    ],
+    ["--peer-host without --peer-port", ["--peer-host=127.0.0.2"], "flag --peer-host: needs --peer-port"],
+    [
+      "--peer-advertise without --peer-port",
+      ["--peer-advertise=a:1"],
+      "flag --peer-advertise: needs --peer-port",
+    ],
+    [
+      "a wildcard --peer-host without --peer-advertise",
       [...JOINING, "--peer-host=0.0.0.0", secret],
       "flag --peer-host: no peer can dial 0.0.0.0; add --peer-advertise HOST:PORT",
     ],
     [
-      "another address than the founders have",
+      "a --peer-advertise that differs from --initial-cluster",
       [`--initial-cluster=${LOCAL}`, "--peer-advertise=127.0.0.1:7009"],
       "flag --peer-advertise: the others dial 127.0.0.1:7001 (flag --initial-cluster)",
     ],
     [
-      "founders elsewhere, no secret",
+      "remote members without a secret",
       [`--initial-cluster=${everywhere}`],
       "flag --initial-cluster: 10.0.0.1:7001 can be",
     ],
     [
-      "one founder elsewhere, no secret",
+      "one remote member without a secret",
       ["--initial-cluster=1=127.0.0.1:7001,2=node-2:7001"],
       "node-2:7001 can be reached from other machines; add --cluster-secret-file",
     ],
     [
-      "an open listener, no secret",
+      "a non-loopback --peer-host without a secret",
       [...JOINING, "--peer-host=10.0.0.4"],
       "flag --peer-host: 10.0.0.4 can be reached",
     ],
     [
-      "an open address, no secret",
+      "a non-loopback --peer-advertise without a secret",
       [...JOINING, "--peer-advertise=node-4:7004"],
       "flag --peer-advertise: node-4:7004 can be reached",
     ],
     [
-      "the peer port for MQTT",
+      "the same port for peers and MQTT",
       [...JOINING, "--mqtt-port=7004"],
       "flag --peer-port: 7004 is this node's MQTT port too (flag --mqtt-port)",
     ],
     [
-      "a founder's port for HTTP",
+      "the same port for peers and HTTP",
       ["--initial-cluster=1=127.0.0.1:8080"],
       "flag --initial-cluster: 8080 is this node's HTTP port too (setting http-port (its default))",
     ],
-  ])("%s", (_what, argv, expected) => {
+  ])("rejects %s", (_what, argv, expected) => {
     expect(complaintOf(() => load(argv))).toContain(expected);
   });
 
   test.each<[string, readonly string[]]>([
-    ["founders here", [`--initial-cluster=${LOCAL}`, "--node-id=3"]],
-    ["a founder alone", ["--initial-cluster=1=127.0.0.1:7001"]],
-    ["founders elsewhere with a secret", [`--initial-cluster=${everywhere}`, secret]],
-    ["a learner that joins", [...JOINING, "--learner"]],
+    ["members on loopback without a secret", [`--initial-cluster=${LOCAL}`, "--node-id=3"]],
+    ["--initial-cluster with one member", ["--initial-cluster=1=127.0.0.1:7001"]],
+    ["remote members with a secret", [`--initial-cluster=${everywhere}`, secret]],
+    ["--learner with --join", [...JOINING, "--learner"]],
     [
-      "an open listener with an address and a secret",
+      "a wildcard --peer-host with --peer-advertise and a secret",
       [...JOINING, "--peer-host=::", "--peer-advertise=n4:1", secret],
     ],
     ["a single node that others may join", ["--peer-port=7001"]],
-    ["free ports for all", ["--mqtt-port=0", "--http-port=0", "--peer-port=0"]],
-  ])("%s: nothing", (_what, argv) => {
+    ["port 0 for every listener", ["--mqtt-port=0", "--http-port=0", "--peer-port=0"]],
+  ])("accepts %s", (_what, argv) => {
     expect(() => load(argv)).not.toThrow();
   });
 });
@@ -220,11 +228,11 @@ describe("docs/cluster.md", () => {
     flags.replace("$CLUSTER", founders).trim(),
   );
 
-  it("has commands", () => {
+  it("contains at least five serve commands", () => {
     expect(commands.length).toBeGreaterThan(4);
   });
 
-  test.each(commands)("serve %s is taken", (flags) => {
+  test.each(commands)("serve %s is a valid cluster configuration", (flags) => {
     expect(peerSettings(load(flags.split(/\s+/)))).not.toBeNull();
   });
 });
@@ -243,55 +251,63 @@ describe("the peer listener", () => {
   ];
 
   test.each<[string, Partial<PeerChoices>, ReturnType<typeof peerSettings>]>([
-    ["of a single node", {}, null],
-    ["that others may join", { peerPort: 0 }, { host: "127.0.0.1", port: 0, advertise: null }],
+    ["of a single node is disabled", {}, null],
     [
-      "on another address",
+      "with only --peer-port binds loopback",
+      { peerPort: 0 },
+      { host: "127.0.0.1", port: 0, advertise: null },
+    ],
+    [
+      "with --peer-host binds that address",
       { peerPort: 7, peerHost: "10.0.0.9" },
       { host: "10.0.0.9", port: 7, advertise: null },
     ],
     [
-      "that is dialled by a name",
+      "advertised by host name binds 0.0.0.0",
       { peerPort: 7, peerAdvertise: "node-4:7004" },
       { host: "0.0.0.0", port: 7, advertise: "node-4:7004" },
     ],
     [
-      "that is dialled by an address",
+      "advertised by IP address binds that address",
       { peerPort: 7, peerAdvertise: "10.0.0.4:7004" },
       { host: "10.0.0.4", port: 7, advertise: "10.0.0.4:7004" },
     ],
     [
-      "of a founder by address",
+      "of an initial member with an IPv4 address binds that address",
       { initialCluster: founders("10.0.0.1:7001") },
       { host: "10.0.0.1", port: 7001, advertise: "10.0.0.1:7001" },
     ],
     [
-      "of a founder by IPv6",
+      "of an initial member with an IPv6 address binds that address",
       { initialCluster: founders("[::1]:7001") },
       { host: "::1", port: 7001, advertise: "[::1]:7001" },
     ],
     [
-      "of a founder on this machine",
+      "of an initial member on localhost binds localhost",
       { initialCluster: founders("localhost:7001") },
       { host: "localhost", port: 7001, advertise: "localhost:7001" },
     ],
     [
-      "of a founder by name",
+      "of an initial member with a host name binds 0.0.0.0",
       { initialCluster: founders("node-1:7001") },
       { host: "0.0.0.0", port: 7001, advertise: "node-1:7001" },
     ],
     [
-      "of a founder behind another address",
+      "of an initial member behind NAT binds --peer-host and --peer-port",
       { initialCluster: founders("192.0.2.1:7001"), peerHost: "::", peerPort: 9001 },
       { host: "::", port: 9001, advertise: "192.0.2.1:7001" },
     ],
-    ["of nobody in the list", { nodeId: "3", initialCluster: founders("a:1") }, null],
+    [
+      "of a node missing from --initial-cluster is disabled",
+      { nodeId: "3", initialCluster: founders("a:1") },
+      null,
+    ],
   ])("%s", (_what, choices, expected) => {
     expect(peerSettings({ ...none, ...choices })).toEqual(expected);
   });
 });
 
-describe("the secret's file", () => {
+describe("the cluster secret file", () => {
   let dir: string;
   beforeAll(() => {
     dir = mkdtempSync(join(tmpdir(), "jangada-secret-"));
@@ -312,15 +328,15 @@ describe("the secret's file", () => {
     [`${SECRET}\r\n`, SECRET],
     [`${SECRET}\n\n`, `${SECRET}\n`],
     [` ${SECRET} `, ` ${SECRET} `],
-  ])("%j is the secret %j", (content, secret) => {
+  ])("containing %j yields the secret %j", (content, secret) => {
     expect(readClusterSecret(file(content)).bytes.toString()).toBe(secret);
   });
 
-  test.each([0o600, 0o400])("may have mode %o", (mode) => {
+  test.each([0o600, 0o400])("is accepted without a warning with mode %o", (mode) => {
     expect(readClusterSecret(file(SECRET, mode)).warning).toBeNull();
   });
 
-  test.each([0o640, 0o644, 0o444, 0o440, 0o604])("is warned of with mode %o", (mode) => {
+  test.each([0o640, 0o644, 0o444, 0o440, 0o604])("causes a warning with mode %o", (mode) => {
     const { bytes, warning } = readClusterSecret(file(SECRET, mode));
     expect(bytes.toString()).toBe(SECRET);
     expect(warning).toContain(`may read the cluster secret (mode 0${mode.toString(8)}); chmod 600 it`);
@@ -332,20 +348,23 @@ describe("the secret's file", () => {
     [0o444, false, true],
     [0o440, true, true],
     [0o400, true, false],
-  ])("of mode %o, whose owner runs the node: %s, is read by strangers: %s", (mode, isOwn, expected) => {
-    expect(isReadableByOthers(mode, isOwn)).toBe(expected);
-  });
+  ])(
+    "with mode %o (owned by the node's user: %s) counts as readable by others: %s",
+    (mode, isOwn, expected) => {
+      expect(isReadableByOthers(mode, isOwn)).toBe(expected);
+    },
+  );
 
   test.each([0o620, 0o602, 0o666, 0o660])("is refused with mode %o", (mode) => {
     expect(complaintOf(() => readClusterSecret(file(SECRET, mode)))).toContain("may write it");
   });
 
-  it("may be a link, as containers have it: the mode is that of the file", () => {
+  it("may be a symlink, as in containers, in which case the target's mode is checked", () => {
     symlinkSync(file(`${SECRET}link`), join(dir, "link"));
     expect(readClusterSecret(join(dir, "link")).warning).toBeNull();
   });
 
-  it("is refused when it is missing, a directory, too short or too long, and never repeated", () => {
+  it("is rejected if missing, not a regular file, too short or too long, without echoing the secret", () => {
     mkdirSync(join(dir, "sub"));
     expect(complaintOf(() => readClusterSecret(join(dir, "gone")))).toContain("there is no such file");
     expect(complaintOf(() => readClusterSecret(join(dir, "sub")))).toContain("it is no file");

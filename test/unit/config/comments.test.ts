@@ -1,4 +1,4 @@
-/** A `#` is a topic filter of MQTT and a comment of YAML: a rule about who may subscribe must not vanish as the second. */
+/** `#` is both an MQTT wildcard and a YAML comment. A deny-subscribe rule must not be silently dropped as a comment. */
 import { expect, it, test } from "vitest";
 import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
 
@@ -14,11 +14,11 @@ test.each([
     `${PLACE}: has no value; write [] for an empty list, and put a # in quotes so that it is not read as a comment: "#"`,
   ],
   ["secret/#, #", `${PLACE}: must be topic filters separated by commas, not "secret/#,"`],
-])("deny-subscribe: %s is refused", (written, said) => {
+])("deny-subscribe: %s is rejected, because YAML reads the # as a comment", (written, said) => {
   expect(() => load(`deny-subscribe: ${written}\n`)).toThrow(said);
 });
 
-it("takes it in quotes, in a list, and none at all", () => {
+it("deny-subscribe accepts a quoted #, a YAML list and an empty list", () => {
   const denied = ['"#"', 'secret/#, "#"', '["secret/#", "#"]', "[]"].map((written) => {
     try {
       return load(`deny-subscribe: ${written}\n`);

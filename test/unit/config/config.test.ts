@@ -1,4 +1,4 @@
-/** The configuration: flag beats variable beats file; what is wrong is one line that says which, where and why. */
+/** Loading the configuration. Flags override environment variables, which override the file. Each error is a single line. */
 
 import { describe, expect, it, test } from "vitest";
 import { ConfigError } from "../../../src/base/errors.js";
@@ -15,7 +15,7 @@ import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.
 import { formatDurationMs, formatExactBytes, parseBytes, readDuration } from "../../../src/config/units.js";
 import { also, other } from "./values.js";
 
-/** Files by path; others do not exist. */
+/** `files` maps paths to contents. No other file exists. */
 function load(
   argv: string[] = [],
   environment: ConfigSources["environment"] = {},
@@ -44,31 +44,31 @@ function complaint(...sources: Parameters<typeof load>): string {
   throw new Error(`no complaint about ${JSON.stringify(sources)}`);
 }
 
-describe("sources", () => {
-  it("gives the defaults when nothing is said", () => {
+describe("configuration sources", () => {
+  it("with no settings, the defaults apply", () => {
     expect(load()).toEqual(defaultConfig());
   });
 
-  it("is frozen", () => {
+  it("the loaded configuration is frozen", () => {
     const config = load();
     expect(Object.isFrozen(config)).toBe(true);
     expect(Object.isFrozen(config.corsOrigins)).toBe(true);
     expect(Object.isFrozen(config.initialCluster)).toBe(true);
   });
 
-  it("lets a flag beat a variable, and a variable beat the file", () => {
+  it("a flag overrides a variable, and a variable overrides the file", () => {
     const files = { "j.yaml": "mqtt-port: 1\nhttp-port: 2\nnode-id: 3\n" };
     const environment = { JANGADA_CONFIG: "j.yaml", JANGADA_MQTT_PORT: "11", JANGADA_HTTP_PORT: "12" };
     const { mqttPort, httpPort, nodeId } = load(["--mqtt-port", "111"], environment, files);
     expect({ mqttPort, httpPort, nodeId }).toEqual({ mqttPort: 111, httpPort: 12, nodeId: "3" });
   });
 
-  it("lets --config beat JANGADA_CONFIG", () => {
+  it("--config overrides JANGADA_CONFIG", () => {
     const files = { a: "mqtt-port: 1", b: "mqtt-port: 2" };
     expect(load(["--config=b"], { JANGADA_CONFIG: "a" }, files).mqttPort).toBe(2);
   });
 
-  it("takes a JSON file, an empty file, a file of comments", () => {
+  it("the file may be JSON, empty, or only comments", () => {
     expect(load(["--config", "f"], {}, { f: '{"mqtt-port": 7, "auto-create": false}' })).toMatchObject({
       mqttPort: 7,
       autoCreate: false,
@@ -77,12 +77,12 @@ describe("sources", () => {
     expect(load(["--config", "f"], {}, { f: "# nothing\n" })).toEqual(defaultConfig());
   });
 
-  it("counts an empty variable and an empty key as not set", () => {
+  it("an empty variable or key counts as unset", () => {
     expect(load([], { JANGADA_MQTT_PORT: "" }).mqttPort).toBe(1883);
     expect(load(["--config", "f"], {}, { f: "mqtt-port:\n" }).mqttPort).toBe(1883);
   });
 
-  it("leaves other programs' variables and the client's alone", () => {
+  it("variables of other programs and of the CLI client are ignored", () => {
     const environment = {
       PATH: "/bin",
       JANGADA_URL: "http://x",
@@ -95,24 +95,29 @@ describe("sources", () => {
     expect(load([], environment)).toEqual(defaultConfig());
   });
 
-  it("takes the last of a repeated flag", () => {
+  it("the last value of a repeated flag wins", () => {
     expect(load(["--mqtt-port", "1", "--mqtt-port=2"]).mqttPort).toBe(2);
   });
 
-  it("asks for help", () => {
+  it("--help and -h request help, even next to an unknown flag", () => {
     const readFile = (): string => "";
     expect(loadConfig({ argv: ["--help", "--nonsense"], environment: {}, readFile })).toBe("help");
     expect(loadConfig({ argv: ["-h"], environment: {}, readFile })).toBe("help");
   });
 
-  test.each(Object.entries(other))("%s comes from flag, variable and file alike", (key, [text, value]) => {
-    const { name } = SETTINGS[key as keyof typeof SETTINGS];
-    const more = also[key as keyof ServeConfig] ?? [];
-    const quoted = text.startsWith("[") ? JSON.stringify(text) : text;
-    expect(load([...more, `--${name}=${text}`])).toMatchObject({ [key]: value });
-    expect(load([...more], { [variableOf(name)]: text })).toMatchObject({ [key]: value });
-    expect(load([...more, "--config", "f"], {}, { f: `${name}: ${quoted}` })).toMatchObject({ [key]: value });
-  });
+  test.each(Object.entries(other))(
+    "%s can be set by a flag, a variable or the file",
+    (key, [text, value]) => {
+      const { name } = SETTINGS[key as keyof typeof SETTINGS];
+      const more = also[key as keyof ServeConfig] ?? [];
+      const quoted = text.startsWith("[") ? JSON.stringify(text) : text;
+      expect(load([...more, `--${name}=${text}`])).toMatchObject({ [key]: value });
+      expect(load([...more], { [variableOf(name)]: text })).toMatchObject({ [key]: value });
+      expect(load([...more, "--config", "f"], {}, { f: `${name}: ${quoted}` })).toMatchObject({
+        [key]: value,
+      });
+    },
+  );
 
   test.each([
     [["--no-auto-create"], {}, ""],
@@ -121,24 +126,24 @@ describe("sources", () => {
     [[], { JANGADA_AUTO_CREATE: "0" }, ""],
     [[], {}, "no-auto-create: true"],
     [[], {}, "auto-create: false"],
-  ])("a switch is turned off by %j %j %j", (argv, environment, f) => {
+  ])("a boolean setting is turned off by flags %j, variables %j and file %j", (argv, environment, f) => {
     expect(load([...argv, "--config", "f"], environment, { f }).autoCreate).toBe(false);
   });
 
-  it("takes a list of origins as YAML", () => {
+  it("cors-origins accepts a YAML list", () => {
     const f = 'cors-origins:\n  - "https://a.example"\n  - "*"\n';
     expect(load(["--config", "f"], {}, { f }).corsOrigins).toEqual(["https://a.example", "*"]);
   });
 });
 
-describe("complaints", () => {
+describe("configuration errors", () => {
   test.each<[string, Parameters<typeof load>, string]>([
     ["an unknown flag", [["--mqtt-prot", "1"]], "unknown flag --mqtt-prot; did you mean --mqtt-port?"],
-    ["a flag from nowhere", [["--zzzzzzzzzz"]], "unknown flag --zzzzzzzzzz"],
+    ["an unknown flag with no similar name", [["--zzzzzzzzzz"]], "unknown flag --zzzzzzzzzz"],
     ["a one-dash flag", [["-p", "1"]], "unknown flag -p"],
-    ["an argument", [["2883"]], 'serve takes flags only, not "2883"'],
+    ["a positional argument", [["2883"]], 'serve takes flags only, not "2883"'],
     ["a missing value", [["--mqtt-port"]], "flag --mqtt-port: needs a value"],
-    ["a flag for a value", [["--data-dir", "--single-node"]], "flag --data-dir: needs a value"],
+    ["a flag in place of a value", [["--data-dir", "--single-node"]], "flag --data-dir: needs a value"],
     [
       "a bad value in a flag",
       [["--mqtt-port", "abc"]],
@@ -155,7 +160,7 @@ describe("complaints", () => {
       'key retention-age in "f.yaml": must be a time with a unit (ms, s, m, h, d, w, y), 1s or more, not "soon"',
     ],
     [
-      "a bad value that a flag would beat",
+      "a bad value that a flag overrides",
       [["--mqtt-port", "1"], { JANGADA_MQTT_PORT: "x" }],
       'variable JANGADA_MQTT_PORT: must be a whole number from 0 to 65535, not "x"',
     ],
@@ -169,7 +174,7 @@ describe("complaints", () => {
       [["--config", "f"], {}, { f: "mqttPort: 1" }],
       'unknown key "mqttPort" in "f"; did you mean mqtt-port?',
     ],
-    ["a file in a file", [["--config", "f"], {}, { f: "config: g" }], 'unknown key "config" in "f"'],
+    ["a config key in the file", [["--config", "f"], {}, { f: "config: g" }], 'unknown key "config" in "f"'],
     ["a missing file", [["--config", "gone.yaml"]], 'flag --config: there is no such file: "gone.yaml"'],
     [
       "an unreadable file",
@@ -177,26 +182,30 @@ describe("complaints", () => {
       'variable JANGADA_CONFIG: the file cannot be read (EISDIR): "dir"',
     ],
     [
-      "a list for a file",
+      "a file that holds a list",
       [["--config", "f"], {}, { f: "- 1" }],
       'file "f": must be a list of "name: value" lines',
     ],
-    ["a switch with a word", [["--allow-anonymous=maybe"]], "flag --allow-anonymous: must be true or false"],
     [
-      "a wrong word",
+      "a boolean flag with an invalid value",
+      [["--allow-anonymous=maybe"]],
+      "flag --allow-anonymous: must be true or false",
+    ],
+    [
+      "an invalid enum value",
       [["--durability", "none"]],
       'flag --durability: must be one of fsync, acked, os, not "none"',
     ],
-    ["a node id of nought", [["--node-id", "0"]], "flag --node-id: must be a positive whole number"],
+    ["a node id of 0", [["--node-id", "0"]], "flag --node-id: must be a positive whole number"],
     ["a node id with letters", [["--node-id", "n1"]], "flag --node-id: must be a positive whole number"],
     [
       "a negative number",
       [["--max-connections", "-1"]],
       "flag --max-connections: must be a whole number from 1",
     ],
-    ["half a port", [["--mqtt-port", "1.5"]], "flag --mqtt-port: must be a whole number"],
+    ["a fractional port", [["--mqtt-port", "1.5"]], "flag --mqtt-port: must be a whole number"],
     [
-      "a payload above a batch",
+      "a payload limit larger than a batch",
       [["--max-payload-bytes", "9MiB"]],
       "flag --max-payload-bytes: must be a size",
     ],
@@ -211,8 +220,12 @@ describe("complaints", () => {
       "flag --cors-origins: must be origins",
     ],
     ["a host with a port", [["--host", "localhost:80"]], "flag --host: must be an IP address or a host name"],
-    ["half an address", [["--host", "127.0.0"]], "flag --host: must be an IP address or a host name"],
-    ["an empty directory", [["--data-dir", ""]], "flag --data-dir: must be a path"],
+    [
+      "an incomplete IP address",
+      [["--host", "127.0.0"]],
+      "flag --host: must be an IP address or a host name",
+    ],
+    ["an empty --data-dir", [["--data-dir", ""]], "flag --data-dir: must be a path"],
     [
       "less retention than two segments",
       [["--retention-bytes", "128MiB"]],
@@ -224,34 +237,34 @@ describe("complaints", () => {
       "setting retention-bytes (its default): must be more than two message segments (2GiB)",
     ],
     [
-      "one port for two edges",
+      "the same port for MQTT and HTTP",
       [["--http-port", "5000"], { JANGADA_MQTT_PORT: "5000" }],
       "flag --http-port: 5000 is the MQTT port too (variable JANGADA_MQTT_PORT)",
     ],
     [
-      "a switch and its opposite in one file",
+      "a boolean key and its negation in one file",
       [["--config", "f"], {}, { f: "auto-create: true\nno-auto-create: true" }],
       'key no-auto-create in "f": the setting is also given by key auto-create in "f"',
     ],
-  ])("%s", (_what, sources, expected) => {
+  ])("the message explains %s", (_what, sources, expected) => {
     expect(complaint(...sources)).toContain(expected);
   });
 
   test.each(["a: [", "a: b: c", "mqtt-port: 1\nmqtt-port: 2", "a: *nowhere"])(
-    "broken YAML %j is one line",
+    "invalid YAML %j gives a one-line message",
     (f) => {
       expect(complaint(["--config", "f"], {}, { f })).toMatch(/^file "f": is not YAML: .*[^:]$/);
     },
   );
 
-  // js-yaml, the parser of the access document, calls each of these a bad indentation.
-  test.each(["@", "%", "`"])("a value that begins with %s is told its mistake", (mark) => {
+  // js-yaml, which parses the access document, would misreport each of these as bad indentation.
+  test.each(["@", "%", "`"])("for a value that starts with %s, the message names that character", (mark) => {
     expect(complaint(["--config", "f"], {}, { f: `data-dir: ${mark}x` })).toContain(
       `character ${mark} at line 1`,
     );
   });
 
-  it("never repeats a long value whole, nor its line breaks", () => {
+  it("a long value with line breaks is truncated to one line", () => {
     expect(complaint(["--mqtt-port", `1\n${"x".repeat(10_000)}`]).length).toBeLessThan(200);
   });
 });
@@ -275,7 +288,7 @@ describe("hosts", () => {
     expect(load(["--host", host])).toMatchObject({ host, allowAnonymous: false });
   });
 
-  it("opens with --allow-anonymous, from any source", () => {
+  it("a wildcard host is accepted with allow-anonymous, and IPv6 brackets are stripped", () => {
     expect(load(["--host", "0.0.0.0", "--allow-anonymous"]).allowAnonymous).toBe(true);
     expect(load(["--host", "::"], { JANGADA_ALLOW_ANONYMOUS: "true" }).allowAnonymous).toBe(true);
     expect(load(["--host", "[::1]"]).host).toBe("::1");
@@ -327,22 +340,28 @@ describe("units", () => {
     ["30", { plain: "s" }, 30_000, undefined],
     ["30", {}, undefined, undefined],
     ["2h", { mostMs: 3_600_000 }, undefined, undefined],
-  ] as const)("%j under %j is %s ms, with the doubt %s", (text, rule, ms, doubt) => {
+  ] as const)("%j with options %j is %s ms, with the warning %s", (text, rule, ms, doubt) => {
     const doubts: string[] = [];
     expect(readDuration(text, rule, (said) => doubts.push(said))).toBe(ms);
     expect(doubts).toEqual(doubt === undefined ? [] : [expect.stringContaining(doubt)]);
   });
 
-  test.each([1, 1023, 1024, 1025, 65_536, 3 * 1024 ** 3])("a size of %i reads back", (bytes) => {
-    expect(parseBytes(formatExactBytes(bytes))).toBe(bytes);
-  });
+  test.each([1, 1023, 1024, 1025, 65_536, 3 * 1024 ** 3])(
+    "a size of %i bytes survives formatting and parsing",
+    (bytes) => {
+      expect(parseBytes(formatExactBytes(bytes))).toBe(bytes);
+    },
+  );
 
-  test.each([1, 1_000, 1_001, 86_400_000, 172_800_000, 604_800_001])("a time of %i reads back", (ms) => {
-    expect(readDuration(formatDurationMs(ms), {}, expect.unreachable)).toBe(ms);
-  });
+  test.each([1, 1_000, 1_001, 86_400_000, 172_800_000, 604_800_001])(
+    "a duration of %i ms survives formatting and parsing",
+    (ms) => {
+      expect(readDuration(formatDurationMs(ms), {}, expect.unreachable)).toBe(ms);
+    },
+  );
 });
 
-describe("the nearest word", () => {
+describe("the spelling suggestion", () => {
   test.each([
     ["mqtt-prot", "mqtt-port"],
     ["htpp-port", "http-port"],
@@ -350,21 +369,21 @@ describe("the nearest word", () => {
     ["data", "data-dir"],
     ["nothing-like-it", undefined],
     ["nt", undefined],
-  ])("of %s is %s", (word, expected) => {
+  ])("for %s is %s", (word, expected) => {
     expect(nearestWord(word, ["mqtt-port", "http-port", "data-dir"])).toBe(expected);
   });
 
-  it("of a very long word is not looked for", () => {
+  it("is skipped for a very long word", () => {
     expect(nearestWord("mqtt-port".repeat(1_000), ["mqtt-port"])).toBeUndefined();
   });
 });
 
-describe("the table", () => {
-  it("writes help with every flag", () => {
+describe("the settings table", () => {
+  it("lists every flag in the help text", () => {
     for (const key of settingKeys()) expect(settingsHelp()).toContain(SETTINGS[key].name);
   });
 
-  it("writes every default so that it reads back", () => {
+  it("formats every default so that it parses back to the same value", () => {
     for (const key of settingKeys()) {
       const { name, kind, defaultValue } = SETTINGS[key] as {
         name: string;

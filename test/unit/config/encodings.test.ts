@@ -22,20 +22,20 @@ function fileWith(bytes: Buffer): string {
 
 it.each([
   ["CR", Buffer.from(TEXT.replaceAll("\n", "\r"))],
-  ["CRLF and a mark", Buffer.from(`\ufeff${TEXT.replaceAll("\n", "\r\n")}`)],
+  ["CRLF and a byte-order mark", Buffer.from(`\ufeff${TEXT.replaceAll("\n", "\r\n")}`)],
   ["UTF-16LE", utf16(`\ufeff${TEXT}`)],
   ["UTF-16BE", utf16(`\ufeff${TEXT}`).swap16()],
-  ["unmarked UTF-16LE", utf16(TEXT)],
-  ["unmarked UTF-16BE", utf16(TEXT).swap16()],
+  ["UTF-16LE and no byte-order mark", utf16(TEXT)],
+  ["UTF-16BE and no byte-order mark", utf16(TEXT).swap16()],
   ["CP1252 in a comment", Buffer.concat([Buffer.from("# é\n", "latin1"), Buffer.from(TEXT)])],
-])("settings are read with %s", async (_what, bytes) => {
+])("a settings file with %s is read correctly", async (_what, bytes) => {
   expect(await nodeConfig(["--config", fileWith(bytes)])).toMatchObject({
     dataDir: "/srv/estação",
     mqttPort: 1999,
   });
 });
 
-it("settings are refused with a value in a code page, and in UTF-32", () => {
+it("a settings file is rejected if a value is in Latin-1, or the file is in UTF-32", () => {
   expect(() => load(Buffer.from(TEXT, "latin1"))).toThrow(/key data-dir .* save the file as UTF-8/);
   expect(() => load(utf16(`\ufeff${TEXT}`.replace(/./gs, "$&\0")))).toThrow("save it as UTF-8");
 });
@@ -45,7 +45,7 @@ it.each([
   ["UTF-16", utf16(`\ufeff${SECRET}\r\n`)],
   ["UTF-16", utf16(`${SECRET}\r\n`)],
   ["a CR", Buffer.from(`${SECRET}\r`)],
-])("a secret keeps its bytes, with a warning: %s", (said, bytes) => {
+])("a secret file is read unchanged, with a warning that mentions %s", (said, bytes) => {
   expect(readClusterSecret(fileWith(bytes))).toEqual({ bytes, warning: expect.stringContaining(said) });
 });
 

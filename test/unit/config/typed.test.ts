@@ -1,4 +1,4 @@
-/** Settings as people type them: understood, or answered with how they were read. */
+/** Settings as people type them. Each is either understood, rejected, or accepted with a warning about how it was read. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { nodeConfig } from "../../../src/cli/serve/serve.js";
@@ -32,7 +32,7 @@ it.each<[string, object]>([
   ["allow-anonymous: 1", { allowAnonymous: true }],
   ['auto-create: "Off"', { autoCreate: false }],
   ["no-auto-create: Yes", { autoCreate: false }],
-  // No other reading of these is a valid value.
+  // These need no warning, because no other interpretation would be a valid value.
   ["sys-interval: 0", { sysIntervalMs: 0 }],
   ["election-timeout: 1500", { electionTimeoutMs: 1_500 }],
   ["max-keep-alive: 5M", { keepAliveSecondsMax: 300 }],
@@ -69,17 +69,17 @@ it.each<[string, object, string]>([
   ["data-dir: ~", { dataDir: "data" }, 'a bare ~ means "not set"'],
   ["data-dir: $HOME/j", { dataDir: "$HOME/j" }, "with $HOME as a part of the name"],
   ["data-dir: “j”", { dataDir: "“j”" }, "with “ as a part of the name"],
-])("%s keeps its meaning, with a warning", (file, config, warning) => {
+])("the ambiguous %s is accepted, with a warning about how it is read", (file, config, warning) => {
   expect(load(file)).toMatchObject({ config, warnings: [expect.stringContaining(warning)] });
 });
 
-it("warns of flags and variables too, and only of the value in effect", () => {
+it("warnings cover flags and variables too, but only the value in effect", () => {
   const { warnings } = load("retention-age: 6M", ["--retention-age=1h"], { JANGADA_SYS_INTERVAL: "10" });
   expect(warnings).toEqual([expect.stringMatching(/^variable JANGADA_SYS_INTERVAL: "10" is read as/)]);
   expect(load("", ["--sys-interval=10"]).warnings).toEqual([expect.stringMatching(/^flag --sys-interval/)]);
 });
 
-it("takes ~ for the home directory, unless a folder of that name has data", async () => {
+it("a leading tilde means the home directory, unless a folder with that literal name has data", async () => {
   const [before, folder, home] = [process.cwd(), emptyFolder(), emptyFolder()];
   vi.stubEnv("HOME", home);
   process.chdir(folder);
@@ -116,10 +116,10 @@ it.each([
   ['{\n// ports\n"mqtt-port": 1\n}', "line 2 is a comment of another format"],
   ["mqtt-port: 1\n---\nhttp-port: 2\n", "a second document begins at line 2"],
   ["#".repeat(128 * 1024 + 1), "is larger than 128KiB"],
-])("names the cause for a file of another kind: %#", (file, cause) => {
+])("a file in the wrong format is rejected with an error that names the cause (%#)", (file, cause) => {
   expect(() => load(file)).toThrow(cause);
 });
 
-it("stops reading a device at the limit", async () => {
+it("an endless config file, such as /dev/zero, is rejected at the size limit", async () => {
   await expect(nodeConfig(["--config", "/dev/zero"])).rejects.toThrow("is larger than 128KiB");
 });

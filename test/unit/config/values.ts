@@ -1,6 +1,6 @@
 import type { ServeConfig } from "../../../src/config/config.js";
 
-/** A value other than the default, as text, for every setting: all three sources must take it. */
+/** A non-default value for every setting, as text and parsed. Flags, variables and the file must all accept it. */
 export const other: { readonly [Key in keyof ServeConfig]: readonly [string, ServeConfig[Key]] } = {
   nodeId: ["7", "7"],
   singleNode: ["true", true],
@@ -60,7 +60,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   corsOrigins: ["https://a.example, http://b:81", ["https://a.example", "http://b:81"]],
 };
 
-/** What else has to be given with a setting. */
+/** The other flags that a setting requires. */
 export const also: { readonly [Key in keyof ServeConfig]?: readonly string[] } = {
   joinUrl: ["--node-id=9", "--peer-port=0"],
   isLearner: ["--join=http://127.0.0.1:8081", "--node-id=9", "--peer-port=0"],

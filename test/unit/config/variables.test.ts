@@ -1,4 +1,4 @@
-/** Variables that others put into the environment: a Service of our name says where it is, and sets nothing here. */
+/** Kubernetes injects variables for each Service. Those of a Service named jangada must not be read as settings. */
 import { expect, it, test } from "vitest";
 import { defaultConfig, loadConfig, type ServeConfig } from "../../../src/config/config.js";
 
@@ -8,7 +8,7 @@ function load(environment: Record<string, string>): ServeConfig {
   return config;
 }
 
-/** What Kubernetes puts into every container beside a Service. */
+/** The variables that Kubernetes sets in every container for a Service. */
 function variablesOfService(prefix: string): Record<string, string> {
   const port = `${prefix}_PORT`;
   return {
@@ -26,17 +26,20 @@ function variablesOfService(prefix: string): Record<string, string> {
 }
 
 test.each(["JANGADA", "JANGADA_MQTT", "JANGADA_HTTP", "JANGADA_PEER", "JANGADA_WEB_1"])(
-  "variables of a Service that begin with %s are left alone",
+  "Kubernetes Service variables with the prefix %s are ignored",
   (prefix) => {
     expect(load(variablesOfService(prefix))).toEqual(defaultConfig());
   },
 );
 
-test.each(["tcp", "udp", "sctp"])("a port that is a %s address is a Service's", (protocol) => {
-  expect(load({ JANGADA_MQTT_PORT: `${protocol}://10.96.0.12:1883` }).mqttPort).toBe(1883);
-});
+test.each(["tcp", "udp", "sctp"])(
+  "a port variable that holds a %s:// address is ignored as a Service variable",
+  (protocol) => {
+    expect(load({ JANGADA_MQTT_PORT: `${protocol}://10.96.0.12:1883` }).mqttPort).toBe(1883);
+  },
+);
 
-it("beside a Service the node's own variables count", () => {
+it("the node's own variables still apply next to Service variables", () => {
   const environment = { ...variablesOfService("JANGADA"), JANGADA_MQTT_PORT: "2883" };
   expect(load(environment).mqttPort).toBe(2883);
 });
@@ -48,11 +51,11 @@ test.each([
   ["JANGADA_MQTT_PORT_TCP", "1883"],
   ["JANGADA_SERVICE_HOSTS", "10.96.0.12"],
   ["JANGADA_SERVICE", "10.96.0.12"],
-])("%s=%s is still refused as a typing mistake", (variable, value) => {
+])("%s=%s is still rejected as an unknown variable", (variable, value) => {
   expect(() => load({ [variable]: value })).toThrow(`unknown variable ${variable}`);
 });
 
-it("a port that is no number and no such address is still refused", () => {
+it("a port variable that is neither a number nor a Service address is rejected", () => {
   expect(() => load({ JANGADA_MQTT_PORT: "http://10.96.0.12:1883" })).toThrow(
     "variable JANGADA_MQTT_PORT: must be a whole number",
   );

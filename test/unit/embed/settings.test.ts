@@ -1,4 +1,4 @@
-/** The options of `startBroker` against the table of settings. */
+/** The options of `startBroker`, checked against the settings table. */
 import { expect, it } from "vitest";
 import type { SettingKind } from "../../../src/config/kinds.js";
 import { SETTINGS, settingKeys } from "../../../src/config/settings.js";
@@ -43,7 +43,7 @@ function comment(text: string): string {
     : `  /**\n${lines.map((line) => `   * ${line}\n`).join("")}   */`;
 }
 
-it("writes src/embed/settings.ts (vitest run FILE --update writes it anew)", async () => {
+it("src/embed/settings.ts matches the settings table (regenerate with vitest run FILE --update)", async () => {
   const defaults = configOfOptions({}, () => undefined);
   const fields = settingKeys().map((key) => {
     const { name, kind, help } = SETTINGS[key] as { name: string; kind: SettingKind<unknown>; help: string };
@@ -63,7 +63,7 @@ it("writes src/embed/settings.ts (vitest run FILE --update writes it anew)", asy
   );
 });
 
-it("reads numbers of time in the unit that the types name", () => {
+it("a numeric duration option is read in its documented unit", () => {
   const config = configOfOptions(
     { electionTimeout: 700, maxKeepAlive: 60, retentionAge: "2h" },
     () => undefined,
@@ -75,7 +75,7 @@ it("reads numbers of time in the unit that the types name", () => {
   });
 });
 
-it("names options instead of flags, except in a command", () => {
+it("messages name options instead of flags, except inside a quoted command", () => {
   expect(withOptionNames("stop it, or choose another with --data-dir")).toBe(
     "stop it, or choose another with dataDir",
   );

@@ -1,4 +1,4 @@
-/** Collecting the body of a publish from the pieces in which it comes. */
+/** `BodyReader`, which assembles a request body from its chunks. */
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
@@ -13,13 +13,13 @@ function newReader(clock = new ManualClock()): BodyReader {
   return new BodyReader(clock, { saturated: false, onceDrained: () => undefined }, BYTES_MAX);
 }
 
-/** A chunked request whose pieces come as the test gives them. */
+/** A chunked request whose chunks the test supplies. */
 function request(reader = newReader()): {
   readonly reader: BodyReader;
   readonly give: (piece: Buffer) => void;
-  /** Gives the body; `undefined` when it was not taken. */
+  /** Ends the request. Returns the body, or `undefined` if it was rejected. */
   readonly end: () => Buffer | undefined;
-  /** Why it was refused. */
+  /** The errors with which the request was rejected. */
   readonly refusals: readonly unknown[];
 } {
   const incoming = new IncomingMessage(new Socket());
@@ -43,7 +43,7 @@ function request(reader = newReader()): {
   };
 }
 
-it("of any pieces is those pieces joined", () => {
+it("a body is the concatenation of its chunks, and its memory is released at the end", () => {
   const size = fc.oneof(fc.integer({ min: 0, max: 20 }), fc.integer({ min: 16_000, max: 40_000 }));
   fc.assert(
     fc.property(fc.array(size, { maxLength: 12 }), (sizes) => {
@@ -59,11 +59,11 @@ it("of any pieces is those pieces joined", () => {
   );
 });
 
-it("of no pieces is empty, and taken like others", () => {
+it("a request without chunks yields an empty body", () => {
   expect(request().end()).toHaveLength(0);
 });
 
-it("of many small pieces holds none of them: a body in chunks of one byte costs about its size", () => {
+it("one-byte chunks are copied, so the body uses about its own size in memory", () => {
   const body = request();
   const piece = Buffer.from("x");
   for (let i = 0; i < 100_000; i += 1) {
@@ -74,16 +74,16 @@ it("of many small pieces holds none of them: a body in chunks of one byte costs 
   expect(body.end()?.toString("latin1", 0, 28)).toBe("abcdefghijklmnopqrstuvwxyzab");
 });
 
-describe("when slow senders have taken all the room", () => {
+describe("when slow uploads have used up the body memory", () => {
   const half = Buffer.alloc(limits.batchBytesMax / 2);
   const crowdSize = BYTES_MAX / half.length;
 
-  it("the slowest gives its place up, whoever comes next", () => {
+  it("a new request evicts the slowest upload", () => {
     const clock = new ManualClock();
     const reader = newReader(clock);
     const crowd = Array.from({ length: crowdSize }, (_, i) => {
       const body = request(reader);
-      // The first ones have been at it for longest.
+      // The first upload has been running the longest.
       body.give(half);
       clock.spend(i === 0 ? 60_000 : 1_000);
       return body;
@@ -98,7 +98,7 @@ describe("when slow senders have taken all the room", () => {
     expect(reader.bytesUnderWay).toBeLessThanOrEqual(BYTES_MAX);
   });
 
-  it("those who have only just begun keep theirs", () => {
+  it("a new request is rejected if all uploads have only just started", () => {
     const reader = newReader();
     const crowd = Array.from({ length: crowdSize }, () => request(reader));
     for (const body of crowd) body.give(half);

@@ -1,4 +1,4 @@
-/** The parts that bound a request's memory. test/integration/large-requests tries them on whole nodes. */
+/** The components that bound a request's memory. test/integration/large-requests tests them on whole nodes. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
@@ -19,14 +19,14 @@ function parsed(json: unknown, schema: z.ZodType, spareBytes = 2 ** 30): unknown
   return parseJsonBody(request, schema, { entries: undefined, spareHeapBytes: () => spareBytes });
 }
 
-it("users take turns, so a flood does not keep another user waiting", async () => {
+it("queued requests alternate between users, so one user's flood does not starve another", async () => {
   const turns = new RequestQueue(new ManualClock(), 1);
   let order = "";
   await Promise.all([..."aaaabb"].map((user) => turns.run(user, response(), async () => (order += user))));
   expect(order).toBe("aababa");
 });
 
-it("long work of one user leaves turns to the others", async () => {
+it("one user's long-running requests leave slots free for other users", async () => {
   const turns = new RequestQueue(new ManualClock(), 3, { ofOneUser: 2 });
   const ends: (() => void)[] = [];
   for (const user of "aaaa")
@@ -36,7 +36,7 @@ it("long work of one user leaves turns to the others", async () => {
   await expect.poll(() => ends.length).toBe(3);
 });
 
-it("no work is done for a client that has left or waited too long, and a failure frees its turn", async () => {
+it("a queued request is dropped on disconnect or timeout, and a failed request frees its slot", async () => {
   const clock = new ManualClock();
   const turns = new RequestQueue(clock, 1);
   let fail = (_error: Error): void => undefined;
@@ -52,7 +52,7 @@ it("no work is done for a client that has left or waited too long, and a failure
   expect(await turns.run("a", response(), async () => "done")).toBe("done");
 });
 
-it("an answer in pieces is the text of JSON.stringify", () => {
+it("a response serialized in chunks equals the output of JSON.stringify", () => {
   const long = Array(3).fill("😀\0".repeat(5_000));
   fc.assert(
     fc.property(fc.jsonValue(), fc.boolean(), (value, isLong) => {
@@ -63,7 +63,7 @@ it("an answer in pieces is the text of JSON.stringify", () => {
   );
 });
 
-it("the validation of a list stops at its first fault, however deep it lies", () => {
+it("validation of a list stops at the first invalid item, even in a nested list", () => {
   const seen = new Set<number>();
   const item = z.number().refine((number) => seen.add(number) && number < 2, "too high");
   const schema = z.object({ rows: z.array(z.object({ items: z.array(item).default([]) })).nullish() });
@@ -73,18 +73,18 @@ it("the validation of a list stops at its first fault, however deep it lies", ()
   expect([...seen]).toEqual([0, 1, 2]);
 });
 
-it("a list that suits only one option of a union is taken whole", () => {
+it("a long list that matches only one option of a union is accepted in full", () => {
   const list = Array(1_000).fill(1);
   expect(parsed(list, z.union([z.array(z.string()), z.array(z.number())]))).toEqual(list);
 });
 
-it("a body for which the heap has no room is refused with the remedy", () => {
+it("a body too large for the free heap is rejected with an error that names the remedy", () => {
   const text = "x".repeat(2 ** 20);
   expect(() => parsed(text, z.string(), 2 ** 22)).toThrow(/4 MiB to spare.*--max-old-space-size/);
   expect(parsed(text, z.string(), 2 ** 23)).toBe(text);
 });
 
-it("a complete body has its room until it is answered, and one user cannot take all room", () => {
+it("a body's memory stays reserved until the response ends, and one user cannot reserve it all", () => {
   const half = 1_000_000;
   const bodies = new BodyReader(
     new ManualClock(),

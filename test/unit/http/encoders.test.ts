@@ -1,4 +1,4 @@
-/** A batch as bytes in each format, its chunk framing, and the writer under it. */
+/** The encoding of a batch in each stream format, its chunked framing, and the underlying buffer. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -43,20 +43,20 @@ const formats = {
   lines: styles.of({ body: "lines", naming: "none", untilEnd: false }),
 };
 
-describe("an envelope", () => {
+describe("a message's JSON envelope", () => {
   it.each([
-    ["text", stored(1, "oi"), { payload: "oi" }],
-    ["JSON stays text", stored(1, '{"a":1}'), { payload: '{"a":1}' }],
-    ["bytes", stored(1, Uint8Array.of(255)), { payloadBase64: "/w==" }],
-    ["nothing", stored(1, ""), { payload: "" }],
-    ["a byte order mark stays", stored(1, "\ufeffx"), { payload: "\ufeffx" }],
+    ["holds text as payload", stored(1, "oi"), { payload: "oi" }],
+    ["holds JSON as a string", stored(1, '{"a":1}'), { payload: '{"a":1}' }],
+    ["holds binary data as payloadBase64", stored(1, Uint8Array.of(255)), { payloadBase64: "/w==" }],
+    ["holds an empty payload as an empty string", stored(1, ""), { payload: "" }],
+    ["keeps a byte order mark", stored(1, "\ufeffx"), { payload: "\ufeffx" }],
     [
-      "a content type",
+      "includes the content type",
       stored(1, "x", { contentType: 'a/b; c="d"' }),
       { payload: "x", contentType: 'a/b; c="d"' },
     ],
     [
-      "properties, behind all else",
+      "includes user properties",
       stored(1, "x", { properties: Uint8Array.of(0x26, 0, 1, 97, 0, 1, 98) }),
       { payload: "x", userProperties: [["a", "b"]] },
     ],
@@ -70,7 +70,7 @@ describe("an envelope", () => {
     });
   });
 
-  it("keeps every text exactly, on one line", () => {
+  it("preserves any text exactly, on one line", () => {
     fc.assert(
       fc.property(anyText(), (text) => {
         const json = envelopeJson(stored(1, text), "e1", calendar);
@@ -89,7 +89,7 @@ describe("an envelope", () => {
   });
 });
 
-it("readers with the same options share an encoder, whatever their kind, and others do not", () => {
+it("subscribers share an encoder if and only if their options match, whatever their client type", () => {
   const all = (["raw", "json"] as const).flatMap((body) =>
     (["none", "name", "topic"] as const).flatMap((naming) =>
       [false, true].map((untilEnd) => ({ body, naming, untilEnd })),
@@ -101,10 +101,10 @@ it("readers with the same options share an encoder, whatever their kind, and oth
   expect(new Set(all.map((style) => styles.of(style).encoder)).size).toBe(all.length);
 });
 
-describe("a batch", () => {
+describe("an encoded batch", () => {
   const batch = [stored(1, "one"), stored(2, "gone", { expiresAtMs: 5_000 }), stored(3, "three")];
 
-  it("as raw events, as records, as lines; expired messages are left out", () => {
+  it("omits expired messages in the raw, JSON and NDJSON formats", () => {
     const raw = formats.raw.encoder.encode(batch, EVERYTHING);
     expect(raw.bare.toString()).toBe("id: e1\ndata: one\n\nid: e3\ndata: three\n\n");
     expect(raw.messages).toBe(2);
@@ -115,30 +115,30 @@ describe("a batch", () => {
     expect(lines.bare.toString()).toBe(`${first}\n${second}\n`);
   });
 
-  it("is one chunk", () => {
+  it("is framed as one HTTP chunk", () => {
     const { framed, bare } = formats.raw.encoder.encode(batch, EVERYTHING);
     expect(framed.toString()).toBe(`${bare.length.toString(16)}\r\n${bare.toString()}\r\n`);
   });
 
-  it("with nothing to say is no chunk at all: an empty one would end the response", () => {
+  it("without messages produces no chunk, because an empty chunk would end the response", () => {
     const gone = formats.raw.encoder.encode([stored(1, "x", { expiresAtMs: 1 })], EVERYTHING);
     expect(gone).toEqual({ ...EMPTY_SHARED_BYTES, messages: 0, end: null });
     expect(chunkOf("")).toBe(EMPTY_SHARED_BYTES);
   });
 
-  it("does not share its bytes with the next one", () => {
+  it("is not overwritten by encoding the next batch", () => {
     const first = formats.raw.encoder.encode([stored(1, "first")], EVERYTHING);
     formats.raw.encoder.encode([stored(2, "other")], EVERYTHING);
     expect(first.bare.toString()).toContain("first");
   });
 
-  it("of retained messages sets no id", () => {
+  it("of retained messages has no SSE id field", () => {
     expect(formats.raw.retained([stored(1, "one")]).bare.toString()).toBe("data: one\n\n");
     expect(formats.records.retained([stored(1, "one")]).bare.toString()).toMatch(/^data: \{"id":"e1"/);
   });
 });
 
-it("a writer takes anything, however it has to grow, and begins again", () => {
+it("a BatchBuffer grows to hold any sequence of writes, and is reusable after a reset", () => {
   const writer = new BatchBuffer();
   const part = fc.oneof(
     fc.string({ unit: "binary-ascii", maxLength: 100 }).map((text) => ["ascii", text] as const),

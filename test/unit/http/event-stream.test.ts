@@ -1,4 +1,4 @@
-/** Server-Sent Events as bytes, held against the parser that browsers' stand-ins use. */
+/** The Server-Sent Events encoding, checked with eventsource-parser. */
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -34,32 +34,36 @@ const payloadEvent = (payload: Uint8Array | string, id: string | null = "7-0-abc
 describe("a payload as an event", () => {
   it.each([
     ["text", "hello", "data: hello\n\n"],
-    ["nothing", "", "data: \n\n"],
-    ["a leading space, which one is taken off", " x", "data:  x\n\n"],
+    ["no bytes", "", "data: \n\n"],
+    ["a leading space, which the parser must not strip", " x", "data:  x\n\n"],
     ["LF", "a\nb", "data: a\ndata: b\n\n"],
     ["CRLF", "a\r\nb", "data: a\ndata: b\n\n"],
     ["CR", "a\rb", "data: a\ndata: b\n\n"],
     ["LF CR", "a\n\rb", "data: a\ndata: \ndata: b\n\n"],
-    ["a line end at the end", "a\n", "data: a\ndata: \n\n"],
-    ["CR at the end", "a\r", "data: a\ndata: \n\n"],
-    ["only line ends", "\r\n\n", "data: \ndata: \ndata: \n\n"],
-    ["what looks like fields", "x\nid: 9\nevent: evil", "data: x\ndata: id: 9\ndata: event: evil\n\n"],
+    ["a trailing LF", "a\n", "data: a\ndata: \n\n"],
+    ["a trailing CR", "a\r", "data: a\ndata: \n\n"],
+    ["only line breaks", "\r\n\n", "data: \ndata: \ndata: \n\n"],
+    [
+      "lines that look like SSE fields",
+      "x\nid: 9\nevent: evil",
+      "data: x\ndata: id: 9\ndata: event: evil\n\n",
+    ],
     ["NUL and control characters", "\0\u0001\t", "data: \0\u0001\t\n\n"],
-    ["more than ASCII", "praça ⛵", "data: praça ⛵\n\n"],
-    ["a line separator that ends no line", "a\u2028b", "data: a\u2028b\n\n"],
-  ])("%s", (_name, payload, expected) => {
+    ["non-ASCII text", "praça ⛵", "data: praça ⛵\n\n"],
+    ["U+2028, which is not an SSE line break", "a\u2028b", "data: a\u2028b\n\n"],
+  ])("is encoded correctly with %s", (_name, payload, expected) => {
     expect(payloadEvent(payload)).toBe(`id: 7-0-abcd\n${expected}`);
   });
 
-  it("comes as base64 when it is not UTF-8", () => {
+  it("is sent as base64 if it is not UTF-8", () => {
     expect(payloadEvent(Uint8Array.of(0xff, 0x00, 0x0a))).toBe("id: 7-0-abcd\nevent: binary\ndata: /wAK\n\n");
   });
 
-  it("leaves the reader's last id alone when it has none", () => {
+  it("has no id field if it has no id, so the client keeps its last event id", () => {
     expect(payloadEvent("x", null)).toBe("data: x\n\n");
   });
 
-  it("gives a reader the same text back, with LF for every line end", () => {
+  it("parses back to the same text, with every line break as LF", () => {
     fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom("a", "\r", "\n", ":", " ", "é", "𝄞", "\0") }), (text) => {
         const events = parsed(`${COMMENT}${payloadEvent(text)}`);
@@ -68,7 +72,7 @@ describe("a payload as an event", () => {
     );
   });
 
-  it("gives a reader any bytes back", () => {
+  it("parses back to the same bytes, apart from line breaks in text", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const [event] = parsed(payloadEvent(bytes));
@@ -80,7 +84,7 @@ describe("a payload as an event", () => {
     );
   });
 
-  it("stands apart from its neighbours", () => {
+  it("never merges with adjacent events", () => {
     fc.assert(
       fc.property(fc.array(anyText(), { maxLength: 8 }), (texts) => {
         const stream = texts.map((text, at) => payloadEvent(Buffer.from(text), `${at}`)).join("");
@@ -91,29 +95,29 @@ describe("a payload as an event", () => {
 });
 
 describe("the broker's own events", () => {
-  it("a record is one line of data", () => {
+  it("a JSON record is a single data line", () => {
     const json = JSON.stringify({ payload: "a\r\nb\u2028" });
     expect(written((writer) => writeRecordEvent(writer, "1", json))).toBe(`id: 1\ndata: ${json}\n\n`);
     expect(written((writer) => writeRecordEvent(writer, null, json))).toBe(`data: ${json}\n\n`);
   });
 
-  it("a gap moves the last id to where it resumes", () => {
+  it("a gap event sets the last event id to the resume position", () => {
     expect(parsed(gapEvent("3-0-abcd", "9-0-abcd", true))).toEqual([
       { id: "9-0-abcd", event: "gap", data: '{"after":"3-0-abcd","resumedAt":"9-0-abcd"}' },
     ]);
   });
 
-  it("a gap in a stream of several topics leaves the last id where it is: what others keep there still follows", () => {
+  it("a gap event in a multi-topic stream has no id, because other topics' earlier messages follow", () => {
     expect(gapEvent("3-0-abcd", "9-0-abcd", false)).not.toContain("id:");
   });
 
-  it("a deletion names the topic, whatever is in it", () => {
+  it("a deleted event names the topic, even with quotes and line breaks in the name", () => {
     const [event] = parsed(deletedEvent('a"\n\rb'));
     expect(event?.event).toBe("deleted");
     expect(JSON.parse(event?.data ?? "")).toEqual({ topic: 'a"\n\rb' });
   });
 
-  it("opening fields and comments are no events", () => {
+  it("a retry field, a comment and a bare id dispatch no event", () => {
     expect(parsed(`${retryField(1000)}${COMMENT}${idOnly("4-0-abcd")}`)).toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-/** The last messages of a topic, found by the pace of the newest few. */
+/** `guessLast` finds a topic's last N messages by estimating their spacing from the newest few. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { guessLast } from "../../../src/protocols/http/history/guess-last.js";
@@ -6,7 +6,7 @@ import type { StoredMessage } from "../../../src/state-machine/effects.js";
 
 const EMPTY = new Uint8Array();
 
-/** Each run has so many messages at such a distance. `looks` counts the messages that are searched and read. */
+/** Each run is a message count and their spacing in positions. `looks` counts the messages that are searched or read. */
 async function guessed(runs: readonly (readonly [number, number])[], last: number, pageMax = 2_000) {
   const all: number[] = [];
   for (const [count, distance] of runs)
@@ -32,7 +32,7 @@ async function guessed(runs: readonly (readonly [number, number])[], last: numbe
   return { found: page?.messages.map(({ position }) => position), expected: all.slice(-last), looks };
 }
 
-it("are exactly the last ones or left to the search, at any pace", async () => {
+it("at any spacing, guessLast returns exactly the last messages, or defers to a full search", async () => {
   const runs = fc.array(fc.tuple(fc.nat(150), fc.constantFrom(1, 2, 3, 50, 20_000)), { maxLength: 6 });
   const outcomes = new Set<boolean>();
   await fc.assert(
@@ -51,7 +51,7 @@ it("are exactly the last ones or left to the search, at any pace", async () => {
 });
 
 it.each([19_000, 20_000, 21_000])(
-  "are read about once when the pace goes from 20000 to %d",
+  "each message is read about once when the spacing changes from 20000 to %d",
   async (distance) => {
     const { found, expected, looks } = await guessed(
       [

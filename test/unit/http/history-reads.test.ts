@@ -1,4 +1,4 @@
-/** How the readers of the past yield to live traffic. */
+/** How history reads yield to live traffic. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -6,7 +6,7 @@ import { expect, it } from "vitest";
 import { HistoryReads } from "../../../src/protocols/http/history/history-reads.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-/** The pages that each user gets in `ms`. A reader asks again at once, and each of its pages takes `pageMs`. */
+/** Counts the pages that each user gets in `ms`. Each reader requests pages back to back, and each page takes `pageMs`. */
 async function pagesOf(
   perSecond: number,
   readers: readonly (readonly [user: string, pageMs: number])[],
@@ -46,7 +46,7 @@ async function pagesOf(
 
 const TEN = Array(10).fill(["a", 10]);
 
-it("no reader waits at a quiet node", async () => {
+it("on a quiet node, history reads run concurrently", async () => {
   expect(await pagesOf(20, TEN)).toEqual({ a: 1_000 });
 });
 
@@ -58,12 +58,12 @@ it("a user with one reader gets as much as a user with ten", async () => {
   expect(await pagesOf(2_000, [...TEN, ["b", 10]])).toEqual({ a: 51, b: 49 });
 });
 
-it("a crowd that asks for small pages waits a second at most", async () => {
+it("with 200 users, requests for small pages wait at most a second, but large pages keep queuing", async () => {
   const crowd = Array.from({ length: 200 }, (_, user) => [String(user), 10] as const);
   expect(Object.keys(await pagesOf(2_000, crowd, 20, 1_020))).toHaveLength(200);
   expect(Object.keys(await pagesOf(2_000, crowd, 1_000, 1_020))).toHaveLength(102);
 });
 
-it("a page that hangs does not stop the others", async () => {
+it("a hung read does not block the others", async () => {
   expect(await pagesOf(2_000, [["hangs", 60_000], ...TEN])).toEqual({ a: 90 });
 });

@@ -1,4 +1,4 @@
-/** Which `Host` headers are a node's own. */
+/** Which `Host` headers a node accepts. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { HostNames } from "../../../src/protocols/http/request/origins.js";
@@ -6,52 +6,52 @@ import { HostNames } from "../../../src/protocols/http/request/origins.js";
 const given = new HostNames(["Broker.example", "10.example"], ["https://app.example:8443"], "Workshop");
 
 it.each([
-  ["an address", "127.0.0.1:8080"],
+  ["a loopback address", "127.0.0.1:8080"],
   ["the address of another interface", "192.168.1.9"],
   ["IPv6", "[::1]:8080"],
   ["IPv6 without a port", "[fd00::1]"],
   ["localhost", "localhost:8080"],
-  ["localhost in capitals, with the dot of the root", "LOCALHOST.:80"],
-  ["a name below localhost", "chat.localhost:8080"],
-  ["localhost as some systems call it", "localhost.localdomain:8080"],
-  ["localhost as Debian calls it in IPv6", "ip6-localhost"],
-  ["its other name there", "ip6-loopback:8080"],
+  ["localhost in capitals, with a trailing dot", "LOCALHOST.:80"],
+  ["a subdomain of localhost", "chat.localhost:8080"],
+  ["localhost.localdomain", "localhost.localdomain:8080"],
+  ["Debian's ip6-localhost", "ip6-localhost"],
+  ["Debian's ip6-loopback", "ip6-loopback:8080"],
   ["the machine's own name", "workshop:8080"],
-  ["the machine's own name as it is written", "Workshop"],
-  ["a name that was given", "broker.example"],
-  ["one with another port", "BROKER.example:1"],
-  ["the name of an origin that may call", "app.example"],
-  ["none (HTTP/1.0)", undefined],
-  ["an empty one, as health checkers send it", ""],
-])("%s is", (_name, host) => {
+  ["the machine's own name with its original case", "Workshop"],
+  ["a configured name", "broker.example"],
+  ["a configured name with any port", "BROKER.example:1"],
+  ["the host of an allowed CORS origin", "app.example"],
+  ["a missing header (HTTP/1.0)", undefined],
+  ["an empty header, as health checkers send", ""],
+])("Host check accepts %s", (_name, host) => {
   expect([given.has(host), given.has(host)]).toEqual([true, true]);
 });
 
 it.each([
   ["another name", "evil.example:8080"],
-  ["a name below one that was given", "evil.broker.example"],
+  ["a subdomain of a configured name", "evil.broker.example"],
   ["a name that begins like an address", "127.0.0.1.evil.example"],
   ["a name that begins with localhost", "localhost.evil.example"],
   ["a name that ends with localhost", "evillocalhost"],
-  ["a name before an address", "evil.example@127.0.0.1"],
+  ["a name as userinfo before an address", "evil.example@127.0.0.1"],
   ["a name in brackets", "[evil.example]"],
   ["nothing but a port", ":8080"],
-  ["a name below the machine's own", "evil.workshop"],
-  ["what Docker calls the machine from inside", "host.docker.internal:8080"],
-])("%s is not", (_name, host) => {
+  ["a subdomain of the machine's name", "evil.workshop"],
+  ["host.docker.internal", "host.docker.internal:8080"],
+])("Host check rejects %s", (_name, host) => {
   expect([given.has(host), given.has(host)]).toEqual([false, false]);
 });
 
-describe("any name is", () => {
+describe("any host name is accepted", () => {
   it.each([
-    ["where * was given", ["*"], []],
-    ["where any page may call", [], ["*"]],
+    ["if the allowed hosts include *", ["*"], []],
+    ["if the CORS origins include *", [], ["*"]],
   ])("%s", (_name, names, origins) => {
     expect(new HostNames(names, origins, "workshop").has("evil.example")).toBe(true);
   });
 });
 
-it("it goes on telling them apart after more than it remembers", () => {
+it("the Host check stays correct after its cache overflows", () => {
   for (let i = 0; i <= 2 * limits.hostsRememberedMax; i += 1) {
     expect([given.has(`a${i}.localhost`), given.has(`a${i}.example`)]).toEqual([true, false]);
   }

@@ -1,11 +1,11 @@
-/** How long a stranger may take over HTTP, where nobody says otherwise. */
+/** The HTTP listener's default timeout for unauthenticated clients. */
 import { expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 
-it("half a minute for the head of a request", () => {
+it("the default timeout for request headers is 30 seconds", () => {
   const { server } = new HttpListener({
     host: "127.0.0.1",
     port: 0,

@@ -1,4 +1,4 @@
-/** Lines in, lines out. */
+/** Splitting NDJSON request bodies, and encoding NDJSON notices. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { deletedLine, gapLine, splitLines } from "../../../src/protocols/http/message/ndjson.js";
@@ -19,16 +19,16 @@ describe("splitting a body", () => {
     ["a\rb\n", ["a\rb"]],
     ["\r\n", []],
     ["\r", []],
-  ])("%j", (body, expected) => {
+  ])("%j yields its non-blank lines", (body, expected) => {
     expect(lines(body)).toEqual(expected);
   });
 
-  it("refuses more lines than allowed, and not blank ones", () => {
+  it("rejects more lines than the limit, not counting blank lines", () => {
     expect(lines("a\n\nb\n\n", 2)).toEqual(["a", "b"]);
     expect(lines("a\nb\nc", 2)).toBeNull();
   });
 
-  it("takes every JSON document apart again", () => {
+  it("recovers any JSON documents joined by line breaks", () => {
     fc.assert(
       fc.property(fc.array(fc.json()), fc.constantFrom("\n", "\r\n", "\n\n"), (documents, end) => {
         expect(lines(documents.join(end), documents.length)).toEqual(documents);
@@ -36,13 +36,13 @@ describe("splitting a body", () => {
     );
   });
 
-  it("copies nothing", () => {
+  it("returns views of the body, not copies", () => {
     const body = Buffer.from("a\nb");
     expect(splitLines(body, 2)?.[1]?.buffer).toBe(body.buffer);
   });
 });
 
-it("notices are one line each", () => {
+it("gap and deleted notices are one line each", () => {
   expect(gapLine("1-0-abcd", "5-0-abcd")).toBe('{"gap":{"after":"1-0-abcd","resumedAt":"5-0-abcd"}}\n');
   expect(deletedLine('a"b')).toBe('{"deleted":{"topic":"a\\"b"}}\n');
 });

@@ -1,4 +1,4 @@
-/** Clients of HTTP/1.1 that do not reconnect, against tables as Linux writes them on a little-endian machine. */
+/** Detection of dead HTTP/1.1 clients from Linux's TCP tables, in their little-endian format. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
@@ -19,7 +19,7 @@ it.each([
   ["192.0.2.2", table("010200C0:C350", "00000007"), false],
   ["192.0.2.1", null, false],
 ])(
-  "the client at %s is lost only if its own bytes stay unacknowledged (%#)",
+  "the client at %s counts as lost only if its own socket keeps retransmitting (%#)",
   async (remoteAddress, text, isLost) => {
     const clock = new ManualClock();
     const read = async (): Promise<string> => text ?? Promise.reject(new Error("no such file"));

@@ -1,4 +1,4 @@
-/** Errors as problems, and which pages may read them. */
+/** Problem documents for errors, and CORS headers. */
 import type { IncomingMessage } from "node:http";
 import { describe, expect, it } from "vitest";
 import { ERROR_CODES, type ErrorCode, JangadaError } from "../../../src/base/errors.js";
@@ -13,7 +13,7 @@ import { Cors } from "../../../src/protocols/http/request/origins.js";
 const CODES = Object.keys(ERROR_CODES) as ErrorCode[];
 
 describe("a problem (RFC 9457)", () => {
-  it.each(CODES)("%s has a status, a title and a text", (code) => {
+  it.each(CODES)("for %s has a status, a title and a detail", (code) => {
     const { status, headers, body } = problemOf(code);
     expect(status).toBe(STATUS_BY_CODE[code]);
     expect(JSON.parse(body)).toEqual({
@@ -27,19 +27,19 @@ describe("a problem (RFC 9457)", () => {
     expect("Retry-After" in headers).toBe(status === 503 || status === 429);
   });
 
-  it("keeps the detail and the wait of an expected error", () => {
+  it("keeps the detail and Retry-After of an expected error", () => {
     const problem = problemOfError(new JangadaError("overloaded", "too much", { retryAfterSeconds: 7 }));
     expect(problem).toMatchObject({ status: 503, headers: { "Retry-After": "7" } });
     expect(JSON.parse(problem.body).detail).toBe("too much");
   });
 
-  it("tells nothing of an unexpected one", () => {
+  it("for an unexpected error is a 500 that hides the message", () => {
     const { status, body } = problemOfError(new Error("/etc/secret"));
     expect(status).toBe(500);
     expect(body).not.toContain("secret");
   });
 
-  it("is a whole response where there is no request yet", () => {
+  it("can be written as a complete raw response, for a request that could not be parsed", () => {
     const text = problemBytes(problemOf("invalid_request", "praça", { status: 431 }));
     const [head = "", body = ""] = text.split("\r\n\r\n");
     expect(head).toMatch(/^HTTP\/1\.1 431 Request Header Fields Too Large\r\n/);
@@ -48,17 +48,17 @@ describe("a problem (RFC 9457)", () => {
   });
 });
 
-describe("pages of other origins", () => {
+describe("CORS", () => {
   const origin = "https://a.example";
 
   it.each([
-    ["nobody allowed", [], origin, undefined, undefined],
-    ["on the list", [origin], origin, origin, "Origin"],
-    ["not on the list", [origin], "https://b.example", undefined, "Origin"],
-    ["a prefix of one on the list", [origin], "https://a.exampl", undefined, "Origin"],
-    ["no page at all", [origin], undefined, undefined, "Origin"],
-    ["anybody allowed", ["*"], origin, "*", undefined],
-    ["null is an origin like others", [origin], "null", undefined, "Origin"],
+    ["no origin is allowed by default", [], origin, undefined, undefined],
+    ["a listed origin is allowed", [origin], origin, origin, "Origin"],
+    ["an unlisted origin is not allowed", [origin], "https://b.example", undefined, "Origin"],
+    ["a prefix of a listed origin is not allowed", [origin], "https://a.exampl", undefined, "Origin"],
+    ["a request without an Origin gets only Vary", [origin], undefined, undefined, "Origin"],
+    ["* allows any origin", ["*"], origin, "*", undefined],
+    ["the null origin is not allowed unless listed", [origin], "null", undefined, "Origin"],
   ])("%s", (_name, allowed, from, allowOrigin, vary) => {
     const headers = new Cors(allowed).headersFor(from);
     expect(headers["Access-Control-Allow-Origin"]).toBe(allowOrigin);
@@ -66,14 +66,14 @@ describe("pages of other origins", () => {
     expect("Access-Control-Expose-Headers" in headers).toBe(allowOrigin !== undefined);
   });
 
-  it("what a proxy knows of its users is for named origins alone: any site can have a sandbox", () => {
+  it("credentials are allowed only for named origins, not for * or null, which any site can send", () => {
     const cors = new Cors([origin, "null"]);
     const credentials = (from: string): unknown => cors.headersFor(from)["Access-Control-Allow-Credentials"];
     expect([credentials(origin), credentials("null")]).toEqual(["true", undefined]);
     expect(new Cors(["*"]).headersFor(origin)).not.toHaveProperty("Access-Control-Allow-Credentials");
   });
 
-  it("a preflight is answered only for an allowed one", () => {
+  it("a preflight gets Allow headers only for an allowed origin", () => {
     const cors = new Cors([origin]);
     const from = (page: string) => ({ headers: { origin: page } }) as IncomingMessage;
     expect(cors.preflightHeaders(from(origin), "GET")).toMatchObject({

@@ -1,4 +1,4 @@
-/** MQTT 5 properties in HTTP's clothes: headers in, records and headers out. */
+/** MQTT 5 properties over HTTP: parsed from request headers, and written to JSON records and response headers. */
 import type { IncomingMessage } from "node:http";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -22,21 +22,21 @@ const taken = (headers: Record<string, string>) => readMessageProperties(propert
 const stored = (properties: Partial<MessageProperties>) => ({
   properties: buildMessageProperties({ ...EMPTY_PROPERTIES, ...properties }),
 });
-/** What a response's headers would be as a request's: Node joins repeated ones by commas. */
+/** Converts response headers to request headers. Node joins repeated headers with commas. */
 const asRequest = (headers: ReturnType<typeof propertyHeaders>) =>
   Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name.toLowerCase(), [value].flat().join(", ")]),
   );
 
-describe("a publish's headers", () => {
-  it("none of them give the shared nothing", () => {
+describe("a publish request's headers", () => {
+  it("without property headers yield empty properties", () => {
     expect(propertiesOf(request({ "content-type": "a/b" })).length).toBe(0);
   });
 
   it.each<[string, string, [string, string][]]>([
-    ["one", "name=value", [["name", "value"]]],
+    ["one property", "name=value", [["name", "value"]]],
     [
-      "several in one header",
+      "several properties in one header",
       "a=1, b=2,c=3",
       [
         ["a", "1"],
@@ -45,7 +45,7 @@ describe("a publish's headers", () => {
       ],
     ],
     [
-      "the same name again, in order",
+      "a repeated name, keeping the order",
       "a=1,a=2",
       [
         ["a", "1"],
@@ -55,15 +55,15 @@ describe("a publish's headers", () => {
     ["an equals sign in the value", "a=b=c", [["a", "b=c"]]],
     ["an equals sign in the name, escaped", "a%3Db=c", [["a=b", "c"]]],
     ["commas and spaces, escaped", "a%2C=%20b%2c", [["a,", " b,"]]],
-    ["any text", "cora%C3%A7%C3%A3o=%F0%9F%98%80", [["coração", "😀"]]],
-    ["a plus is a plus", "a+b=c+d", [["a+b", "c+d"]]],
+    ["percent-encoded Unicode", "cora%C3%A7%C3%A3o=%F0%9F%98%80", [["coração", "😀"]]],
+    ["a plus sign, which is not a space", "a+b=c+d", [["a+b", "c+d"]]],
     ["an empty value", "a=", [["a", ""]]],
     ["an empty name", "=b", [["", "b"]]],
-  ])("Jangada-User-Property: %s", (_name, header, expected) => {
+  ])("Jangada-User-Property is parsed with %s", (_name, header, expected) => {
     expect(taken({ "jangada-user-property": header }).userProperties).toEqual(expected);
   });
 
-  it("response topic and correlation data", () => {
+  it("set the response topic and the correlation data", () => {
     const properties = taken({
       "jangada-response-topic": "answers%2Fd%C3%BAvida/1",
       "jangada-correlation-data": "AP8=",
@@ -74,8 +74,8 @@ describe("a publish's headers", () => {
 
   it.each<[string, Record<string, string>, string]>([
     ["padding left out", { "jangada-correlation-data": "AP8" }, "00ff"],
-    ["nothing", { "jangada-correlation-data": "" }, ""],
-  ])("correlation data with %s", (_name, headers, hex) => {
+    ["an empty value", { "jangada-correlation-data": "" }, ""],
+  ])("correlation data is accepted with %s", (_name, headers, hex) => {
     expect(Buffer.from(taken(headers).correlationData ?? [1]).toString("hex")).toBe(hex);
   });
 
@@ -83,8 +83,8 @@ describe("a publish's headers", () => {
     ["a property without a value", { "jangada-user-property": "name" }],
     ["nothing between two commas", { "jangada-user-property": "a=1,,b=2" }],
     ["an empty header", { "jangada-user-property": "" }],
-    ["half an escape", { "jangada-user-property": "a=%4" }],
-    ["an escape that is no UTF-8", { "jangada-user-property": "a=%FF" }],
+    ["a truncated escape", { "jangada-user-property": "a=%4" }],
+    ["an escape that is not UTF-8", { "jangada-user-property": "a=%FF" }],
     ["Latin-1", { "jangada-user-property": "a=\xe9" }],
     ["a space that is not escaped", { "jangada-user-property": "a=b c" }],
     ["NUL", { "jangada-user-property": "a=%00" }],
@@ -92,27 +92,27 @@ describe("a publish's headers", () => {
     ["a control character (MQTT 5.0, 1.5.4)", { "jangada-user-property": "a=x%0Ay" }],
     ["a control character in a name", { "jangada-user-property": "a%7F=x" }],
     ["a control character in a topic", { "jangada-response-topic": "a%01b" }],
-    ["what is no character", { "jangada-user-property": "a=%EF%BF%BF" }],
+    ["a Unicode noncharacter", { "jangada-user-property": "a=%EF%BF%BF" }],
     [
-      "one more than may be",
+      "one user property over the limit",
       { "jangada-user-property": "a=1,".repeat(limits.userPropertiesMax).concat("a=1") },
     ],
     ["an empty response topic (MQTT-3.3.2-14)", { "jangada-response-topic": "" }],
     ["a filter as response topic (MQTT-3.3.2-14)", { "jangada-response-topic": "a/%23" }],
-    ["another filter", { "jangada-response-topic": "a/+/b" }],
+    ["a response topic with a + wildcard", { "jangada-response-topic": "a/+/b" }],
     ["two response topics", { "jangada-response-topic": "a, b" }],
-    ["two correlation data", { "jangada-correlation-data": "AA==, AA==" }],
-    ["what is no base64", { "jangada-correlation-data": "a" }],
-    ["base64 for URLs", { "jangada-correlation-data": "-_8=" }],
+    ["a second correlation data value", { "jangada-correlation-data": "AA==, AA==" }],
+    ["invalid base64", { "jangada-correlation-data": "a" }],
+    ["base64url", { "jangada-correlation-data": "-_8=" }],
     ["too much padding", { "jangada-correlation-data": "AP8===" }],
-    ["bits beyond the last byte", { "jangada-correlation-data": "AP9=" }],
+    ["base64 with non-zero trailing bits", { "jangada-correlation-data": "AP9=" }],
   ])("%s is refused", (_name, headers) => {
     expect(() => propertiesOf(request(headers))).toThrowError(
       expect.objectContaining({ code: "invalid_request" }),
     );
   });
 
-  it("as many as may be are taken", () => {
+  it("may carry the maximum number of user properties", () => {
     const header = "a=1,".repeat(limits.userPropertiesMax).slice(0, -1);
     expect(taken({ "jangada-user-property": header }).userProperties).toHaveLength(limits.userPropertiesMax);
   });
@@ -154,8 +154,8 @@ describe("a record", () => {
   });
 });
 
-describe("an answer's headers", () => {
-  it("would publish the message with the same properties", () => {
+describe("a response's property headers", () => {
+  it("reproduce the same properties when sent in a publish request", () => {
     const text = anyText(20).filter((it) => it.isWellFormed() && isPrintable(it));
     fc.assert(
       fc.property(
@@ -171,7 +171,7 @@ describe("an answer's headers", () => {
     );
   });
 
-  it("are ASCII, and a topic in them can be read", () => {
+  it("are percent-encoded as ASCII, except for a topic's slashes", () => {
     const headers = propertyHeaders(
       stored({ responseTopic: "a/ç\r\nSet-Cookie: x", userProperties: [["é", "\n"]] }),
     );
@@ -181,7 +181,7 @@ describe("an answer's headers", () => {
     });
   });
 
-  it("are left out and counted, one by one, when they are longer than clients take", () => {
+  it("are omitted individually, and counted, if they exceed the header size limit", () => {
     const value = "a".repeat(limits.propertyHeaderBytesMax - "Jangada-User-Property".length - 2);
     expect(propertyHeaders(stored({ userProperties: [["a", value]] }))).toEqual({
       "Jangada-User-Property": [`a=${value}`],
@@ -198,7 +198,7 @@ describe("an answer's headers", () => {
     });
   });
 
-  it("always have a responder's error, or its beginning in whole characters", () => {
+  it("always include jangada-error, truncated at a character boundary if necessary", () => {
     // A message with NUL in a property is rejected, so it is never stored.
     const withoutNul = anyText(20).filter((it) => !it.includes("\0"));
     const text = fc

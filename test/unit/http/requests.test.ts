@@ -1,4 +1,4 @@
-/** What the server reads out of a request before it does anything: type wanted, query, topic in the path, publish target. */
+/** Request parsing: content negotiation, the query, the topic in the path, and the publish target. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PublishTargets, publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";
@@ -13,7 +13,7 @@ import {
 } from "../../../src/protocols/http/request/topic-path.js";
 import { RouteTable } from "../../../src/protocols/http/server/app.js";
 
-describe("the type a client wants (RFC 9110, 12.5.1)", () => {
+describe("content negotiation (RFC 9110, 12.5.1)", () => {
   const offers = ["application/json", "application/x-ndjson"] as const;
   it.each([
     [undefined, "application/json"],
@@ -29,7 +29,7 @@ describe("the type a client wants (RFC 9110, 12.5.1)", () => {
     ["application/json;q=0", null],
     ["application/json;q=nonsense", null],
     [",,;", null],
-  ])("%j gives %j", (accept, expected) => {
+  ])("Accept %j selects %j", (accept, expected) => {
     expect(preferredType(accept, offers)).toBe(expected);
   });
 });
@@ -44,7 +44,7 @@ describe("a query", () => {
     ["/x?a=1+2%2B3", "1 2+3"],
     ["/x?%61=pra%C3%A7a", "praça"],
     ["/x?a=1#a=2", "1"],
-  ])("%s", (url, expected) => {
+  ])("in %s yields the expected value for the parameter a", (url, expected) => {
     expect(new Query(url).one("a")).toBe(expected);
   });
 
@@ -54,7 +54,7 @@ describe("a query", () => {
     ["topic=+/b&topic=+%2F+%2f%2B", ["+/b", "+/+/+"]],
     ["topic=a+b/c+", ["a b/c "]],
     ["other=a/+", []],
-  ])("takes a plus that is a whole level of a topic for the wildcard: %s", (query, topics) => {
+  ])("reads a + that is a whole topic level as the wildcard, not a space: %s", (query, topics) => {
     expect(new Query(`/stream?${query}`).all("topic")).toEqual(topics);
   });
 
@@ -68,14 +68,14 @@ describe("a query", () => {
   });
 
   it.each(["0", "11", "-1", "1.5", "1e1", " 1", "0x1", "", "99999999999999999999", "٣", "NaN", "Infinity"])(
-    "?n=%s is no whole number from 1 to 10",
+    "?n=%s is rejected as an integer from 1 to 10",
     (value) => {
       const query = new Query(`/x?n=${encodeURIComponent(value)}`);
       expect(() => query.integer("n", 1, 10)).toThrowError(/1 to 10/);
     },
   );
 
-  it("reads flags and numbers", () => {
+  it("parses booleans and integers", () => {
     const query = new Query("/x?yes=true&no=false&odd=2&n=010");
     expect([query.flag("yes"), query.flag("no"), query.flag("none")]).toEqual([true, false, false]);
     expect(() => query.flag("odd")).toThrowError(/true or false/);
@@ -96,11 +96,11 @@ describe("the topic in a path", () => {
     ["/topics/a+b/messages", "a+b"],
     ["/topics/%20/messages", " "],
     ["/topics//messages", ""],
-  ])("%s", (url, expected) => {
+  ])("is extracted from %s", (url, expected) => {
     expect(topicSegment(url)).toBe(expected);
   });
 
-  it("gives every name back that encodeURIComponent took", () => {
+  it("round-trips any name encoded with encodeURIComponent", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (name) => {
         expect(topicSegment(`/topics/${encodeURIComponent(name)}/messages?x`)).toBe(name);
@@ -115,7 +115,7 @@ describe("the topic in a path", () => {
   });
 
   it.each(["", "%23", "a%2F%23", "%2B", "a%00", "%24SYS%2Fx", "x".repeat(1025), "%2F".repeat(128)])(
-    "%s is no name to publish to",
+    "%s is rejected as a topic name",
     (segment) => {
       expect(() => topicNameOf(`/topics/${segment}/messages`)).toThrowError(
         expect.objectContaining({ code: "invalid_topic" }),
@@ -123,7 +123,7 @@ describe("the topic in a path", () => {
     },
   );
 
-  it.each(["", "%23%2Fa", "a%23", "%2Ba", "a%00"])("%s is no filter", (segment) => {
+  it.each(["", "%23%2Fa", "a%23", "%2Ba", "a%00"])("%s is rejected as a filter", (segment) => {
     expect(() => topicFilterOf(`/topics/${segment}/stream`)).toThrowError(
       expect.objectContaining({ code: "invalid_filter" }),
     );
@@ -141,20 +141,20 @@ describe("a path whose topic has slashes that are not encoded", () => {
     ],
     ["/topics/room/1", "/topics/room%2F1", "/topic?topic=room/1"],
     ["/topics/a/", "/topics/a%2F", "/topic?topic=a/"],
-  ])("%s is written %s or %s", (url, inPath, inQuery) => {
+  ])("%s gets the suggestions %s and %s", (url, inPath, inQuery) => {
     expect(topicSpellings(url)).toEqual({ inPath, inQuery });
   });
 
   it.each([
-    ["a long one", `/topics/${"a/".repeat(200)}messages`],
+    ["a very long topic", `/topics/${"a/".repeat(200)}messages`],
     ["a control character", "/topics/a/\t/messages"],
-    ["bytes beyond ASCII", "/topics/pra\xc3\xa7a/1/messages"],
-    ["a slash too many", "/topics/a/stream/"],
-  ])("with %s is not repeated: an example stands for it", (_name, url) => {
+    ["non-ASCII bytes", "/topics/pra\xc3\xa7a/1/messages"],
+    ["a trailing slash", "/topics/a/stream/"],
+  ])("with %s gets a generic example instead of being echoed", (_name, url) => {
     expect(topicSpellings(url)?.inPath).toBe("/topics/room%2F1/messages");
   });
 
-  it.each(["/", "/nowhere/a/b/messages"])("%s is none", (url) => {
+  it.each(["/", "/nowhere/a/b/messages"])("%s gets no suggestion, because it is not a topic route", (url) => {
     expect(topicSpellings(url)).toBeNull();
   });
 });
@@ -167,7 +167,7 @@ describe("the topic in the query", () => {
     ["/topic/stream?topic=room/+", "/topics/room%2F%2B/stream"],
     ["/topic/retained?topic=..", "/topics/../retained"],
     ["/topic?topic=/a//b/", "/topics/%2Fa%2F%2Fb%2F"],
-  ])("%s is %s", (url, path) => {
+  ])("%s is rewritten to %s", (url, path) => {
     expect(withTopicInPath(url)).toBe(`${path}${url.slice(url.indexOf("?"))}`);
   });
 
@@ -179,14 +179,14 @@ describe("the topic in the query", () => {
   );
 
   it.each(["/topic/elsewhere?topic=a", "/topics?topic=a", "/stream?topic=a", "/topics/a/messages?x=1"])(
-    "%s stays as it is",
+    "%s is not rewritten",
     (url) => {
       expect(withTopicInPath(url)).toBe(url);
     },
   );
 });
 
-describe("the topic in path and query", () => {
+describe("a topic in both the path and the query", () => {
   const name = fc
     .array(fc.constantFrom("", ".", "..", "a", "é", "a%2Fb", "messages", "stream", "x y", "%", "?"), {
       minLength: 1,
@@ -196,20 +196,20 @@ describe("the topic in path and query", () => {
     .filter((topic) => topic !== "");
   const part = fc.constantFrom("", "/messages", "/retained", "/stream");
   const query = (topic: string): string => `?topic=${encodeURIComponent(topic)}`;
-  /** As nginx does it where `proxy_pass` ends with a path, and Apache by default. */
+  /** Normalizes a path as nginx does when `proxy_pass` ends with a path, and as Apache does by default. */
   const merged = (path: string): string => {
     const { pathname } = new URL(`http://x/${path.replaceAll(/\/+/g, "/")}`);
     return pathname.replaceAll(/\/+/g, "/");
   };
 
-  it("is one topic, whatever a proxy has made of the path", () => {
+  it("is restored from the query after a proxy has normalized the path", () => {
     fc.assert(
       fc.property(name, part, (topic, rest) => {
         const whole = `/topics/${encodeURIComponent(topic)}${rest}${query(topic)}`;
         expect(withTopicInPath(whole)).toBe(whole);
         const escaped = topic.split("/").map(encodeURIComponent).join("/");
         const changed = merged(`topics/${escaped}${rest}`);
-        // Dots that lead out of /topics/ lead to no topic.
+        // Skip dot segments that leave /topics/, because such a path is not a topic route.
         fc.pre(changed.startsWith("/topics/"));
         expect(withTopicInPath(`${changed}${query(topic)}`)).toBe(whole);
       }),
@@ -217,7 +217,7 @@ describe("the topic in path and query", () => {
   });
 
   it.each(["/topics/a/messages?topic=b", "/topics/a/messages?topic=a&topic=a"])(
-    "%s: what no proxy has done is no topic of the query's",
+    "%s is not rewritten, because proxy normalization cannot explain it",
     (url) => {
       expect(withTopicInPath(url)).toBe(url);
     },
@@ -225,7 +225,7 @@ describe("the topic in path and query", () => {
 });
 
 describe("a publish target", () => {
-  it("has defaults", () => {
+  it("without options has the defaults", () => {
     expect(publishTargetOf("/topics/a/messages")).toEqual({
       name: "a",
       json: '"a"',
@@ -241,7 +241,7 @@ describe("a publish target", () => {
     });
   });
 
-  it("takes every option", () => {
+  it("parses retain, expires, qos and ack", () => {
     const target = publishTargetOf("/topics/%C3%A7%22/messages?retain=true&expires=60&qos=0&ack=none");
     expect(target).toEqual({
       name: 'ç"',
@@ -273,7 +273,7 @@ describe("a publish target", () => {
     );
   });
 
-  it("is remembered, and never mixed up", () => {
+  it("is cached by URL unless the URL is long, and never returned for another URL", () => {
     const targets = new PublishTargets();
     expect(targets.of("/topics/a/messages")).toBe(targets.of("/topics/a/messages"));
     for (let i = 0; i < 10_000; i += 1) expect(targets.of(`/topics/${i}/messages`).name).toBe(String(i));
@@ -282,7 +282,7 @@ describe("a publish target", () => {
   });
 });
 
-it("a path has the methods of every route that it matches", () => {
+it("a path allows the methods of every route that it matches", () => {
   const table = new RouteTable();
   table.add("GET", "/topics/:topic");
   table.add(["PATCH", "HEAD"], "/topics/:topic");

@@ -37,13 +37,13 @@ it.each([
   ["name=a&all=2", "?all= is either true or false"],
   ["name=a&order=left", "?order= is one of up, down"],
   ["name=a&code=abc", "a code has two letters"],
-])("refuses ?%s", (text, message) => {
+])("rejects the query ?%s with a specific message", (text, message) => {
   expect(() => queryOf(`/?${text}`, query)).toThrow(
     expect.objectContaining({ code: "invalid_request", message }),
   );
 });
 
-it("decodes each segment of a path once, and refuses it with the code of its schema", () => {
+it("decodes each path segment once, and rejects an invalid one with its schema's error code", () => {
   const fields = { ...topicParams, id: z.string().min(2, "an id has two characters") };
   const read = (url: string): object => paramsOf(url, "/topics/:topic/parts/:id", fields);
   expect(read("/topics/a%2Fb/parts/%2541?id=x")).toEqual({ topic: "a/b", id: "%41" });
@@ -63,7 +63,7 @@ const THING = {
 } as const;
 const answer = { status: 200, description: "Done.", body: z.object({ size: z.int() }).meta({ id: "Thing" }) };
 
-it("types the handler and describes the route", () => {
+it("a route declaration types its handler and generates its OpenAPI description", () => {
   const declared = route({
     ...THING,
     params: { id: z.string() },
@@ -76,7 +76,7 @@ it("types the handler and describes the route", () => {
       return { size: query.limit };
     },
   });
-  // @ts-expect-error The answer does not fit its schema.
+  // @ts-expect-error The response does not match its schema.
   route({ ...THING, response: answer, handle: () => ({ size: "3" }) });
 
   const { paths, components } = JSON.parse(openApiText([declared]));
@@ -101,7 +101,7 @@ it("types the handler and describes the route", () => {
   });
 });
 
-it("refuses two different schemas of one name", () => {
+it("OpenAPI generation rejects two different schemas with the same id", () => {
   const other = { ...answer, body: z.string().meta({ id: "Thing" }) };
   const operations = [answer, other].map((one) => ({ ...THING, responses: [one] }));
   expect(() => openApiText(operations)).toThrow("two schemas have the id Thing");

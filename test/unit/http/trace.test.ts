@@ -25,12 +25,12 @@ it.each([
   `${traceparent}-`,
   `${traceparent}, ${traceparent}`,
   `${traceparent}\r\nX: y`,
-])("drops the traceparent %j with its state", (bad) => {
+])("the invalid traceparent %j is dropped, along with its tracestate", (bad) => {
   expect(withTrace({ headers: { ...headers, traceparent: bad } }, [messageWith()])).toEqual([messageWith()]);
   expect(traceHeaders(messageWith(["traceparent", bad]))).toEqual({});
 });
 
-it("passes a later version on", () => {
+it("a traceparent of a later version is propagated", () => {
   const later = { traceparent: `cc${traceparent.slice(2)}-more` };
   expect(passed(later)).toEqual(later);
 });
@@ -41,16 +41,16 @@ it.each([
   ["a=é", undefined],
   [Array.from({ length: 33 }, (_, nth) => `k${nth}=1`).join(), undefined],
   [`a=${"x".repeat(256)},b=${"x".repeat(256)},c=1`, `a=${"x".repeat(256)},c=1`],
-])("checks and shortens a tracestate (%#)", (given, tracestate) => {
+])("a tracestate is validated and truncated (%#)", (given, tracestate) => {
   expect(passed({ traceparent, tracestate: given })).toEqual({ traceparent, tracestate });
 });
 
-it("leaves a message its own trace", () => {
+it("a message's own traceparent takes precedence over the request's", () => {
   const own = traceparent.replace("a1", "c3");
   expect(passed(headers, [messageWith(["traceparent", own])])).toEqual({ traceparent: own });
 });
 
-it("exceeds no limit", () => {
+it("trace properties are omitted if they would exceed a property limit", () => {
   const withCount = (count: number) => [messageWith(...Array(count).fill(["a", "b"]))];
   const withBytes = (bytes: number) => messageWith(["a", "x".repeat(bytes - 6)]);
   expect(passed(headers, withCount(limits.userPropertiesMax - 1))).toEqual({ traceparent });

@@ -1,4 +1,4 @@
-/** The tree over a sorted list, compared with one that is built level by level; and the reuse of large selections. */
+/** The topic tree over a sorted list, compared with a naive implementation, and the caching of large selections. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.js";
@@ -36,7 +36,7 @@ function plainRows(
   });
 }
 
-it("gives the rows of a plain tree, from any offset and with any folding", async () => {
+it("the tree's rows match a naive implementation, at any offset and with any branches open", async () => {
   const few = fc.array(anyName, { maxLength: 8 });
   const all = fc.uniqueArray(anyName.filter(Boolean), { maxLength: 40, size: "max" });
   await fc.assert(
@@ -73,7 +73,7 @@ it("gives the rows of a plain tree, from any offset and with any folding", async
   );
 });
 
-it("sorts new topics in by parts, and never changes a list that it has given out", () => {
+it("new topics are sorted in incrementally, and a list already returned never changes", () => {
   const list = new TopicList();
   const add = (...names: string[]): void => {
     for (const name of names) list.add({ name } as Topic);
@@ -89,7 +89,7 @@ it("sorts new topics in by parts, and never changes a list that it has given out
 
 const fleet = (count: number): ListedTopic[] => listed(Array.from({ length: count }, (_, n) => `fleet/${n}`));
 
-it("a search over many topics lets other work go on", async () => {
+it("a search over many topics yields to the event loop", async () => {
   const all = fleet(30_000);
   let turns = 0;
   let ticker = setImmediate(function tick() {
@@ -106,7 +106,7 @@ it("a search over many topics lets other work go on", async () => {
   expect(turns).toBeGreaterThanOrEqual(5);
 });
 
-it("reuses a large selection for a short time, only where that is allowed, and never for other rights", async () => {
+it("a large selection is cached briefly, only if staleness is allowed, and per set of permissions", async () => {
   const clock = new ManualClock();
   let all = fleet(20_000);
   const selections = new Selections({ inOrder: async () => all }, clock);

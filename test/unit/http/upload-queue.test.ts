@@ -15,7 +15,7 @@ function setUp() {
   const writes = { saturated: false, onceDrained: (listener: () => void) => void drained.push(listener) };
   const reader = new BodyReader(clock, writes, BYTES_MAX);
   const outcomes: unknown[] = [];
-  /** Begins an upload. The result sends up to `count` of its chunks, and stops when the upload is paused. */
+  /** Starts an upload. The returned function sends up to `count` chunks, and stops if the upload is paused. */
   const upload = (chunks: number): ((count?: number) => void) => {
     const request = new IncomingMessage(new Socket());
     request.headers["content-length"] = String(chunks * CHUNK.length);
@@ -37,7 +37,7 @@ function setUp() {
   return { clock, writes, drained, reader, outcomes, upload };
 }
 
-it("with forty concurrent uploads of 4 MiB, accepts all within the total", () => {
+it("with forty concurrent uploads of 4 MiB, accepts all within the memory limit", () => {
   const { clock, reader, outcomes, upload } = setUp();
   const senders = Array.from({ length: 40 }, () => upload(64));
   let peakBytes = 0;
@@ -101,7 +101,7 @@ it("when an upload stalls during its turn, lets the next one continue", () => {
   expect(outcomes).toEqual([8]);
 });
 
-it("accepts a single body that exceeds the total but not its route's limit", () => {
+it("accepts a single body that exceeds the shared memory limit but not its route's limit", () => {
   const { outcomes, upload } = setUp();
   upload(400)();
   expect(outcomes).toEqual([400]);

@@ -1,4 +1,4 @@
-/** How far a stranger's message is read: nobody is known before the server has said something. */
+/** Limits on reading from an unauthenticated WebSocket client. A client counts as authenticated once the server writes to it. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { connect, type Socket } from "node:net";
@@ -18,7 +18,7 @@ afterEach(() => {
   server.close();
 });
 
-/** Both ends of one connection: the stream over the socket that the server has, and the client's bare socket. */
+/** Opens a connection, and returns the server's stream and socket. `client` is the raw socket at the other end. */
 async function open(): Promise<{ readonly stream: WebSocketStream; readonly socket: Socket }> {
   server = createServer();
   const webSockets = new WebSocketServer({ noServer: true, maxPayload: limits.webSocketMessageBytesMax });
@@ -48,7 +48,7 @@ async function open(): Promise<{ readonly stream: WebSocketStream; readonly sock
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it("a message that grows longer than a CONNECT may be is read on when the client was answered", async () => {
+it("a message larger than the CONNECT limit pauses reading until the server has responded", async () => {
   const { stream, socket } = await open();
   const message = Buffer.alloc(limits.webSocketMessageBytesMax, 3);
   const whole = bytesFrom(stream, message.length);
@@ -61,7 +61,7 @@ it("a message that grows longer than a CONNECT may be is read on when the client
   expect((await whole).equals(message)).toBe(true);
 });
 
-it("so are fragments of one, each of them small", async () => {
+it("small fragments that add up to more than the CONNECT limit also pause reading", async () => {
   const { stream, socket } = await open();
   stream.resume();
   const fragment = clientFrame(Opcode.Continuation, Buffer.alloc(1_000), { fin: false });
@@ -71,7 +71,7 @@ it("so are fragments of one, each of them small", async () => {
   expect(socket.bytesRead).toBeLessThan(2 * limits.connectPacketBytesMax + 3 * CHUNK_BYTES);
 });
 
-it("complete messages are no reason to stop, however many", async () => {
+it("complete messages do not pause reading, however many arrive", async () => {
   const { stream, socket } = await open();
   const message = clientFrame(Opcode.Binary, Buffer.alloc(CHUNK_BYTES));
   for (let i = 0; i < 32; i += 1) client.write(message);
@@ -79,7 +79,7 @@ it("complete messages are no reason to stop, however many", async () => {
   expect(socket.bytesRead).toBeGreaterThan(32 * CHUNK_BYTES);
 });
 
-it("a stranger that is turned away is told so, behind all that it sends", async () => {
+it("a rejected client gets a close frame even while reading from it is paused", async () => {
   const { stream, socket } = await open();
   stream.resume();
   client.write(clientFrame(Opcode.Binary, Buffer.alloc(CHUNK_BYTES), { length: 1024 * 1024 }));

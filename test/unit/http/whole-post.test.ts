@@ -9,7 +9,7 @@ const post = (...lines: string[]): string =>
   ["POST /a?b HTTP/1.1", "Host: x", "Content-Length: 2", ...lines, "", "hi"].join("\r\n");
 const read = (text: string) => readWholePost(Buffer.from(text, "latin1"));
 
-it("reads target, headers and body", () => {
+it("the fast path parses the target, headers and body of a complete POST", () => {
   expect(read(post("connection: Keep-Alive", "X-Two: a: b"))).toEqual({
     url: "/a?b",
     headers: { host: "x", "content-length": "2", connection: "Keep-Alive", "x-two": "a: b" },
@@ -18,9 +18,9 @@ it("reads target, headers and body", () => {
 });
 
 it.each([
-  ["a part of the head", post().slice(0, 30)],
-  ["a part of the body", post().slice(0, -1)],
-  ["a byte behind the body", `${post()}P`],
+  ["incomplete headers", post().slice(0, 30)],
+  ["an incomplete body", post().slice(0, -1)],
+  ["a byte after the body", `${post()}P`],
   ["a second request", post() + post()],
   ["another method", post().replace("POST", "PUT")],
   ["HTTP/1.0", post().replace("1.1", "1.0")],
@@ -30,18 +30,18 @@ it.each([
   ["a length with a sign", post().replace(": 2", ": +2")],
   ["two lengths", post("content-length: 2")],
   ["any header twice", post("A: 1", "a: 2")],
-  ["chunks", post("Transfer-Encoding: chunked")],
+  ["chunked encoding", post("Transfer-Encoding: chunked")],
   ["a space before the colon", post("Transfer-Encoding : chunked")],
   ["a bare line feed", post("A: b\nTransfer-Encoding: chunked")],
   ["a folded line", post("A: b", " c")],
-  ["a byte beyond ASCII", post("A: \xe4")],
+  ["a non-ASCII byte", post("A: \xe4")],
   ["compression", post("Content-Encoding: gzip")],
-  ["an expectation", post("Expect: 100-continue")],
+  ["an Expect header", post("Expect: 100-continue")],
   ["an upgrade", post("Upgrade: h2c")],
-  ["the connection's last request", post("Connection: close")],
-  ["the same as some proxies say it", post("Proxy-Connection: close")],
-  ["a long head", post(`A: ${"b".repeat(9_000)}`)],
-])("leaves %s to Node", (_name, text) => {
+  ["Connection: close", post("Connection: close")],
+  ["Proxy-Connection: close", post("Proxy-Connection: close")],
+  ["very long headers", post(`A: ${"b".repeat(9_000)}`)],
+])("input with %s falls back to Node's parser", (_name, text) => {
   expect(read(text)).toBeNull();
 });
 
@@ -62,7 +62,7 @@ async function readByNode(text: string): Promise<unknown[]> {
   return found;
 }
 
-it("agrees with Node's parser on every chunk that it reads, and on where the next request begins", async () => {
+it("the fast path agrees with Node's parser on every request it accepts, and on where it ends", async () => {
   const piece = fc.oneof(
     fc.constantFrom(
       "",

@@ -1,4 +1,4 @@
-/** How long streams may wait without a client: long while they are few, and as long as a CONNECT keeps coming. */
+/** The CONNECT timeout. It is long while few connections are pending, and is extended while bytes keep arriving. */
 import { PassThrough } from "node:stream";
 import { beforeEach, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -14,7 +14,7 @@ beforeEach(() => {
   over = [];
 });
 
-/** A stream that is sent away when its time is over. */
+/** Opens a stream, whose name is added to `over` when it times out. */
 function open(name: string): { readonly stream: PassThrough; readonly deadline: ConnectDeadline } {
   const stream = new PassThrough();
   const deadline = new ConnectDeadline(pending, stream, () => {
@@ -24,7 +24,7 @@ function open(name: string): { readonly stream: PassThrough; readonly deadline: 
   return { stream, deadline };
 }
 
-it("one that says nothing has half a minute", () => {
+it("a connection that sends nothing times out after 30 seconds", () => {
   open("silent");
   clock.advance(29_999);
   expect(over).toEqual([]);
@@ -34,7 +34,7 @@ it("one that says nothing has half a minute", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("each part that comes gives as much time again, up to five minutes in all", () => {
+it("incoming bytes restart the timeout, up to five minutes in total", () => {
   const { stream } = open("slow");
   for (let second = 25; second < 300; second += 25) {
     clock.advance(25_000);
@@ -47,7 +47,7 @@ it("each part that comes gives as much time again, up to five minutes in all", (
   expect(over).toEqual(["slow"]);
 });
 
-it("while many wait each has five seconds, until no more are left than may be", () => {
+it("above the limit on pending connections, the oldest time out after five seconds", () => {
   for (let index = 0; index < limits.handshakesMax + 2; index += 1) open(`stranger ${index}`);
   clock.advance(4_999);
   expect(over).toEqual([]);
@@ -60,7 +60,7 @@ it("while many wait each has five seconds, until no more are left than may be", 
   expect(pending.waiting).toBe(0);
 });
 
-it("one whose client is known is not watched any more", () => {
+it("a cancelled deadline removes its listener and never fires", () => {
   const { stream, deadline } = open("known");
   deadline.cancel();
   deadline.cancel();

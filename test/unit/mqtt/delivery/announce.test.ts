@@ -1,4 +1,4 @@
-/** Messages of no stream: what a client is told of `$SYS` is sent now or never. */
+/** `$SYS` messages are not stored, so each is either sent immediately or dropped. */
 import { beforeEach, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { NO_PROPERTIES } from "../../../../src/state-machine/command.js";
@@ -29,7 +29,7 @@ const MESSAGES = [message("$SYS/a", "1"), message("$SYS/b", "2")];
 const all = (change: object = {}) => new FilterSet([{ filter: "$SYS/#", qos: 2, ...change }]);
 const peer = (options: ConnectOptions = {}): Peer => new Peer(server, { isPersistent: false, ...options });
 
-it("goes at QoS 0, with RETAIN when it is retained or published so", () => {
+it("a $SYS message is sent at QoS 0, with RETAIN on subscribe or with Retain As Published", () => {
   const client = peer();
   client.delivery.announce(MESSAGES, all(), true);
   expect(client.wire.take()).toEqual(["PUBLISH $SYS/a 1 q0 retain", "PUBLISH $SYS/b 2 q0 retain"]);
@@ -42,7 +42,7 @@ it("goes at QoS 0, with RETAIN when it is retained or published so", () => {
   expect(client.wire.take()).toEqual(["PUBLISH $SYS/a 1 q0 retain", "PUBLISH $SYS/b 2 q0 retain"]);
 });
 
-it("is written at once, and what does not match is left out", () => {
+it("matching $SYS messages are sent immediately in one write, and others are skipped", () => {
   const client = peer();
   const before = client.wire.writes;
   client.delivery.announce(MESSAGES, new FilterSet([{ filter: "$SYS/b", qos: 0 }]), true);
@@ -51,7 +51,7 @@ it("is written at once, and what does not match is left out", () => {
   expect(client.wire.writes - before).toBe(2);
 });
 
-it("uses topic aliases where the client allows them", () => {
+it("$SYS messages use topic aliases if the client allows them", () => {
   const client = peer({ topicAliasMax: 1 });
   client.delivery.announce(MESSAGES, all(), true);
   client.delivery.announce(MESSAGES, all(), false);
@@ -77,7 +77,7 @@ it("sends full topic names while other clients hold all of the node's aliases", 
   ]);
 });
 
-it("is dropped, and counted, for a client that is slow or takes only less", () => {
+it("$SYS messages are dropped and counted if the client is slow or its packet limit is too small", () => {
   const slow = peer({ clientId: "slow" });
   slow.wire.backlogBytes = limits.subscriberBufferBytesMax;
   slow.delivery.announce(MESSAGES, all(), true);
@@ -87,7 +87,7 @@ it("is dropped, and counted, for a client that is slow or takes only less", () =
   expect([narrow.wire.take(), server.metrics.of("dropped packet_too_large")]).toEqual([[], 2]);
 });
 
-it("is not sent any more when the connection is over", () => {
+it("no $SYS message is sent after the connection closes", () => {
   const client = peer();
   client.delivery.close();
   client.delivery.announce(MESSAGES, all(), true);

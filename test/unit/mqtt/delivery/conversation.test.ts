@@ -1,4 +1,4 @@
-/** What a client is sent, in words, for what it does and what is published: one client, one node, nothing goes wrong. */
+/** The packets that one client receives from one node, without faults, compared as text. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { Replicated, TestNode } from "./support/node.js";
 import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
@@ -15,7 +15,7 @@ beforeEach(() => {
 const connect = (more: ConnectOptions = {}): Peer => new Peer(server, more);
 
 describe.each([{ isPersistent: true }, { isPersistent: false }])(
-  "a session that is kept: $isPersistent",
+  "with a persistent session: $isPersistent",
   ({ isPersistent }) => {
     test("the QoS of a delivery is the lower of the message's and the subscription's", () => {
       const peer = connect({ isPersistent });
@@ -28,7 +28,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       ]);
     });
 
-    test("QoS 1: nothing more is said after PUBACK, and a second PUBACK belongs to nothing", () => {
+    test("QoS 1: a PUBACK ends the exchange, and a duplicate PUBACK is ignored", () => {
       const peer = connect({ isPersistent });
       peer.subscribe(options("a", 1));
       node.publish("a");
@@ -38,7 +38,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual([]);
     });
 
-    test("QoS 2: PUBREC, PUBREL, PUBCOMP (MQTT-4.3.3)", () => {
+    test("QoS 2: a PUBREC gets a PUBREL, and a PUBCOMP ends the exchange (MQTT-4.3.3)", () => {
       const peer = connect({ isPersistent });
       peer.subscribe(options("a", 2));
       node.publish("a", { qos: 2 });
@@ -50,7 +50,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual([]);
     });
 
-    test("a PUBREC that says no ends the exchange", () => {
+    test("a PUBREC with an error code ends the exchange", () => {
       const peer = connect({ isPersistent, receiveMax: 1 });
       peer.subscribe(options("a", 2));
       node.publish("a", { qos: 2, count: 2 });
@@ -63,7 +63,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
     test.each([
       [5, "PUBREL 9 0x92"],
       [4, "PUBREL 9"],
-    ] as const)("a PUBREC that belongs to nothing, version %i", (level, answer) => {
+    ] as const)("a PUBREC with an unknown packet id gets a PUBREL, version %i", (level, answer) => {
       const peer = connect({ isPersistent, level });
       peer.delivery.exchanges.pubrec(9, 0);
       expect(peer.receive()).toEqual([answer]);
@@ -82,7 +82,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual([`PUBLISH a m3 q${qos} id=3`]);
     });
 
-    test("what has no QoS goes on while the window is full, in its order (MQTT 5.0, 4.9)", () => {
+    test("QoS 0 messages are sent while the window is full, but do not overtake (MQTT 5.0, 4.9)", () => {
       const peer = connect({ isPersistent, receiveMax: 1 });
       peer.subscribe(options("a", 1));
       for (const qos of [1, 0, 1, 0] as const) node.publish("a", { qos });
@@ -91,7 +91,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual(["PUBLISH a m3 q1 id=3", "PUBLISH a m4 q0"]);
     });
 
-    test("retained messages come first, oldest first, with RETAIN; live ones after them without", () => {
+    test("retained messages are sent first, oldest first, with RETAIN, then live ones without it", () => {
       node.publish("a/2", { retain: true });
       node.publish("a/1", { retain: true });
       node.publish("a/3");
@@ -105,7 +105,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       ]);
     });
 
-    test("retained messages wait for the window, and live ones for them", () => {
+    test("with a full window, retained messages wait, and live messages wait behind them", () => {
       node.publish("a/1", { retain: true });
       node.publish("a/2", { retain: true });
       const peer = connect({ isPersistent, receiveMax: 1 });
@@ -118,7 +118,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual(["PUBLISH a/3 m3 q1 id=3"]);
     });
 
-    test("a retained message that was deleted meanwhile does not come back", () => {
+    test("a retained message deleted while it waits for the window is not sent", () => {
       node.publish("a/1", { retain: true });
       node.publish("a/2", { retain: true });
       const peer = connect({ isPersistent, receiveMax: 1 });
@@ -129,7 +129,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual(["PUBLISH a/2  q1 id=3"]);
     });
 
-    test("nothing that was unsubscribed comes from the retained ones", () => {
+    test("after UNSUBSCRIBE, the filter's pending retained messages are not sent", () => {
       node.publish("a", { retain: true });
       node.publish("b", { retain: true });
       const peer = connect({ isPersistent, receiveMax: 1 });
@@ -140,7 +140,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual([]);
     });
 
-    test("options of MQTT 5: a copy for each identifier, Retain As Published, No Local", () => {
+    test("MQTT 5 subscription identifiers, Retain As Published and No Local are honoured", () => {
       const peer = connect({ isPersistent });
       const { number } = peer.session;
       peer.subscribe(options("a/+", 1, { subscriptionId: 3, retainAsPublished: true }));
@@ -155,7 +155,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       ]);
     });
 
-    test("properties travel on; what is left of the expiry is counted when it is sent, and what has expired is not", () => {
+    test("properties are forwarded with the remaining expiry, and an expired message is not sent", () => {
       const nowMs = node.nowMs();
       const peer = connect({ isPersistent });
       peer.subscribe(options("a", 1));
@@ -169,14 +169,14 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       ]);
     });
 
-    test("3.1.1 gets the same without properties", () => {
+    test("an MQTT 3.1.1 client gets the message without its properties", () => {
       const peer = connect({ isPersistent, level: 4 });
       peer.subscribe(options("a", 1));
       node.publish("a", { properties: Buffer.from([0x01, 1]), contentType: "text/plain", retain: true });
       expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1"]);
     });
 
-    test("a packet larger than the client takes is left out and counted (MQTT-3.1.2-24, 3.1.2-25)", () => {
+    test("a packet over the Maximum Packet Size is dropped and counted (MQTT-3.1.2-24, 3.1.2-25)", () => {
       const peer = connect({ isPersistent, packetBytesMax: 12 });
       peer.subscribe(options("a", 1));
       node.publish("a");
@@ -186,7 +186,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(server.metrics.of("dropped packet_too_large")).toBe(1);
     });
 
-    test("topic aliases: the name once, as many as the client allows (MQTT 5.0, 3.3.2.3.4)", () => {
+    test("a topic alias replaces a repeated name, up to the client's maximum (MQTT 5.0, 3.3.2.3.4)", () => {
       const peer = connect({ isPersistent, topicAliasMax: 1 });
       peer.subscribe(options("#", 1));
       for (const topic of ["a", "b", "a"]) node.publish(topic);
@@ -197,7 +197,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       ]);
     });
 
-    test("a packet that only its topic alias makes larger than the client takes goes without it", () => {
+    test("a topic alias is omitted if it would push the packet over the Maximum Packet Size", () => {
       const peer = connect({ isPersistent, topicAliasMax: 1, packetBytesMax: 13 });
       peer.subscribe(options("a", 1));
       for (const payload of ["m1", "five5", "longer"]) node.publish("a", { payload: Buffer.from(payload) });
@@ -205,7 +205,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(server.metrics.of("dropped packet_too_large")).toBe(1);
     });
 
-    test("while the socket is full nothing is sent, and nothing is lost", () => {
+    test("while the socket buffer is full, messages wait and none is lost", () => {
       const peer = connect({ isPersistent });
       peer.subscribe(options("a", 0));
       peer.wire.backlogBytes = 1_000_000;
@@ -216,7 +216,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual(["PUBLISH a m1 q0", "PUBLISH a m2 q0", "PUBLISH a m3 q0"]);
     });
 
-    test("a topic that is deleted and comes again", () => {
+    test("a subscription keeps delivering after its topic is deleted and recreated", () => {
       const peer = connect({ isPersistent });
       peer.subscribe(options("a", 1));
       node.publish("a");
