@@ -28,6 +28,11 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
       "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
     short: { test: "test/integration/cluster/faults.test.ts" },
   },
+  health: {
+    file: "load/campaigns/health/main.js",
+    summary: "every member has to name each lasting fault, and no other; needs Prometheus, and root on Linux",
+    short: ["--only kill-follower,hung-follower,slow-leader,link-followers,healthy --minutes 1"],
+  },
   sessions: {
     file: "load/campaigns/sessions/main.js",
     summary: "kept sessions, QoS 2 and wills while nodes, edges and workers die",

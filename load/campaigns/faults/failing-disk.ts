@@ -1,9 +1,9 @@
 /**
- * Disks that fail and disks that are full. A library in front of the system's makes every sync and every write that is to be durable fail
- * while a file exists; a file system of its own fills up and is freed again.
+ * Failing, slow, hung and full disks. An LD_PRELOAD library makes every sync and durable write fail or wait, as a flag file says.
+ * A full disk is a small tmpfs with a filler file.
  */
 
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
@@ -21,7 +21,10 @@ const SMALL_FILES = [
   ...["--snapshot-log-bytes", "34MiB"],
 ];
 
-/** fsync, fdatasync, and every write to a file that was opened for durable writes. */
+/** What each sync does: it fails with EIO, hangs until the fault is removed, or takes this many milliseconds longer. */
+type DiskFault = "fail" | "hang" | number;
+
+/** Intercepts fsync, fdatasync, and writes to files opened with O_DSYNC. The flag file contains the `DiskFault`. */
 const SHIM = `
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -31,11 +34,18 @@ const SHIM = `
 #include <sys/uio.h>
 #include <unistd.h>
 static int failing(int fd, int durable) {
-  const char *flag = getenv("EIO_FLAG");
+  const char *flag = getenv("DISK_FLAG");
   if (flag == NULL || access(flag, F_OK) != 0) return 0;
   if (durable && (fcntl(fd, F_GETFL) & O_DSYNC) == 0) return 0;
-  errno = EIO;
-  return 1;
+  char fault[16] = "";
+  int file = open(flag, O_RDONLY | O_CLOEXEC);
+  if (file < 0) return 0;
+  read(file, fault, sizeof fault - 1);
+  close(file);
+  if (fault[0] == 'f') { errno = EIO; return 1; }
+  if (fault[0] == 'h') while (access(flag, F_OK) == 0) usleep(50000);
+  else usleep(1000 * atoi(fault));
+  return 0;
 }
 #define REAL(name) static __typeof__(&name) real; if (!real) real = (__typeof__(&name))dlsym(RTLD_NEXT, #name)
 int fsync(int fd) { REAL(fsync); return failing(fd, 0) ? -1 : real(fd); }
@@ -55,19 +65,22 @@ export function shimUnavailable(): string | null {
 
 /** Compiles the library; resolves with its path. */
 async function compileShim(directory: string): Promise<string> {
-  const [source, library] = [join(directory, "eio.c"), join(directory, "eio.so")];
+  const [source, library] = [join(directory, "disk.c"), join(directory, "disk.so")];
   writeFileSync(source, SHIM);
   await runCommand("gcc", "-shared", "-fPIC", "-O1", "-o", library, source, "-ldl");
   return library;
+}
+
+/** Turns io_uring off too, because libuv would bypass the intercepted calls with it. */
+function withShim(library: string, flag: string): readonly string[] {
+  return withVariables({ LD_PRELOAD: library, DISK_FLAG: flag, UV_USE_IO_URING: "0" });
 }
 
 export class FailingDiskTestbed extends ToolTestbed {
   readonly #directory: string;
 
   private constructor(directory: string, library: string) {
-    super(directory, async (id) => ({
-      launcher: withVariables({ LD_PRELOAD: library, EIO_FLAG: this.#flag(id) }),
-    }));
+    super(directory, async (id) => ({ launcher: withShim(library, this.#flag(id)) }));
     this.#directory = directory;
   }
 
@@ -76,13 +89,17 @@ export class FailingDiskTestbed extends ToolTestbed {
   }
 
   #flag(id: number): string {
-    return join(this.#directory, `eio-${id}`);
+    return join(this.#directory, `disk-fault-${id}`);
   }
 
-  /** Whether a node's disk fails from now on. */
-  fail(id: number, fails: boolean): void {
-    if (fails) writeFileSync(this.#flag(id), "");
-    else rmSync(this.#flag(id), { force: true });
+  inject(id: number, fault: DiskFault): void {
+    // The rename keeps the library from reading a half-written file.
+    writeFileSync(`${this.#flag(id)}.new`, String(fault));
+    renameSync(`${this.#flag(id)}.new`, this.#flag(id));
+  }
+
+  repair(id: number): void {
+    rmSync(this.#flag(id), { force: true });
   }
 }
 
@@ -94,7 +111,7 @@ const vector = [Buffer.from("x"), Buffer.from("y")];
 const all = () => [() => fs.writeSync(plain, "x", 0), () => fs.fsyncSync(plain), () => fs.fdatasyncSync(plain),
   () => fs.writeSync(durable, Buffer.from("x"), 0, 1, 0), () => fs.writevSync(durable, vector, 0), () => fs.writevSync(durable, vector)].map(why).join(" ");
 console.log(all());
-fs.writeFileSync(process.env.EIO_FLAG, "");
+fs.writeFileSync(process.env.DISK_FLAG, "fail");
 console.log(all());
 `;
 
@@ -103,7 +120,7 @@ export async function proveFailingDisk(): Promise<readonly string[]> {
   const directory = temporaryDirectory("proof");
   const library = await compileShim(directory);
   const flag = join(directory, "flag");
-  const child = await startScript(withVariables({ LD_PRELOAD: library, EIO_FLAG: flag }), PROOF, directory);
+  const child = await startScript(withShim(library, flag), PROOF, directory);
   await child.exited;
   const wanted = ["works works works works works works", "works EIO EIO EIO EIO EIO"].join("\n");
   return child.tail === wanted ? [] : [`the failing disk gives "${child.tail}"`];
@@ -115,9 +132,9 @@ export function runFailingDisk(conditions: Conditions, testbed: FailingDiskTestb
     const { trial, cluster } = course;
     const victim = await cluster[roleIn(round)]();
     trial.beginStall(cluster.nodes.filter((node) => node !== victim));
-    testbed.fail(victim.id, true);
+    testbed.inject(victim.id, "fail");
     await endsWith(course, victim, ["disk_failed"]);
-    testbed.fail(victim.id, false);
+    testbed.repair(victim.id);
     await victim.start();
     const stallMs = course.endStall();
     await trial.waitForAcknowledged();

@@ -1,0 +1,63 @@
+/** A healthy cluster under load, with a rolling restart halfway: no alert may fire, and no leader may hand over. */
+
+import { openSse } from "../../lib/sse-stream.js";
+import { delay } from "../../lib/support.js";
+import { messageOf, until } from "../harness/campaign.js";
+import { stopCleanly } from "../harness/node-ends.js";
+import { diagnosisAt, problemsOf } from "./diagnosis.js";
+import { alertsOf, Outcome, waitUntilHealthy } from "./scenario.js";
+import type { Site } from "./site.js";
+
+const POLL_MS = 2_000;
+
+export async function runHealthy(site: Site, durationMs: number): Promise<Outcome> {
+  const outcome = new Outcome(console.log);
+  const { cluster } = site;
+  const fired = new Set<string>();
+  const listed = new Set<string>();
+  let isRestarting = false;
+  try {
+    const prometheus = await site.prometheus();
+    await until("Prometheus responds", async () => (await alertsOf(prometheus, site)) !== null);
+    await waitUntilHealthy(site);
+    let polls = 0;
+    site.every(POLL_MS, async () => {
+      for (const name of (await alertsOf(prometheus, site)) ?? []) {
+        if (!fired.has(name)) outcome.report("wrong_answer", `${name} fires`);
+        fired.add(name);
+      }
+      // The problems are no violation, but they tell whether an alert was true.
+      const problems = problemsOf(await diagnosisAt(cluster.node(1 + (polls++ % cluster.nodes.length)).http));
+      for (const { kind, cause } of problems) {
+        const name = isRestarting ? `${kind} (restart)` : kind;
+        if (!listed.has(name)) outcome.log(`  ${name}: ${cause}`);
+        listed.add(name);
+      }
+    });
+    const loadHalf = async (): Promise<void> => {
+      for (const { http } of cluster.nodes) {
+        const stream = await openSse(http, "/topics/load/stream", null, { onEvent() {}, onClose() {} });
+        site.atClose(() => stream.close());
+      }
+      const before = site.acknowledged;
+      await delay(durationMs / 2);
+      if (site.acknowledged === before) throw new Error("no publish was acknowledged");
+    };
+    await loadHalf();
+    isRestarting = true;
+    for (const node of cluster.nodes) {
+      await stopCleanly(node, outcome.report);
+      await node.start();
+    }
+    await waitUntilHealthy(site);
+    isRestarting = false;
+    await loadHalf();
+    if ((await alertsOf(prometheus, site)) === null) throw new Error("Prometheus has stopped responding");
+  } catch (error) {
+    outcome.report("stuck", messageOf(error));
+  }
+  outcome.handovers = site.handovers;
+  if (outcome.handovers > 0) outcome.report("wrong_answer", `${outcome.handovers} handovers for a slow disk`);
+  outcome.diagnosis = `${site.acknowledged} publishes, ${fired.size} alerts; listed: ${[...listed].join(", ") || "nothing"}`;
+  return outcome;
+}

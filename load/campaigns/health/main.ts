@@ -1,0 +1,59 @@
+/**
+ * `npm run campaign health -- [--only SCENARIOS] [--minutes 10]`: injects each lasting fault, and checks that every
+ * member names it within a minute and stops after the repair. `--minutes` is the duration of the scenario `healthy`.
+ */
+
+import { Options } from "../../lib/options.js";
+import { runMain, setDeadline } from "../../lib/support.js";
+import { markdownTable } from "../../lib/table.js";
+import { inDirectory, messageOf } from "../harness/campaign.js";
+import { CATALOGUE, SCENARIO_NAMES } from "./catalogue.js";
+import { Outcome } from "./scenario.js";
+
+const SCENARIO_MS_MAX = 20 * 60_000;
+const COLUMNS = ["fault", "diagnosis", "named", "alert", "doctor", "handovers", "cleared", "violations"];
+
+const seconds = (ms: number | null): string => (ms === null ? "-" : `${Math.round(ms / 1000)} s`);
+
+function rowOf(name: string, outcome: Outcome): string[] {
+  const { diagnosis, namedMs, alertMs, doctorCodes, handovers, clearedMs, violations } = outcome;
+  const doctor = [...new Set(doctorCodes)].join(", ") || "-";
+  const cells = [
+    seconds(namedMs),
+    seconds(alertMs),
+    doctor,
+    handovers,
+    seconds(clearedMs),
+    violations.length,
+  ];
+  return [name, diagnosis, ...cells.map(String)];
+}
+
+/** A scenario that this machine cannot run is a violation too, so that it is not taken for a pass. */
+function notRun(error: unknown): Outcome {
+  const outcome = new Outcome(console.log);
+  outcome.report("stuck", `not run: ${messageOf(error)}`);
+  return outcome;
+}
+
+async function main(): Promise<number> {
+  const given = new Options(["only", "minutes"]);
+  const names = given.words("only", SCENARIO_NAMES);
+  const healthyMs = given.number("minutes", 10) * 60_000;
+  setDeadline(names.length * SCENARIO_MS_MAX + healthyMs, "health campaign");
+  const rows: string[][] = [];
+  let violations = 0;
+  for (const name of names) {
+    console.log(`${name}:`);
+    const outcome = await inDirectory("health", (directory) =>
+      CATALOGUE[name](directory, healthyMs).catch(notRun),
+    );
+    console.log(`  ${outcome.diagnosis}`);
+    rows.push(rowOf(name, outcome));
+    violations += outcome.violations.length;
+  }
+  console.log(`\n${markdownTable(COLUMNS, rows)}\n\nviolations ${violations}`);
+  return violations === 0 ? 0 : 1;
+}
+
+runMain(main);
