@@ -1,4 +1,4 @@
-/** The frame of every campaign: its violations, its loop over rounds, and a directory that is kept as evidence. */
+/** The parts that all campaigns share: violations, the loop over rounds, and a directory that is kept after a failure. */
 
 import { isDeepStrictEqual } from "node:util";
 import { keepDirectory, removeDirectory, temporaryDirectory, waitUntil } from "../../lib/support.js";
@@ -32,14 +32,14 @@ export interface Violation {
 export type Report = (kind: ViolationKind, detail: string) => void;
 export type Log = (line: string) => void;
 
-/** Longer than a fault and the longest back-off after it, also on a busy machine. */
+/** The default timeout. It exceeds a fault plus the longest back-off after it, even on a busy machine. */
 export const PATIENCE_MS = 120_000;
 const POLL_MS = 100;
 const VIOLATIONS_SHOWN = 20;
 
 export class Campaign {
   readonly violations: Violation[] = [];
-  /** Rounds that ran to their end. */
+  /** The number of completed rounds. */
   rounds = 0;
   readonly log: Log;
 

@@ -22,8 +22,8 @@ export interface Seen {
 export type StoredTopics = ReadonlyMap<string, readonly Stored[]>;
 
 /**
- * A publisher's messages keep their order on one connection. Across connections only acknowledged messages do: a node may commit an
- * unanswered one at any later time.
+ * Checks that a publisher's messages keep their order on one connection. Across connections, only acknowledged messages must,
+ * because a node may commit an unacknowledged one at any later time.
  */
 export class PublisherOrder {
   readonly #history: History;
@@ -33,7 +33,7 @@ export class PublisherOrder {
     this.#history = history;
   }
 
-  /** False for a message that comes after one before which it belongs. */
+  /** Returns false if a later message of the same publisher came before this one. */
   rises(key: string): boolean {
     const parsed = parseKey(key);
     if (parsed === null) return true;
@@ -88,7 +88,7 @@ function checkAttempt(
   }
 }
 
-/** Messages of one batch are all there or none is. */
+/** Checks that each batch is stored completely or not at all. */
 function checkBatches(history: History, storedKeys: ReadonlySet<string>, found: Violation[]): void {
   const batches = new Map<string, { stored: number; all: number }>();
   for (const { batch, key } of history.attempts()) {
@@ -106,8 +106,8 @@ function checkBatches(history: History, storedKeys: ReadonlySet<string>, found: 
 }
 
 /**
- * After a restart: every acknowledged message is there exactly once, where its acknowledgement said; offsets are contiguous
- * from 0; nothing is there that was not published or was refused; each publisher's messages are in its order.
+ * Checks a node's store. Every acknowledged message is stored once, with the acknowledged id and offset. Offsets are contiguous
+ * from 0, no unpublished or refused message is stored, and each publisher's messages are in order.
  */
 export function checkStore(history: History, topics: StoredTopics): Violation[] {
   const found: Violation[] = [];
@@ -139,7 +139,7 @@ export function checkStore(history: History, topics: StoredTopics): Violation[] 
   return found;
 }
 
-/** Finds the ids that a stream has in excess, lacks, or has out of order. */
+/** Finds the duplicate, unknown, missing and reordered ids in a stream. */
 function compareIds(name: string, expected: readonly Stored[], seen: readonly Seen[]): Violation[] {
   const found: Violation[] = [];
   const received = new Set<string>();
@@ -169,8 +169,8 @@ function compareIds(name: string, expected: readonly Stored[], seen: readonly Se
 }
 
 /**
- * A subscriber that reconnected with its last id: of each of its topics it has everything that is stored, once, in order;
- * over all of them each publisher's messages are in its order.
+ * Checks a subscriber that resumed from its last event id. It has every stored message of its topics, once and in order,
+ * and each publisher's messages are in order across topics.
  */
 export function checkStream(
   history: History,
@@ -186,7 +186,7 @@ export function checkStream(
     const ofTopic = seenByTopic.get(event.topic);
     if (ofTopic === undefined) seenByTopic.set(event.topic, [event]);
     else ofTopic.push(event);
-    // One that came twice is told as such below.
+    // A duplicate is reported by `compareIds` below, and not as a reordering.
     if (!ids.has(event.id) && !order.rises(event.key)) {
       found.push({ kind: "reordered", detail: `${name}: ${event.key} after a later one of its publisher` });
     }
@@ -199,7 +199,7 @@ export function checkStream(
   return found;
 }
 
-/** Two readings of the same filter, one live over the crashes and one replayed at the end, are one sequence. */
+/** Checks that a live stream, which lasted through the crashes, has the same sequence as a replay of its filter. */
 export function checkSameOrder(name: string, live: readonly Seen[], replayed: readonly Seen[]): Violation[] {
   const at = live.findIndex((event, index) => event.id !== replayed[index]?.id);
   if (at < 0 && live.length === replayed.length) return [];
@@ -208,7 +208,7 @@ export function checkSameOrder(name: string, live: readonly Seen[], replayed: re
   return [{ kind: "reordered", detail }];
 }
 
-/** Two nodes' stores are one: the same topics, and in each the same ids, offsets and messages in the same order. */
+/** Checks that two nodes have the same topics, with the same ids, offsets and messages in the same order. */
 export function checkSameStore(name: string, one: StoredTopics, other: StoredTopics): Violation[] {
   const found: Violation[] = [];
   for (const topic of new Set([...one.keys(), ...other.keys()])) {

@@ -1,6 +1,6 @@
 /**
- * Clients that never give a message up: MQTT subscribers and publishers with kept sessions, at QoS 1 and 2 in both protocol versions,
- * and an HTTP publisher with Idempotency-Keys. The campaign places them on nodes, or lets them wander.
+ * Clients that retry every message until it is acknowledged: MQTT subscribers and publishers with persistent sessions, at QoS 1
+ * and 2 in both protocol versions, and an HTTP publisher with idempotency keys. They stay at given nodes, or move at random.
  */
 
 import type { Account } from "../../lib/accounts.js";
@@ -20,13 +20,13 @@ export interface CrewOptions {
   readonly report: Report;
   /** The interval at which a publisher fills its window. */
   readonly pauseMs: number;
-  /** The most unanswered publishes of one MQTT publisher. */
+  /** The maximum number of unacknowledged publishes of one MQTT publisher. */
   readonly window: number;
-  /** A factor for the time that a wandering client stays. */
+  /** Multiplies the time that a moving client stays at a node. */
   readonly stretch?: () => number;
   /** The user of the MQTT clients. */
   readonly login?: Account;
-  /** Where wandering clients go, in place of `Cluster.anyNode`. */
+  /** Chooses the next node of a moving client. The default is `Cluster.anyNode`. */
   readonly anyNode?: () => ClusterNode | undefined;
 }
 
@@ -41,7 +41,7 @@ const KINDS = [
 ] as const;
 const ACK_DELAY_MS_MAX = 4;
 const TIMEOUT_MS = 60_000;
-/** How long a wandering client stays at a node. */
+/** How long a moving client stays at a node. */
 const STAY_MS = { min: 500, max: 4_000 } as const;
 const DISCONNECT_CHANCE = 0.3;
 
@@ -176,7 +176,7 @@ export class Crew {
     for (const timer of this.#hops.values()) clearTimeout(timer);
   }
 
-  /** Resolves when all publishes are answered. */
+  /** Stops publishing, and waits until every publish has a response. */
   async stopLoad(): Promise<void> {
     this.#stopTimers();
     const waiting = (): string[] => [
@@ -196,7 +196,7 @@ export class Crew {
     );
   }
 
-  /** Needs the load stopped. */
+  /** Checks that every subscriber has every acknowledged message. Call `stopLoad` first. */
   check(): Promise<void> {
     return checkSessions(this.history, this.#audits, this.#options.report);
   }

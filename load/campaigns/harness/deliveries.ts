@@ -4,7 +4,7 @@ import type { Report } from "./campaign.js";
 import { PublisherOrder } from "./checker.js";
 import type { History } from "./history.js";
 
-/** One MQTT session against the history: no loss, no duplicate where both ends use QoS 2, and each publisher's order. */
+/** Checks one MQTT session against the history: no loss, no duplicate if both ends use QoS 2, and each publisher's order. */
 export class Audit {
   readonly name: string;
   /** Duplicates that QoS 1 allows. */
@@ -56,7 +56,7 @@ export class Audit {
   }
 }
 
-/** One publisher's numbers at one subscriber, in constant memory: they rise by one, and skip only after a gap event. */
+/** Checks in constant memory that a subscriber gets one publisher's numbers in sequence, and skips only after a gap event. */
 export class Numbering {
   readonly name: string;
   last: number;

@@ -1,4 +1,4 @@
-/** What the scenarios with edges and workers have in common: who feeds an edge, and the processes of a node's workers. */
+/** Helpers for scenarios with edges and workers: they find the member that feeds an edge, and a node's worker processes. */
 
 import { readFileSync } from "node:fs";
 import type { Cluster } from "../../lib/cluster.js";
@@ -11,7 +11,7 @@ import { until } from "./campaign.js";
 
 export type Role = "leader" | "follower";
 
-/** An edge that is silent this long has been given up: its member drops it after 5 s, and the leader waits 6.5 s more at most. */
+/** After this much silence, the cluster has dropped an edge: its member waits 5 s, and the leader at most 6.5 s more. */
 export const GIVEN_UP_MS = 13_000;
 /** An edge that is silent no longer than this keeps its clients. */
 export const FORGIVEN_MS = 3_000;
@@ -49,7 +49,7 @@ export async function waitForOtherMember(edge: ClusterNode, former: ClusterNode)
   throw new Error(`edge ${edge.id} did not leave node ${former.id} for ${TIMEOUT_MS} ms`);
 }
 
-/** How often the logs of these nodes have the text. */
+/** Counts the occurrences of `text` in the logs of these nodes. */
 export function countInLogs(nodes: readonly ClusterNode[], text: string): number {
   const logs = nodes.map(({ place }) => readFileSync(place.logFile, "utf8"));
   return logs.join("").split(text).length - 1;

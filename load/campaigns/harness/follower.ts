@@ -25,9 +25,9 @@ export interface ResumeOptions {
 export class ResumingStream {
   #connection: SseStream | undefined;
   stopped = false;
-  /** Where it is open; `undefined` between two connections. */
+  /** The address that it is connected to, or `undefined` between two connections. */
   address: Address | undefined;
-  /** The connections that it has had. */
+  /** The number of connections that it has opened. */
   opened = 0;
   readonly #options: ResumeOptions;
   #lastId: string | null = null;

@@ -1,4 +1,4 @@
-/** Every publish of a campaign with its outcome. A publish without an answer may or may not be committed. Pure. */
+/** Records every publish of a campaign with its outcome. A publish without a response may or may not be committed. */
 
 export type Outcome = "unknown" | "ok" | "refused";
 
@@ -12,7 +12,7 @@ export interface Attempt {
   /** Rises with each connection of the publisher. */
   readonly session: number;
   readonly topic: string;
-  /** Messages of one NDJSON publish share it: they are committed together or not at all. */
+  /** Identifies the NDJSON request, whose messages are committed together or not at all. */
   readonly batch: string | null;
   readonly qos: 1 | 2;
   outcome: Outcome;
@@ -33,7 +33,7 @@ export function parseKey(key: string): { readonly publisher: string; readonly se
   return { publisher: key.slice(0, colon), sequence };
 }
 
-/** The payload that carries a key; its length varies so that records end everywhere in a block. */
+/** Builds the payload for a key. Its length varies, so that records end at many different offsets in a block. */
 export function payloadOf(key: string, sequence: number): string {
   return JSON.stringify({ key, pad: "x".repeat(20 + (sequence % 97)) });
 }
@@ -61,12 +61,12 @@ export class History {
   readonly #acknowledged: string[] = [];
   #refused = 0;
 
-  /** `onOk` hears each acknowledgement as it comes. */
+  /** `onOk` is called for each acknowledgement. */
   constructor(onOk: (attempt: Attempt) => void = () => undefined) {
     this.#onOk = onOk;
   }
 
-  /** A publish is about to be sent. Throws when its key was used before. */
+  /** Records that a publish is about to be sent. Throws if its key was used before. */
   invoke(publisher: string, sequence: number, topic: string, traits: AttemptTraits = {}): Attempt {
     const key = keyOf(publisher, sequence);
     if (this.#attempts.has(key)) throw new Error(`${key} was published before`);

@@ -42,7 +42,7 @@ export async function readStore(
   }
 }
 
-/** Each node's store, by node id, matches the history and the first node's store. */
+/** Checks that each node's store matches the history and the first node's store. `stores` is keyed by node id. */
 export function checkStores(history: History, stores: ReadonlyMap<number, StoredTopics>): Violation[] {
   const [first] = stores;
   if (first === undefined) throw new Error("there are no nodes");
@@ -60,7 +60,7 @@ interface Reading {
   readonly gaveUp?: boolean;
 }
 
-/** Each stream has all stored messages of its topics, and the streams of the filter have one order across topics. */
+/** Checks that each stream has all stored messages of its topics, and that all wildcard streams have the same order. */
 export async function checkStreams(
   history: History,
   streams: readonly Reading[],
@@ -80,7 +80,7 @@ export async function checkStreams(
   return found.flat();
 }
 
-/** Each session has every acknowledged message, and every publish has an answer. */
+/** Checks that each session has every acknowledged message, and that every publish has a response. */
 export async function checkSessions(
   history: History,
   audits: readonly Audit[],

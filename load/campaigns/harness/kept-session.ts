@@ -1,4 +1,4 @@
-/** An MQTT client with a kept session. It reconnects until a node accepts it, and reports a lost session or a protocol error. */
+/** An MQTT client with a persistent session. It reconnects until a node accepts it, and reports a lost session or a protocol error. */
 
 import type { Account } from "../../lib/accounts.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -35,7 +35,7 @@ export class KeptSession {
   #work: Promise<void> = Promise.resolve();
   /** When the last connection was accepted, on the clock of `performance.now()`. */
   connectedAtMs = Number.NaN;
-  /** Connections on which the session of an earlier one went on. */
+  /** The number of connections that resumed the session. */
   resumed = 0;
   #next: (() => ClusterNode | undefined) | undefined;
 
@@ -54,7 +54,7 @@ export class KeptSession {
     return this.client === undefined ? undefined : this.#home;
   }
 
-  /** Where it goes from now on: at once when `now`, with a goodbye, else when its connection breaks. */
+  /** Sets the client's node. With `now`, it sends DISCONNECT and moves at once, and otherwise when its connection breaks. */
   async settle(node: ClusterNode, now: boolean): Promise<void> {
     this.#target = node;
     if (!now || this.home === node) return;
@@ -68,12 +68,12 @@ export class KeptSession {
     }
   }
 
-  /** Goes from now on, at each attempt to connect, where `next` says (nowhere yet: `undefined`). */
+  /** From now on, `next` chooses the node for each connection attempt. The client stays offline while it returns `undefined`. */
   roam(next: () => ClusterNode | undefined): void {
     this.#next = next;
   }
 
-  /** Ends the connection that there is, with a goodbye or without: the next one is somewhere else. */
+  /** Ends the current connection, with a DISCONNECT if `politely`. The client then reconnects. */
   hop(politely: boolean): void {
     if (politely) this.#client?.disconnect();
     else this.#client?.breakOff();
@@ -85,7 +85,7 @@ export class KeptSession {
     await this.#work;
   }
 
-  /** One connection after another, until it leaves. */
+  /** Keeps reconnecting until `leave` or `settle` stops it. */
   async #stay(): Promise<void> {
     while (!this.#isLeaving) {
       const node = this.#next === undefined ? this.#target : this.#next();

@@ -1,4 +1,4 @@
-/** The kernel's limit on all of a process's memory (cgroup v1). */
+/** Limits a process's total memory with a cgroup (v1). */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isRoot, UndoList } from "../../lib/commands.js";
@@ -28,7 +28,7 @@ export class MemoryGroups {
     return afterShell(`echo $$ > ${join(group, "cgroup.procs")}`);
   }
 
-  /** Of the fullest group, without the cache of files, which the kernel takes back. */
+  /** The resident memory of the fullest group. It excludes the page cache, which the kernel can reclaim. */
   get usedMib(): number {
     return Math.max(0, ...this.eachUsedMib);
   }

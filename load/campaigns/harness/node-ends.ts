@@ -1,4 +1,4 @@
-/** Ways to end a node in which the node itself has to behave: a SIGTERM, and a start without its data. */
+/** Stops a node with SIGTERM or restarts it without its data, and checks how it reacts. */
 
 import { rm } from "node:fs/promises";
 import type { Cluster } from "../../lib/cluster.js";
@@ -13,7 +13,7 @@ export async function stopCleanly(node: ClusterNode, report: Report): Promise<vo
   if (code !== 0) report("wrong_answer", `node ${node.id} ended with ${code} at SIGTERM`);
 }
 
-/** A node with an empty disk and its old id has to stop and say why. Resolves with its successor. */
+/** Checks that a wiped node exits with the right error, and replaces it. Resolves with the new member. */
 export async function wipeAndReplace(
   cluster: Cluster,
   victim: ClusterNode,
@@ -55,7 +55,7 @@ export function lastLine(tail: string): string {
   return tail.trimEnd().split("\n").at(-1) ?? "";
 }
 
-/** The code in a node's last line; null when that is not a JSON line with one. */
+/** The error code in a node's last log line, or null if that line is not JSON or has no code. */
 export function lastCode(tail: string): string | null {
   try {
     const { code } = JSON.parse(lastLine(tail)) as { code?: unknown };

@@ -1,4 +1,4 @@
-/** Schedules, requests, single jobs and backups, as several campaigns try them. Each function rejects for a broken promise. */
+/** Checks of schedules, requests, jobs and backups that several campaigns share. Each rejects if a guarantee is violated. */
 
 import { strict as assert } from "node:assert";
 import { connectAsync, type MqttClient } from "mqtt";
@@ -33,7 +33,7 @@ export async function withMqtt<Result>(
   return use(client).finally(() => client.endAsync());
 }
 
-/** A consumer with so many jobs, whose leases outlast the campaign. */
+/** Creates a consumer with `jobs` jobs. Their leases outlast the campaign. */
 export async function addJobs(ask: Ask, consumer: string, topic: string, jobs: number): Promise<void> {
   const settings = JSON.stringify({ filters: [topic], ackWaitSeconds: 3_600 });
   bodyOf(await ask(["PUT", `/consumers/${consumer}`, settings, JSON_BODY]), 201);
@@ -71,7 +71,7 @@ export async function checkRequests(cluster: Cluster, topic: string): Promise<vo
   });
 }
 
-/** Two schedules of a topic. Each has its key as its payload. */
+/** Returns the requests that create an interval and a cron schedule for a topic. Each publishes its own key. */
 export function scheduling(topic: string): Request[] {
   const rules = {
     every: `every=${PERIOD_MS}ms`,
@@ -91,7 +91,7 @@ export async function delayedOf(
   return bodyOf<{ delayed: [] }>(await ask(["GET", `/delayed?topic=${topic}`]), 200).delayed;
 }
 
-/** The schedules of `scheduling` have published after `sinceMs`, and never twice in one period, not even after an outage. Then it ends them. */
+/** Checks that the schedules have published after `sinceMs`, and never twice in one period. Then it deletes them. */
 export async function checkSchedules(cluster: Cluster, topic: string, sinceMs: number): Promise<void> {
   const ask = askAt(await cluster.leader());
   const schedules = await delayedOf(ask, topic);

@@ -1,6 +1,6 @@
 /**
- * The publishers of the campaigns, over HTTP and over MQTT at QoS 1. Most send each message once: when the connection breaks, unanswered
- * publishes stay unknown in the history. One with an Idempotency-Key is repeated until it has an answer.
+ * The campaigns' publishers, over HTTP and over MQTT at QoS 1. Most send each message once, so a publish that loses its
+ * connection stays "unknown" in the history. One with an Idempotency-Key is retried until it gets a response.
  */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -15,11 +15,11 @@ import { openClient, PACKET_IDS, type StrictClient } from "./strict-client.js";
 export interface PublisherPlan {
   readonly history: History;
   readonly topics: readonly string[];
-  /** Asked before each publish. */
+  /** Called before each publish. The publisher stops when it returns false. */
   readonly goOn: () => boolean;
-  /** Between an answer and the next publish; 0, the default, publishes as fast as answers come. */
+  /** The pause between a response and the next publish. The default is 0. */
   readonly pauseMs?: number;
-  /** After a refusal. */
+  /** The pause after a refused publish. */
   readonly refusedPauseMs?: number;
 }
 
@@ -28,10 +28,10 @@ export interface Addresses {
   readonly mqtt: Address;
 }
 
-/** One publisher; its numbers go on rising over all its runs. */
+/** One publisher. Its sequence numbers continue from one run to the next. */
 export interface Publisher {
   readonly name: string;
-  /** Publishes on a new connection until told to stop and all is answered, or until the connection breaks. */
+  /** Publishes on a new connection until it breaks, or until `goOn` is false and every publish has a response. */
   run(addresses: Addresses, plan: PublisherPlan): Promise<void>;
 }
 
@@ -50,12 +50,12 @@ interface BatchAnswer {
 
 const REFUSED_PAUSE_MS = 5;
 
-/** A topic for each publish: a walk over all of them, begun elsewhere by each publisher. */
+/** Cycles through the topics. Each publisher starts at a different one. */
 function topicAt(topics: readonly string[], at: number): string {
   return topics[at % topics.length] ?? "";
 }
 
-/** Notes an answer that is an error: 4xx and 503 say that nothing was taken, any other says nothing. */
+/** Records an error response. A 4xx or 503 means that nothing was stored; after any other, the outcome is unknown. */
 async function settleRefused(
   { history, refusedPauseMs = REFUSED_PAUSE_MS }: PublisherPlan,
   attempts: readonly Attempt[],
@@ -75,7 +75,7 @@ export function settleSingle(history: History, attempt: Attempt, body: string): 
   history.ok(attempt, id, offset);
 }
 
-/** One message on a connection of its own. Rejects unless it is answered with 201. */
+/** Publishes one message on a new connection. Rejects unless the response is 201. */
 export async function publishOne(
   http: Address,
   history: History,
@@ -91,7 +91,7 @@ export async function publishOne(
   settleSingle(history, attempt, body);
 }
 
-/** Throws when the answer does not fit the batch. */
+/** Records the ids and offsets of an acknowledged batch. Throws if the response has the wrong count. */
 function settleBatch(history: History, attempts: readonly Attempt[], body: string): void {
   const answer = JSON.parse(body) as BatchAnswer;
   const span = answer.lastOffset - answer.firstOffset + 1;
@@ -104,7 +104,7 @@ function settleBatch(history: History, attempts: readonly Attempt[], body: strin
   }
 }
 
-/** `size` messages a request; more than one are sent as NDJSON. */
+/** An HTTP publisher that sends `size` messages in each request, as NDJSON if there are several. */
 export function httpPublisher(name: string, shift: number, size = 1): Publisher {
   let sequence = 0;
   let session = 0;
@@ -139,7 +139,7 @@ export function httpPublisher(name: string, shift: number, size = 1): Publisher 
 
 /** One connection of MQTT 3.1.1 with a clean session, whose QoS 1 publishes are recorded in the history. */
 interface MqttLine {
-  /** The unanswered publishes, by packet identifier. */
+  /** The unacknowledged publishes, by packet identifier. */
   readonly waiting: ReadonlyMap<number, unknown>;
   readonly client: StrictClient;
   /** `dueMs` is handed to `onAck`. */
@@ -168,7 +168,7 @@ async function openMqttLine(
   return { waiting, client, publish };
 }
 
-/** QoS 1 with `window` publishes in flight. */
+/** An MQTT publisher that keeps `window` QoS 1 publishes in flight. */
 export function mqttPublisher(name: string, shift: number, window: number): Publisher {
   let sequence = 0;
   let session = 0;
@@ -192,7 +192,7 @@ export function mqttPublisher(name: string, shift: number, window: number): Publ
         }, resolve);
       });
       line?.client.disconnect();
-      // A pause that is still running must not publish.
+      // A pending pause timer must not publish after the run has ended.
       line = undefined;
     },
   };
@@ -206,9 +206,9 @@ export interface PacedPlan {
 }
 
 export interface PacedReport {
-  /** From the moment at which a publish was due to its acknowledgement, so a stall costs every publish within it. */
+  /** Measured from when a publish was due, so that a stall counts for every publish that it delays. */
   readonly latencies: LatencyHistogram;
-  /** Whether the connection held to the end. */
+  /** Whether the connection stayed open to the end. */
   readonly isConnected: boolean;
   readonly unanswered: number;
 }
@@ -216,7 +216,7 @@ export interface PacedReport {
 const TICK_MS = 1;
 const LAST_ANSWERS_TIMEOUT_MS = 15_000;
 
-/** Publishes at QoS 1 and a fixed rate, whatever the answers do, while `task` runs and once more after it. */
+/** Publishes at QoS 1 and a fixed rate, without waiting for acknowledgements, while `task` runs and once more after it. */
 export async function publishDuring<Result>(
   address: Address,
   { history, name, topics, perSecond }: PacedPlan,
@@ -277,13 +277,13 @@ export interface KeyedPublish {
   readonly type: string;
 }
 
-/** A node answers a publish within 10 s. */
+/** A node responds to a publish within 10 s. */
 const ANSWER_TIMEOUT_MS = 12_000;
 const RETRY_MS = 50;
 /** 408: the node was paused while the request arrived. */
 const RETRIED_STATUSES: readonly number[] = [408, 429];
 
-/** One attempt on a new connection. Without an answer the status is 0 and the body is the reason. */
+/** Tries once, on a new connection. If there is no response, the status is 0 and the body is the reason. */
 export async function tryPublish(node: ClusterNode | undefined, publish: KeyedPublish): Promise<Answer> {
   const { topic, query = "", key, body, type } = publish;
   if (node === undefined) return { status: 0, body: "no node runs" };

@@ -1,4 +1,4 @@
-/** The course of a scenario on a cluster: load, a fault, no load, a complete check, round after round. */
+/** Runs a scenario on a cluster. Each round starts the load, injects a fault, stops the load and checks everything. */
 
 import { Cluster } from "../../lib/cluster.js";
 import type { Testbed } from "../../lib/testbed.js";
@@ -9,31 +9,31 @@ import { Trial } from "./trial.js";
 export interface Conditions {
   readonly testbed: Testbed;
   readonly rounds: number;
-  /** Decides moments and victims. */
+  /** Chooses when a fault happens, and which node it hits. */
   readonly random: () => number;
   readonly log: (line: string) => void;
   /** How long a fault lasts before it heals. */
   readonly holdMs: number;
-  /** How long the watch goes on after a fault has healed: coming back must not stall the others either. */
+  /** How long stalls are still measured after a fault has healed. A returning node must not stall the others either. */
   readonly aftermathMs: number;
-  /** Between an answer and the same publisher's next publish. */
+  /** The pause between a response and the same publisher's next publish. */
   readonly pauseMs: number;
 }
 
 export interface ScenarioReport {
-  /** Rounds that were carried through, and that were not. */
+  /** The numbers of completed and of remaining rounds. */
   readonly rounds: number;
   readonly roundsNotRun: number;
   readonly attempted: number;
   readonly acknowledged: number;
   readonly refused: number;
   readonly violations: readonly Violation[];
-  /** Longest time without any acknowledgement, of each round. */
+  /** For each round, the longest time without an acknowledgement from any node. */
   readonly stallsMs: readonly number[];
-  /** The same of the surviving node that had none for longest. */
+  /** For each round, the longest time without an acknowledgement at a single surviving node. */
   readonly oneNodeStallsMs: readonly number[];
   readonly notes: readonly string[];
-  /** Figures of the scenario's own. */
+  /** Measurements that are specific to the scenario. */
   readonly figures: Readonly<Record<string, number>>;
 }
 
@@ -58,7 +58,7 @@ export class Course {
     return this.trial.cluster;
   }
 
-  /** Ends the watch that the trial began, as this round's stall. */
+  /** Ends the measurement that `trial.beginStall` started, and records it as this round's stall. */
   endStall(): number {
     const { overallMs, oneNodeMs } = this.trial.endStall();
     this.#stallsMs.push(overallMs);
@@ -87,11 +87,11 @@ export interface CourseOptions {
   /** With edges, all clients connect to those. */
   readonly edges?: number;
   readonly flags?: readonly string[];
-  /** Whether clients with kept sessions take part; they do. */
+  /** Whether clients with persistent sessions take part. The default is true. */
   readonly withSessions?: boolean;
 }
 
-/** Founds a cluster and runs rounds on it until the first violation. `round` injects the fault under load. */
+/** Starts a cluster, and runs rounds on it until the first violation. `round` injects the fault under load. */
 export async function runCourse(
   conditions: Conditions,
   round: (course: Course, number: number) => Promise<string>,

@@ -1,9 +1,9 @@
-/** The longest time without an acknowledgement, over all nodes and on each: pure, its owner gives the time. */
+/** Measures the longest time without an acknowledgement, in the cluster and at each node. The caller supplies the time. */
 
 export interface Stall {
-  /** Without an acknowledgement from any node, milliseconds. */
+  /** The longest time without an acknowledgement from any node. */
   readonly overallMs: number;
-  /** Of the watched node that was without one for longest. */
+  /** The longest time without an acknowledgement at a single watched node. */
   readonly oneNodeMs: number;
 }
 
@@ -29,7 +29,7 @@ export class StallMeter {
   #overall: Gap | undefined;
   #byNode = new Map<number, Gap>();
 
-  /** Starts to watch; `nodes` are those that are expected to go on. */
+  /** Starts measuring. `nodes` are those that should keep acknowledging during the fault. */
   begin(nowMs: number, nodes: readonly number[]): void {
     this.#overall = new Gap(nowMs);
     this.#byNode = new Map(nodes.map((id) => [id, new Gap(nowMs)]));

@@ -15,7 +15,7 @@ import {
 import type { Account } from "../../lib/accounts.js";
 import type { Address } from "../../lib/server.js";
 
-/** A publish of the client's own, under way. */
+/** An outgoing publish that is in flight. */
 export interface Outbound {
   readonly packetId: number;
   readonly topic: string;
@@ -29,9 +29,8 @@ export interface Outbound {
 export const PACKET_IDS = 65_535;
 
 /**
- * The state that an MQTT client keeps when its connection breaks: its own publishes that are not done, and the identifiers of QoS 2
- * messages that it has and that the server has not released (MQTT-4.1.0-1). A client that keeps this may expect everything exactly
- * once.
+ * The client's session state, which outlives a connection (MQTT-4.1.0-1): its unfinished publishes, and the identifiers of
+ * received QoS 2 messages that the server has not released. Exactly-once delivery depends on it.
  */
 export class ClientStore {
   /** Identifiers of QoS 2 messages received and not yet released. */
@@ -48,7 +47,7 @@ export class ClientStore {
     return this.#outbound.size;
   }
 
-  /** Keeps a new publish under an identifier that is free. */
+  /** Stores a new publish under an unused packet identifier. */
   begin(topic: string, payload: string, qos: 1 | 2, retain = false): Outbound {
     do this.#lastId = (this.#lastId % PACKET_IDS) + 1;
     while (this.#outbound.has(this.#lastId));
@@ -83,28 +82,28 @@ export interface ClientOptions {
   readonly clean: boolean;
   /** Whether the session outlives the connection. */
   readonly kept: boolean;
-  /** How long, in 5.0, where it does; an hour when left out. */
+  /** The Session Expiry Interval of a persistent MQTT 5.0 session. The default is an hour. */
   readonly expirySeconds?: number;
   readonly will?: Will | undefined;
   readonly login?: Account | undefined;
-  /** Of the CONNECT, in 5.0. */
+  /** The user properties of the CONNECT packet, in MQTT 5.0. */
   readonly userProperties?: Record<string, string>;
   /** Receive Maximum, in 5.0. */
   readonly receiveMax?: number;
   /** How long the client waits for its CONNACK. */
   readonly connectTimeoutMs?: number;
-  /** Between a message and its acknowledgement; 0 acknowledges at once. */
+  /** The delay between a message and its acknowledgement. With 0, it is acknowledged at once. */
   readonly ackDelayMs?: (() => number) | undefined;
 }
 
 export interface ClientEvents {
-  /** A message for the application; at QoS 2 once, however often it comes. */
+  /** Called for each message. A QoS 2 message is passed on only once, however often it is resent. */
   readonly onMessage?: (payload: string, packet: IPublishPacket) => void;
   /** A publish is done: acknowledged, or refused with a reason (5.0). */
   readonly onDone?: (publish: Outbound, reason: number) => void;
   /** The server broke the protocol. */
   readonly onComplaint?: (what: string) => void;
-  /** The connection is gone; nothing follows. */
+  /** The connection has closed. No other callback follows. */
   readonly onClose?: () => void;
 }
 
@@ -133,7 +132,7 @@ export class StrictClient {
       this.#complain(`sent bytes that are no packet: ${error.message}`);
       socket.destroy();
     });
-    // Whatever answers one read goes out in one write, or a client with a large window could not keep a node busy.
+    // Send all responses to one read in one write. Otherwise a client with a large window could not keep a node busy.
     socket.on("data", (bytes) => {
       socket.cork();
       packets.parse(bytes);
@@ -202,7 +201,7 @@ export class StrictClient {
     };
     return {
       ...{ cmd: "connect", protocolId: "MQTT", protocolVersion: level, clientId, keepalive: 0 },
-      // 3.1.1 knows one flag for both: a session that is not kept begins clean.
+      // MQTT 3.1.1 has one flag for both: a session that is not persistent always starts clean.
       clean: level === 5 ? clean : !kept,
       ...(level === 5 ? { properties } : {}),
       ...(login === undefined ? {} : { username: login.name, password: Buffer.from(login.password) }),
@@ -210,11 +209,11 @@ export class StrictClient {
     };
   }
 
-  /** MQTT-4.4.0-1: with the session there, everything that is not done is sent again, in its order. */
+  /** Resends all unfinished publishes and PUBRELs in their original order (MQTT-4.4.0-1). */
   #resume(sessionPresent: boolean): void {
     if (!sessionPresent) {
       this.#store.inbound.clear();
-      // The server has forgotten the session: released or not, a publish begins anew.
+      // The server has no session, so every publish starts again with PUBLISH, even after a PUBREC.
       for (const outbound of this.#store.outbound) outbound.isReceived = false;
     }
     for (const outbound of this.#store.outbound) {
@@ -223,7 +222,7 @@ export class StrictClient {
     }
   }
 
-  /** QoS 1 or 2; `onDone` tells when it is done, on this connection or on a later one. */
+  /** Publishes at QoS 1 or 2. `onDone` is called when the exchange ends, on this connection or a later one. */
   publish(topic: string, payload: string, qos: 1 | 2, retain = false): Outbound {
     const outbound = this.#store.begin(topic, payload, qos, retain);
     if (this.#isOpen) this.#sendPublish(outbound, false);
@@ -264,7 +263,7 @@ export class StrictClient {
     this.#send({ cmd: "unsubscribe", messageId: this.#lastSubscribeId, unsubscriptions: [...filters] });
   }
 
-  /** Says goodbye (no will), and closes. */
+  /** Sends DISCONNECT, which discards the will, and closes the connection. */
   disconnect(): void {
     this.#send({ cmd: "disconnect" });
     this.#socket.destroySoon();
@@ -276,7 +275,7 @@ export class StrictClient {
     else this.#socket.resume();
   }
 
-  /** Breaks the connection off. */
+  /** Closes the socket without a DISCONNECT. */
   breakOff(): void {
     this.#socket.destroy();
   }
@@ -358,7 +357,7 @@ export class StrictClient {
       return;
     }
     this.#store.end(packetId);
-    // An identifier that is not known any more was released before: that is no error when a session goes on.
+    // Ignore a PUBCOMP's reason code. After a reconnect, "identifier not found" only means that it was already released.
     this.#events.onDone?.(outbound, cmd === "pubcomp" ? 0 : reason);
   }
 

@@ -20,14 +20,14 @@ const BATCH_SIZE = 5;
 const MQTT_WINDOW = 5;
 const RECONNECT_MS = 50;
 const REFUSED_PAUSE_MS = 50;
-/** A publish is answered within 10 s, whatever happens; then its publisher stops. */
+/** A node responds to every publish within 10 s, so all publishers should have stopped well before this timeout. */
 const STOP_TIMEOUT_MS = 30_000;
 const EQUAL_TIMEOUT_MS = 60_000;
 
 export interface TrialOptions {
   readonly cluster: Cluster;
   readonly log: (line: string) => void;
-  /** Between an answer and the same publisher's next publish. */
+  /** The pause between a response and the same publisher's next publish. */
   readonly pauseMs: number;
 }
 
@@ -78,12 +78,12 @@ export class Trial extends Campaign {
     return this.#followers.map(({ follower }) => follower.stream).filter(({ address }) => address === http);
   }
 
-  /** The connections that all streams have had. */
+  /** The number of connections that all streams have opened. */
   get streamsOpened(): number {
     return this.#followers.reduce((sum, { follower }) => sum + follower.stream.opened, 0);
   }
 
-  /** Subscribers and publishers of a node that has none yet. */
+  /** Adds subscribers and publishers at a node that has none yet. */
   async attend(node: ClusterNode): Promise<void> {
     const shift = this.#running.indexOf(node);
     const addressAt = (failures: number): Address | undefined => {
@@ -114,12 +114,12 @@ export class Trial extends Campaign {
     if (this.#publishing) this.#load.push(...writers.map((writer) => this.#roam(writer)));
   }
 
-  /** A topic that the scenario fills and that is checked with the others; its pages are of `pageLimit` records. */
+  /** Adds a scenario's own topic to the checks. It is read in pages of `pageLimit` records. */
   include(topic: string, pageLimit: number): void {
     this.#extraTopics.set(topic, pageLimit);
   }
 
-  /** Lets all publishers publish, each from its own node while that is there. */
+  /** Starts all publishers. Each uses its own node, and moves to the next when its connection ends. */
   startLoad(): void {
     if (this.#publishing) throw new Error("the load is on already");
     this.#publishing = true;
@@ -145,13 +145,13 @@ export class Trial extends Campaign {
     }
   }
 
-  /** The running node with the next higher id, round and round. */
+  /** The running node with the next higher id, or else the first one. */
   #next(id: number): ClusterNode | undefined {
     const running = this.#running;
     return running.find((node) => node.id > id) ?? running[0];
   }
 
-  /** Stops the load; resolves when everything is answered or will never be. */
+  /** Stops the load, and waits until every publish has a response or has lost its connection. */
   async stopLoad(): Promise<void> {
     this.#publishing = false;
     const load = Promise.all(this.#load);
@@ -163,7 +163,7 @@ export class Trial extends Campaign {
     }
   }
 
-  /** Watches for the longest time without an acknowledgement; `nodes` are watched one by one too. */
+  /** Starts measuring the longest time without an acknowledgement, in the cluster and at each of `nodes`. */
   beginStall(nodes: readonly ClusterNode[]): void {
     this.#meter.begin(
       performance.now(),
@@ -179,7 +179,7 @@ export class Trial extends Campaign {
     return this.#meter.end(performance.now());
   }
 
-  /** The longest time that this program itself stood still while it watched: a stall is not known better than that. */
+  /** The longest event loop delay of this process while it measured. It limits the accuracy of the stall times. */
   get ownDelayMs(): number {
     return this.#ownDelayMs;
   }
@@ -189,7 +189,7 @@ export class Trial extends Campaign {
     await waitForMore(count, [["acknowledged", () => this.history.acknowledgedCount]], timeoutMs);
   }
 
-  /** With the load stopped and all nodes running: every node, edge and subscriber has everything, once, in one order. */
+  /** Checks that every node, edge and subscriber has each message once, in one order. Needs all nodes running and no load. */
   async check(when: string): Promise<void> {
     const behind = await this.cluster.waitUntilEqual(EQUAL_TIMEOUT_MS);
     if (behind !== null) {
@@ -211,7 +211,7 @@ export class Trial extends Campaign {
     this.#dismiss();
   }
 
-  /** Publishers and subscribers whose home belongs no more have been checked a last time. */
+  /** Drops the publishers and subscribers of removed nodes, after their last check. */
   #dismiss(): void {
     const belongs = ({ home }: { readonly home: number }): boolean =>
       this.cluster.servers.some(({ id }) => id === home);
@@ -225,7 +225,7 @@ export class Trial extends Campaign {
     this.#stores.clear();
   }
 
-  /** Ends the clients and the nodes. */
+  /** Stops the clients and the nodes. */
   async close(): Promise<void> {
     this.#publishing = false;
     for (const { follower } of this.#followers) follower.stream.stop();

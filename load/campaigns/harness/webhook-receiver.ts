@@ -1,4 +1,4 @@
-/** An endpoint that verifies each push with the Standard Webhooks library, and notes what came in which order. */
+/** A webhook endpoint that verifies each request with the Standard Webhooks library, and checks the order of the messages. */
 import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import { buffer } from "node:stream/consumers";
@@ -9,9 +9,9 @@ export class Receiver {
   /** The `webhook-id` of each message, by its payload. */
   readonly ids = new Map<string, string>();
   repeats = 0;
-  /** Each of these breaks a promise. */
+  /** Counts the violations of each guarantee. */
   readonly faults = { unsigned: 0, "out of order": 0, "with a changed id": 0, "with a spent attempt": 0 };
-  /** Decides each signed push. Only those that get a 2xx count as received. */
+  /** Returns the status for a correctly signed request. Only a message that gets a 2xx counts as received. */
   statusFor: (record: HistoryRecord) => number = () => 204;
   /** The offset that came last, by topic. */
   readonly #offsets = new Map<string, number>();
@@ -33,7 +33,7 @@ export class Receiver {
     await once(this.#server.listen(this.#port, "127.0.0.1"), "listening");
   }
 
-  /** As a crash does: requests that are under way get no answer. */
+  /** Stops as in a crash: requests in progress get no response. */
   stop(): void {
     this.#server.close().closeAllConnections();
   }
