@@ -7,7 +7,7 @@ export interface Account {
   readonly password: string;
 }
 
-/** A fresh cluster answers 503 until it has adopted the behaviour that has users. */
+/** A new cluster responds with 503 until it has reached the cluster version that supports users. */
 const PENDING_MS = 20_000;
 
 /** The value of an Authorization header. */
@@ -39,13 +39,13 @@ export class Administrator {
     this.account = account;
   }
 
-  /** Closes an open cluster by adding its first user. */
+  /** Adds a cluster's first user, which turns authentication on. */
   static async first(http: Address | null): Promise<Administrator> {
     if (http === null) throw new Error("does not speak HTTP");
     return new Administrator(http, JSON.parse(await post(http, "/access/users", { name: "root" })));
   }
 
-  /** With a generated password. */
+  /** Adds a user with a generated password. */
   async addUser(name: string, groups: readonly string[] = []): Promise<Account> {
     const { password } = JSON.parse(await post(this.#http, "/access/users", { name, groups }, this.account));
     return { name, password };

@@ -1,4 +1,4 @@
-/** Chromium in the hands of Playwright, for the tests of the pages and for their pictures. */
+/** Launches Chromium with Playwright, for the browser tests and the screenshots. */
 import { existsSync } from "node:fs";
 import { type BrowserContext, chromium } from "playwright-core";
 import { findProgram } from "./paths.js";
@@ -29,6 +29,6 @@ export async function launchBrowser(profileDir: string, env = process.env): Prom
   });
 }
 
-/** Sizes of a window at which every page has to be of use. */
+/** The window sizes at which every page has to be usable. */
 export const PHONE = { width: 360, height: 740 };
 export const DESK = { width: 1_280, height: 800 };

@@ -1,6 +1,6 @@
 /**
- * Child processes that never outlive us: each is ended by its own pid, on failure and on Ctrl-C too. Their output is read
- * line by line (a child must never block on a full pipe) and the last lines are kept for error texts.
+ * Child processes that are killed when this process exits, also after a failure or Ctrl-C. Their output is read line by line,
+ * so that no child blocks on a full pipe, and the last lines are kept for error messages.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 import { findProgram } from "./paths.js";
 
 const TAIL_LINES = 20;
-/** With the signal that ends each at our exit. */
+/** The running children, each with the signal that it gets when this process exits. */
 const live = new Map<Child, NodeJS.Signals>();
 let hooked = false;
 let signalsEndUs = true;
@@ -18,7 +18,7 @@ export function handleSignalsYourself(): void {
   signalsEndUs = false;
 }
 
-/** Lets Ctrl-C and SIGTERM end the program by way of its "exit" handlers, the first of which ends all children. */
+/** Makes Ctrl-C and SIGTERM run the "exit" handlers, the first of which kills all children. */
 export function hookExit(): void {
   if (hooked) return;
   hooked = true;
@@ -31,20 +31,20 @@ export function hookExit(): void {
   process.once("SIGTERM", () => process.exit(143));
 }
 
-/** Whether servers and load can be kept on cores of their own: two cores and `taskset`. */
+/** Whether servers and load generators can be pinned to separate cores. That needs two cores and `taskset`. */
 export function canPin(): boolean {
   return availableParallelism() >= 2 && findProgram("taskset") !== null;
 }
 
 export interface SpawnOptions {
-  /** Core to pin to, worker threads included; left out, or without `taskset`: not pinned. */
+  /** The core to pin the process and its threads to. It is ignored unless `canPin` is true. */
   readonly cpu?: number | undefined;
   readonly env?: Readonly<Record<string, string>>;
-  /** Directory that it runs in; ours when left out. */
+  /** The working directory. The default is that of this process. */
   readonly cwd?: string;
-  /** In a process group of its own, so that Ctrl-C on the terminal reaches us alone. */
+  /** Starts it in its own process group, so that Ctrl-C in the terminal reaches only this process. */
   readonly ownGroup?: boolean;
-  /** It gets SIGTERM at our exit, so that it can. */
+  /** Sends it SIGTERM instead of SIGKILL at exit, so that it can stop its own children. */
   readonly endsItsChildren?: boolean;
 }
 
@@ -73,7 +73,7 @@ export class Child {
     for (const stream of [process.stdout, process.stderr]) {
       if (stream !== null) createInterface({ input: stream }).on("line", (line) => this.#heard(line));
     }
-    // A write to a child that has just died: `exited` tells it.
+    // Ignore a failed write to a child that has just died, because `exited` reports that.
     process.stdin?.on("error", () => undefined);
   }
 
@@ -120,7 +120,7 @@ export class Child {
     return () => this.#listeners.delete(listener);
   }
 
-  /** The first line from now on that `match` makes something of. Rejects when the child ends or the time is over. */
+  /** Resolves with the first result of `match` for a new line that is not `undefined`. Rejects on exit or timeout. */
   waitForLine<T>(match: (line: string) => T | undefined, timeoutMs: number, what: string): Promise<T> {
     return new Promise((resolve, reject) => {
       const done = (): void => {
@@ -142,7 +142,7 @@ export class Child {
     });
   }
 
-  /** Asks it to end with `signal`, insists with SIGKILL after `timeoutMs`, and resolves when it is gone. */
+  /** Sends `signal`, and SIGKILL after `timeoutMs`. Resolves with the exit code. */
   async stop(signal: NodeJS.Signals = "SIGTERM", timeoutMs = 12_000): Promise<number | null> {
     this.signal(signal);
     const timer = setTimeout(() => this.signal("SIGKILL"), timeoutMs);

@@ -1,4 +1,4 @@
-/** One member or edge of a cluster under test: a real process in its place, started, killed, paused and asked from outside. */
+/** One member or edge of a cluster under test: a real process that can be started, killed, paused and queried. */
 import { appendFileSync } from "node:fs";
 import type { Child } from "./children.js";
 import { HttpConnection, metricOf } from "./http-client.js";
@@ -50,7 +50,7 @@ export class ClusterNode {
     return this.place.mqtt;
   }
 
-  /** Of the last start; null without a certificate. */
+  /** The MQTT over TLS address of the last start, or null without a certificate. */
   get mqtts(): Address | null {
     return this.#server?.mqtts ?? null;
   }
@@ -59,12 +59,12 @@ export class ClusterNode {
     return this.#server?.https ?? null;
   }
 
-  /** It is started with `--join`, and was no founder. */
+  /** Whether it is started with `--join`, and not as an initial member. */
   get joins(): boolean {
     return this.#flags.includes("--join");
   }
 
-  /** For its next start. The member by which it once joined may have been replaced since. */
+  /** Sets the `--join` address for its next start, because the member that it first joined through may be gone. */
   joinAt({ host, port }: Address): void {
     this.#flags = this.#flags.map((flag, at, all) =>
       all[at - 1] === "--join" ? `http://${host}:${port}` : flag,
@@ -75,7 +75,7 @@ export class ClusterNode {
     return this.#flags.includes("--edge-of");
   }
 
-  /** Of an edge: the member that began to feed it last, as its log says. */
+  /** For an edge, the id of the member that last began to feed it, according to its log. */
   get memberId(): number {
     return this.#memberId;
   }
@@ -86,7 +86,7 @@ export class ClusterNode {
     return this.#server.child;
   }
 
-  /** Resolves when it has ended, or at once; null when a signal ended it, or it never ran. */
+  /** Resolves with the exit code once it has exited. That is null if a signal ended it, or if it never ran. */
   exitCode(): Promise<number | null> {
     return this.#server?.child.exited ?? Promise.resolve(null);
   }
@@ -99,7 +99,7 @@ export class ClusterNode {
     return this.#paused;
   }
 
-  /** From spawn to the ready line, of the last start. */
+  /** The time from spawn to the ready line, for the last start. */
   get readyMs(): number {
     return this.#server?.readyMs ?? Number.NaN;
   }
@@ -134,7 +134,7 @@ export class ClusterNode {
     this.#server = await startServer({ ...this.#options(), readyTimeoutMs });
   }
 
-  /** Starts it and leaves it to its fate: for one that has to refuse. */
+  /** Starts it without waiting for the ready line, for a node that is expected to exit or to keep waiting. */
   spawn(): Promise<Child> {
     return spawnServer(this.#options());
   }
@@ -163,7 +163,7 @@ export class ClusterNode {
     return metricOf(this.http, series);
   }
 
-  /** The node's local view; null when it does not answer in time. */
+  /** The node's local status, or null if it does not respond in time. */
   async status(): Promise<ClusterStatus | null> {
     if (!this.running || this.#paused) return null;
     const connection = new HttpConnection(this.http, STATUS_TIMEOUT_MS);

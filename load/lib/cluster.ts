@@ -1,4 +1,4 @@
-/** A cluster of real processes: founded, grown, shrunk, and watched from outside until all its nodes agree. */
+/** A cluster of real processes. It can be started, grown and shrunk, and polled until all its nodes agree. */
 import { ClusterNode, type ClusterStatus } from "./cluster-node.js";
 import { type Answer, HttpConnection } from "./http-client.js";
 import { type Address, edgeFlags } from "./server.js";
@@ -8,9 +8,9 @@ import type { Place, Testbed } from "./testbed.js";
 export interface ClusterOptions {
   readonly size: number;
   readonly testbed: Testbed;
-  /** So many edges of all nodes are started too. */
+  /** The number of edges to start. Each is given the addresses of all members. */
   readonly edges?: number;
-  /** More flags of every node. */
+  /** Additional flags for every node. */
   readonly flags?: readonly string[];
   /** Options of Node itself. */
   readonly nodeArgs?: readonly string[];
@@ -35,7 +35,7 @@ export class Cluster {
     this.#nodeArgs = nodeArgs;
   }
 
-  /** Founds a cluster: every node knows all the others from the beginning. Resolves when all are ready. */
+  /** Starts a new cluster with `--initial-cluster`. Resolves when all nodes are ready. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const cluster = new Cluster(options);
     const places: [number, Place][] = [];
@@ -58,7 +58,7 @@ export class Cluster {
     return cluster;
   }
 
-  /** All nodes that belong, running or not. */
+  /** All members, running or not. */
   get nodes(): readonly ClusterNode[] {
     return [...this.#nodes.values()];
   }
@@ -83,14 +83,14 @@ export class Cluster {
     return nodes[Math.floor(random() * nodes.length)];
   }
 
-  /** Throws for one that does not belong. */
+  /** Throws if no member has this id. */
   node(id: number): ClusterNode {
     const node = this.#nodes.get(id);
     if (node === undefined) throw new Error(`there is no node ${id}`);
     return node;
   }
 
-  /** The node that a majority of the answering ones, itself included, calls leader. */
+  /** Waits for a leader that reports itself, and that a majority of the running nodes reports too. */
   async leader(): Promise<ClusterNode> {
     let found: ClusterNode | undefined;
     const reached = await waitUntil(
@@ -114,7 +114,7 @@ export class Cluster {
     return this.#nodes.get(Number(leading.nodeId) % 1_000);
   }
 
-  /** A running node that does not lead; the one with the lowest id. */
+  /** The running follower with the lowest id. */
   async follower(): Promise<ClusterNode> {
     const leader = await this.leader();
     const other = this.running.find((node) => node !== leader);
@@ -122,13 +122,13 @@ export class Cluster {
     return other;
   }
 
-  /** The local view of every node that answers. */
+  /** The local status of every node that responds. */
   async statuses(): Promise<readonly ClusterStatus[]> {
     const asked = await Promise.all(this.running.map((node) => node.status()));
     return asked.filter((status) => status !== null);
   }
 
-  /** A new node that joins by way of a running one; resolves when it is ready. */
+  /** Starts a node that joins through the leader. Resolves when it is ready and has its role. */
   async add({ learner = false } = {}): Promise<ClusterNode> {
     const id = this.#nextId;
     this.#nextId += 1;
@@ -143,8 +143,8 @@ export class Cluster {
   }
 
   /**
-   * Starts an edge, and resolves when it is ready. `members` are the HTTP addresses of its `--edge-of`: those of all nodes, unless given.
-   * `flags` are all that it gets beside its place's, because some flags of the nodes may not suit an edge.
+   * Starts an edge, and resolves when it is ready. `members` are the HTTP addresses for `--edge-of`, by default those of all nodes.
+   * It gets `flags` and its place's flags, but not the members' flags, because some of those do not apply to an edge.
    */
   async addEdge({
     members = this.nodes.map(({ http }) => http) as readonly Address[],
@@ -159,10 +159,10 @@ export class Cluster {
     return edge;
   }
 
-  /** Takes a node out through the interface and waits until it has stopped by itself; resolves with its exit code, null for one that a signal ended. */
+  /** Removes a member through the API, and waits until it exits. Resolves with its exit code, or null after a signal. */
   async remove(id: number): Promise<number | null> {
     const node = this.node(id);
-    // Not known any more is as good as removed: an earlier attempt got through without an answer.
+    // A 404 counts as success, because an earlier attempt may have removed the member and lost its response.
     const isDone = (status: number): boolean => status < 300 || status === 404;
     await this.command(`remove node ${id}`, "DELETE", `/cluster/members/${id}`, isDone);
     this.#nodes.delete(id);
@@ -189,7 +189,7 @@ export class Cluster {
     }
   }
 
-  /** Asks a running node to change the cluster, again and again while it answers that it cannot now. */
+  /** Sends a request that changes the cluster to one running node after another, until `isDone` accepts the status. */
   async command(
     what: string,
     method: "POST" | "DELETE",
@@ -237,7 +237,7 @@ export class Cluster {
     return `after ${timeoutMs} ms, ${seen.length} of ${this.nodes.length} nodes answer: ${shown.join("; ")}`;
   }
 
-  /** Ends all nodes and edges; the testbed is its owner's. */
+  /** Kills all nodes and edges. The caller closes the testbed. */
   async close(): Promise<void> {
     await Promise.all([...this.nodes, ...this.#edges].map((node) => node.kill()));
   }

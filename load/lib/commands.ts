@@ -1,9 +1,9 @@
-/** Programs of the system that a load program runs to the end: `ip`, `mount` and the like; and the clean-up at exit. */
+/** Runs system commands such as `ip` and `mount`, and undoes their effects at exit. */
 import { execFile, execFileSync } from "node:child_process";
 import { hookExit } from "./children.js";
 import { findProgram } from "./paths.js";
 
-/** Runs a program and resolves with its output. Rejects with its complaint. */
+/** Runs a program and resolves with its output. Rejects with its error output. */
 export function runCommand(program: string, ...args: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(findProgram(program) ?? program, args, (error, printed, complaint) => {
@@ -25,7 +25,7 @@ export function isRoot(): boolean {
 
 type Undo = readonly [program: string, ...args: string[]];
 
-/** Clean-up commands, the last first: one after another when asked to, at once when the program ends before. */
+/** Clean-up commands that run in reverse order, either in `run` or synchronously when the process exits. */
 export class UndoList {
   readonly #undos: Undo[] = [];
   readonly #atExit = (): void => {
@@ -47,7 +47,7 @@ export class UndoList {
     this.#undos.push(undo);
   }
 
-  /** Resolves with the complaints of those that failed. */
+  /** Runs the commands, and resolves with the error messages of those that failed. */
   async run(): Promise<readonly string[]> {
     process.removeListener("exit", this.#atExit);
     const complaints: string[] = [];

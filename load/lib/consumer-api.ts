@@ -41,7 +41,7 @@ export function pull(connection: HttpConnection, consumer: string, query: string
   return askJson(connection, "POST", `/consumers/${consumer}/pull?${query}`);
 }
 
-/** Says that these jobs are done. Rejects if a receipt is stale. */
+/** Acknowledges these jobs as done. Rejects if a receipt is stale. */
 export async function finish(
   connection: HttpConnection,
   consumer: string,

@@ -1,6 +1,6 @@
 /**
- * A socket that is only drained: all of them read into one buffer, so that a byte costs nothing but its copy out of the kernel. The
- * bytes are valid until the callback returns.
+ * A socket for cheap reading. All such sockets share one buffer, so that a read allocates nothing.
+ * The bytes are valid only until the callback returns.
  */
 import type { OnReadOpts, Socket } from "node:net";
 import type { Address } from "./server.js";
@@ -9,7 +9,7 @@ import { dial, openEvent } from "./tls.js";
 const sharedBuffer = Buffer.allocUnsafeSlow(1024 * 1024);
 
 export interface DrainHandlers {
-  /** The bytes lie at the front of `buffer`, `length` of them. */
+  /** The data is in the first `length` bytes of `buffer`. */
   readonly onBytes: (buffer: Buffer, length: number) => void;
   readonly onClose: (error: Error | undefined) => void;
 }

@@ -12,9 +12,9 @@ export interface Limit {
   readonly name: string;
   /** The gain allowed over the second half, whatever its length: a leak exceeds any fixed bound in the end. */
   readonly gainMax: number;
-  /** This share of the median is allowed instead, if it is more. */
+  /** The gain allowed as a fraction of the median, if that is more than `gainMax`. */
   readonly share?: number;
-  /** For a figure that garbage makes rise and fall: only the lowest value in each of `PARTS` counts. */
+  /** For a figure that oscillates with garbage collection. Only the lowest value in each of `PARTS` intervals counts. */
   readonly byLows?: boolean;
 }
 

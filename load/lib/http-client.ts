@@ -15,7 +15,7 @@ function readBody(response: IncomingMessage): Promise<string> {
     const parts: Buffer[] = [];
     response.on("data", (part: Buffer) => parts.push(part));
     response.once("error", reject);
-    // A connection that breaks within the body ends with "close" alone.
+    // If the connection breaks in the middle of the body, only "close" is emitted.
     response.once("close", () =>
       response.complete
         ? resolve(Buffer.concat(parts).toString("utf8"))
@@ -35,7 +35,7 @@ export class HttpConnection {
     this.timeoutMs = timeoutMs;
   }
 
-  /** Rejects when the connection breaks before the whole answer is there: the request's outcome is then unknown. */
+  /** Rejects if the connection breaks before the response is complete. The request's outcome is then unknown. */
   ask(
     method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
     path: string,
@@ -71,7 +71,7 @@ export function topicPath(topic: string): string {
   return `/topics/${encodeURIComponent(topic)}`;
 }
 
-/** One request on a connection of its own. */
+/** Sends one request on a new connection. */
 export function askOnce(address: Address, ...asked: Request): Promise<Answer> {
   const connection = new HttpConnection(address);
   return connection.ask(...asked).finally(() => connection.close());
@@ -97,11 +97,11 @@ const PAGE_LIMIT = 1000;
 export interface HistoryStart {
   /** The id after which to begin; null for the oldest message. */
   readonly after: string | null;
-  /** Records of one page: fewer where payloads are large. */
+  /** The number of records in a page. Lower it for large payloads. */
   readonly pageLimit?: number | undefined;
 }
 
-/** Calls `onRecord` for each message, oldest first; a topic that does not exist has none. Throws for any other answer. */
+/** Calls `onRecord` for each message, oldest first. A missing topic has none. Rejects for any other error status. */
 export async function readHistory(
   connection: HttpConnection,
   topic: string,

@@ -1,6 +1,6 @@
 /**
- * Load comes from processes of their own, so that it can be pinned away from the server: they take commands as JSON lines
- * on standard input and answer each with one JSON line. They end when their input does, so none outlives its parent.
+ * Load generators run in separate processes, so that they can be pinned to another core than the server. Each reads commands as
+ * JSON lines on standard input, and responds with one JSON line. It exits when its input ends, so it cannot outlive its parent.
  */
 import { createInterface } from "node:readline";
 import { Child } from "./children.js";
@@ -17,7 +17,7 @@ function parseAnswer(line: string): Answer | undefined {
   return JSON.parse(line) as Answer;
 }
 
-/** The parent's end. */
+/** The parent's handle to a load generator. */
 export class Loader {
   readonly child: Child;
   #lastId = 0;
@@ -54,7 +54,7 @@ export class Loader {
   }
 }
 
-/** The child's end: answers commands until standard input ends. */
+/** Runs in the load generator, and serves commands until standard input ends. */
 export function serveCommands(handlers: Readonly<Record<string, (args: never) => unknown>>): void {
   const answer = (line: Answer): void => {
     process.stdout.write(`${JSON.stringify(line)}\n`);

@@ -57,8 +57,8 @@ function readThreads(pid: number): Map<string, number> {
 }
 
 /**
- * Returns a function that gives the share of a core since its last call, over all living threads. The ticks of `cpuSeconds` are
- * too coarse for a process at rest.
+ * Returns a function that gives the fraction of a core that all live threads have used since its last call. The ticks of
+ * `cpuSeconds` are too coarse for an idle process.
  */
 export function threadMeter(pid: number): () => { core: number } {
   let last = { threads: readThreads(pid), ms: performance.now() };
@@ -76,7 +76,7 @@ export function output(command: string, args: readonly string[], cwd = repositor
   return spawnSync(findProgram(command) ?? command, args, options).stdout?.trim() ?? "";
 }
 
-/** The last commit that changed more than pages and charts; with a plus and a hash of the difference when the tree differs. */
+/** The last commit that changed more than documentation. Uncommitted changes add a plus sign and their hash. */
 export function describeCommit(): string {
   const code = ["--", ".", ":!*.md", ":!docs"];
   const commit = output("git", ["log", "-1", "--format=%h", "--abbrev=12", ...code]) || "unknown";
@@ -94,8 +94,8 @@ export function describeMachine(): string {
 }
 
 /**
- * Bytes that the kernel holds, by local port of the receiver, on connections from this machine to `serverPort`: sent and not
- * yet read, on both ends together.
+ * Returns the bytes that the server at `serverPort` has sent and its local clients have not yet read, by client port. It adds
+ * the server's send queue and the client's receive queue.
  */
 export function bytesInKernel(serverPort: number): ReadonlyMap<number, number> {
   const held = new Map<number, number>();

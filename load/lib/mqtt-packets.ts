@@ -35,12 +35,12 @@ export function packet(firstByte: number, ...parts: readonly Buffer[]): Buffer {
   return Buffer.concat([Buffer.from([firstByte, ...lengthBytes(length)]), ...parts]);
 }
 
-/** The properties (2.2.2) behind their length. */
+/** The properties (2.2.2), preceded by their length. */
 function propertyParts(properties: Buffer | undefined): Buffer[] {
   return properties === undefined ? [] : [Buffer.from(lengthBytes(properties.length)), properties];
 }
 
-/** CONNECT (3.1): clean session unless told otherwise, no keep-alive, so that a client may stop reading without being thrown out for it. */
+/** CONNECT (3.1), by default with a clean session. It has no keep-alive, so a client that stops reading is not disconnected. */
 export function connectPacket(
   clientId: string,
   isClean = true,

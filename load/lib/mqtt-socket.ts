@@ -22,9 +22,9 @@ export interface MqttOptions extends Address {
   readonly clientId: string;
   readonly isClean?: boolean;
   readonly account?: Account | undefined;
-  /** Those of its CONNECT. With them it speaks MQTT 5.0, and otherwise 3.1.1. */
+  /** The properties of its CONNECT. With them it speaks MQTT 5.0, and otherwise 3.1.1. */
   readonly properties?: Buffer;
-  /** The body is valid during the call. The answers to one read go out in one write. Left out: nothing is parsed. */
+  /** `body` is valid only during the call. Packets pushed to `answers` go out in one write. Without it, nothing is parsed. */
   readonly onPacket?: ((firstByte: number, body: Buffer, answers: Buffer[]) => void) | undefined;
   /** Called after each read, except while a CONNACK or SUBACK is awaited. */
   readonly onBytes?: ((length: number) => void) | undefined;
@@ -104,7 +104,7 @@ export async function openMqttDrain({
   return socket;
 }
 
-/** Leaves room for a machine that has other work too. */
+/** The timeout for a silent broker. It is long, because the machine may be busy with other work. */
 const SILENCE_MS_MAX = 180_000;
 
 export interface BatchPublisher {

@@ -1,7 +1,7 @@
-/** Payloads that keep their size on disk. A node packs a run of one letter to nearly nothing, so that would fill no limit. */
+/** Payloads that keep their size on disk. A node compresses repeated letters to almost nothing, so those would fill no limit. */
 import { randomBytes } from "node:crypto";
 
-/** Text of so many bytes of UTF-8, which JSON leaves as it is. It compresses too little for a node to pack it. */
+/** Returns `bytes` bytes of random UTF-8 that JSON does not escape. It compresses so poorly that a node stores it as it is. */
 export function noise(bytes: number): string {
   const text = randomBytes(bytes);
   for (let at = 0; at < bytes; at += 1) {
@@ -18,7 +18,7 @@ export function noise(bytes: number): string {
   return text.toString();
 }
 
-/** So many letters of base64, which a node packs to three quarters. */
+/** Returns `count` random base64 characters, which a node compresses to three quarters. */
 export function letters(count: number): string {
   return randomBytes(count).toString("base64url").slice(0, count);
 }

@@ -5,7 +5,7 @@ import { parseArgs } from "node:util";
 
 export type OptionValue = string | boolean;
 
-/** A bad option is one line and exit code 2, like the product's own. */
+/** Reports an invalid option in one line and exits with 2, as the product does. */
 function refuse(message: string): never {
   console.error(message);
   process.exit(2);
@@ -33,7 +33,7 @@ export class Options {
     return this.#values[name] !== undefined;
   }
 
-  /** A number above 0 (or from 0, where `min` is 0). */
+  /** A number of at least `min`. */
   number(name: string, fallback: number, min = 1): number {
     const given = this.#values[name];
     if (given === undefined) return fallback;
@@ -76,7 +76,7 @@ export class Options {
     return values;
   }
 
-  /** Words of a known set, separated by commas. */
+  /** A comma-separated selection of `known`. The default is all of them. */
   words<Word extends string>(name: string, known: readonly Word[]): readonly Word[] {
     const given = this.#values[name];
     if (given === undefined) return known;

@@ -7,7 +7,7 @@ function presencePath(topic: string, graceSeconds: number): string {
   return `/stream?topic=news&presence=${encodeURIComponent(topic)}&grace=${graceSeconds}`;
 }
 
-/** It does not reconnect. */
+/** Opens a stream that holds a presence, as a browser tab does. It does not reconnect. */
 export function openTab(http: Address, topic: string, graceSeconds: number): Promise<SseStream> {
   return openSse(http, presencePath(topic, graceSeconds), null, {
     onEvent: () => undefined,
@@ -15,7 +15,7 @@ export function openTab(http: Address, topic: string, graceSeconds: number): Pro
   });
 }
 
-/** Oldest first. */
+/** The payloads of a topic's messages, oldest first. */
 export async function payloadsOf(http: Address, topic: string): Promise<string[]> {
   const payloads: string[] = [];
   const connection = new HttpConnection(http);
@@ -25,7 +25,7 @@ export async function payloadsOf(http: Address, topic: string): Promise<string[]
   return payloads;
 }
 
-/** Such as "arrives, ends". */
+/** A presence's stored events as text, such as "arrives, ends". */
 export async function eventsOf(http: Address, topic: string): Promise<string> {
   return (await payloadsOf(http, topic)).map((payload) => (payload === "" ? "ends" : "arrives")).join(", ");
 }

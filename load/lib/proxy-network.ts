@@ -21,7 +21,7 @@ export class ProxyNetwork implements Testbed {
   readonly #loopback: Pick<Testbed, "place">;
   readonly #identifyBy: Identification;
   readonly #proxies: TcpProxy[] = [];
-  /** By the address that each member dials from. */
+  /** The members' ids, by the address that each connects from. */
   readonly #ids = new Map<string | undefined, number>();
   readonly #cuts = new Map<number, Cut>();
 
@@ -45,7 +45,7 @@ export class ProxyNetwork implements Testbed {
     return { ...place, advertised, launcher: ["env", `NODE_OPTIONS=--import=${dialFrom}`] };
   }
 
-  /** The address to dial in place of the target's. `dialler` is for a proxy that only one process uses. */
+  /** Starts a proxy for the target, and resolves with its address. `dialler` is the id of its only client, if it has just one. */
   async relay(
     target: () => { readonly id: number; readonly address: Address },
     dialler?: number,

@@ -71,14 +71,14 @@ export function repeatable([method, path, body, headers]: Request): Request {
   return [method, path, body, { ...headers, "idempotency-key": crypto.randomUUID() }];
 }
 
-/** Throws for another status. */
+/** Parses the JSON body. Throws if the response has another status. */
 export function bodyOf<Shape = HistoryRecord>(answer: Answer, status: number): Shape {
   if (answer.status !== status)
     throw new Error(`expected ${status}, but got ${answer.status} ${answer.body}`);
   return JSON.parse(answer.body || "null") as Shape;
 }
 
-/** Throws unless the answer is a 412 with these fields. */
+/** Throws unless the response is a 412 with these fields. */
 export function expectConflict(answer: Answer, expected: Partial<Conflict>): void {
   const conflict = bodyOf<Conflict>(answer, CONFLICT);
   deepStrictEqual(conflict, { ...conflict, ...expected });
@@ -97,7 +97,7 @@ export interface MqttAnswer {
   readonly version: string | null;
 }
 
-/** One write at a time for each client. Resolves with `null` if the connection ends first. */
+/** Writes conditionally over MQTT 5. A client may have only one such write in flight. Resolves with `null` if it disconnects. */
 export function writeOverMqtt(
   client: MqttClient,
   { topic, payload, qos = 1 }: { readonly topic: string; readonly payload: string; readonly qos?: 1 | 2 },

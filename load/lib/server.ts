@@ -1,4 +1,4 @@
-/** The node under test as a real process: the built command, free ports of 127.0.0.1, a data directory of its own. */
+/** Runs the node under test as a real process, from the built program, by default on free ports of 127.0.0.1. */
 import type { Account } from "./accounts.js";
 import { Child } from "./children.js";
 import { builtFile } from "./paths.js";
@@ -34,14 +34,14 @@ export interface ServerOptions {
   readonly cpu?: number | undefined;
   /** Options of Node itself, `--cpu-prof` for example. */
   readonly nodeArgs?: readonly string[];
-  /** More flags of `jangada serve`. */
+  /** Additional flags for `jangada serve`. */
   readonly flags?: readonly string[];
   readonly readyTimeoutMs?: number;
-  /** The built file that Node runs, told `serve` and the flags; the product's own when left out. */
+  /** The built file that Node runs with `serve` and the flags. The default is this checkout's dist/jangada.js. */
   readonly program?: string | undefined;
-  /** A program that runs the node, with its own arguments: `ip netns exec NAME`. */
+  /** A command that wraps the node's process, such as `ip netns exec NAME`. */
   readonly launcher?: readonly string[];
-  /** Hears every line that it prints. */
+  /** Called with every line that it prints. */
   readonly onLine?: (line: string) => void;
 }
 
@@ -63,7 +63,7 @@ function readyFields(line: string): Record<string, unknown> | undefined {
   }
 }
 
-/** Starts `jangada serve` and waits until it takes traffic. One that does not is ended. */
+/** Starts `jangada serve` and waits for its ready line. If that does not come, it kills the process and rejects. */
 export async function startServer(options: ServerOptions): Promise<Server> {
   const startedAt = performance.now();
   const child = await spawnServer(options);
@@ -98,7 +98,7 @@ export function startEdge(
   return startServer({ ...options, dataDir: null, flags: [...edgeFlags(members), ...(options.flags ?? [])] });
 }
 
-/** Starts it and waits for nothing: for a node that is expected to refuse, or to wait for others. */
+/** Starts a node without waiting for its ready line, for one that is expected to exit or to wait for others. */
 export async function spawnServer(options: ServerOptions): Promise<Child> {
   const [program, ...args] = [
     ...(options.launcher ?? []),

@@ -1,4 +1,4 @@
-/** Loaded into a node with `--import`. Its wall clock is wrong by as much as `WallClocks` has written into `?file=`. */
+/** Loaded into a node with `--import`. It shifts `Date.now` by the offset that `WallClocks` writes to the file in `?file=`. */
 import { readFileSync } from "node:fs";
 
 const LOOK_MS = 100;

@@ -7,8 +7,8 @@ export interface Point {
 }
 
 /**
- * The median of the slopes between any two points of a group, each weighing as much as they are apart (Theil and Sen): a subscriber that
- * is far behind while a node is cut off, or a segment that has just been begun, does not tilt it.
+ * Returns the median slope between all pairs of points in a group, weighted by their distance (Theil-Sen). Outliers, such as
+ * a subscriber's backlog during a partition or a newly started segment, therefore do not distort it.
  */
 export function slopeWithin(points: readonly Point[]): number {
   const slopes: { readonly slope: number; readonly weight: number }[] = [];

@@ -6,12 +6,12 @@ import type { Address } from "./server.js";
 
 export interface SseHandlers {
   readonly onEvent: (event: EventSourceMessage) => void;
-  /** The stream is over; no call follows. */
+  /** The stream has ended. No other callback follows. */
   readonly onClose: () => void;
 }
 
 export interface SseStream {
-  /** Stops reading the socket, and goes on. */
+  /** Stops reading the socket until `resume` is called. */
   pause(): void;
   resume(): void;
   close(): void;
@@ -19,7 +19,7 @@ export interface SseStream {
   readonly localPort: number;
 }
 
-/** Opens a stream; resolves with the answer's head. Rejects when it is not 200 (the message has the status) or not there. */
+/** Opens a stream, and resolves when the headers arrive. Rejects if the connection fails or the status is not 200. */
 export function openSse(
   address: Address,
   path: string,

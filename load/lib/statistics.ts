@@ -1,4 +1,4 @@
-/** Medians, percentiles and a latency histogram that costs one array write a value. */
+/** Medians, percentiles, and a latency histogram that needs only one array write for each value. */
 
 export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
@@ -9,7 +9,7 @@ export function median(values: readonly number[]): number {
   return percentile(values, 0.5);
 }
 
-/** The value below which a share of the values lies, interpolated; NaN for none. `share` is 0 to 1. */
+/** The interpolated value below which the fraction `share` (0 to 1) of the values lies, or NaN if there are none. */
 export function percentile(values: readonly number[], share: number): number {
   if (values.length === 0) return Number.NaN;
   const sorted = [...values].sort((a, b) => a - b);
@@ -47,7 +47,7 @@ export class LatencyHistogram {
     this.longestMs = 0;
   }
 
-  /** Milliseconds below which a share (0 to 1) of the values lies; NaN when empty. */
+  /** The latency in milliseconds below which the fraction `share` (0 to 1) of the values lies, or NaN if there are none. */
   percentile(share: number): number {
     let rest = this.#total * share;
     for (let step = 0; step < this.#counts.length; step++) {

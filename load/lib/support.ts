@@ -21,10 +21,10 @@ export function temporaryDirectory(purpose: string): string {
   return directory;
 }
 
-/** Linux's number of tmpfs, in statfs. */
+/** The file system type that statfs reports for tmpfs on Linux. */
 const TMPFS = 0x01021994;
 
-/** Whether temporary directories are in memory, where syncing costs nothing and keeps nothing. */
+/** Whether temporary directories are on tmpfs, where a sync is free and makes nothing durable. */
 export function temporaryIsMemory(): boolean {
   return statfsSync(tmpdir()).type === TMPFS;
 }
@@ -48,7 +48,7 @@ export async function isReady(url: string): Promise<boolean> {
   return (await fetch(`${url}/readyz`).catch(() => null))?.ok === true;
 }
 
-/** Asks `condition` every `periodMs` until it is true; false when `timeoutMs` were over first. */
+/** Polls `condition` every `periodMs` until it is true. Resolves with false after `timeoutMs`. */
 export async function waitUntil(
   condition: () => boolean | Promise<boolean>,
   timeoutMs: number,
@@ -64,7 +64,7 @@ export async function waitUntil(
 
 /** Below the ports that systems give to outgoing connections (32768 and up on Linux, 49152 elsewhere). */
 const PORTS = { first: 12_000, blocks: 200, perBlock: 100, tries: 1_000 } as const;
-/** The rest of this process's block. A listener on the first port of a block keeps the other processes out of it. */
+/** The unused ports of this process's block. A listener on a block's first port reserves it against other processes. */
 let ownPorts: number[] = [];
 
 /** `null` when the port is taken. */
@@ -115,7 +115,7 @@ export function accepts(port: number, host = "127.0.0.1"): Promise<boolean> {
   });
 }
 
-/** Ends the whole program with code 1 when it is not done by then: nothing here may hang for ever. */
+/** Exits with code 1 if the program is still running after `ms`, so that no run hangs for ever. */
 export function setDeadline(ms: number, what: string): NodeJS.Timeout {
   return setTimeout(() => {
     console.error(`${what}: not done after ${Math.round(ms / 1000)} s, given up`);
@@ -123,7 +123,7 @@ export function setDeadline(ms: number, what: string): NodeJS.Timeout {
   }, ms).unref();
 }
 
-/** Runs a program's main function: its exit code is the process's, an error is one line and code 1. */
+/** Runs a program's main function, and exits with its result. An error is printed as one line, with exit code 1. */
 export function runMain(main: () => Promise<number>): void {
   main().then(
     (code) => process.exit(code),
@@ -134,7 +134,7 @@ export function runMain(main: () => Promise<number>): void {
   );
 }
 
-/** Numbers in [0, 1) that one seed decides (mulberry32). */
+/** Returns a seeded generator of numbers in [0, 1) (mulberry32). */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

@@ -8,7 +8,7 @@ export interface Table {
   readonly notes?: readonly string[];
 }
 
-/** Columns padded to their widest cell; the first to the left, the others to the right. */
+/** Pads each column to its widest cell. The first is aligned left, and the others right. */
 export function renderText(table: Table): string {
   const lines = [table.columns, ...table.rows];
   const widths = table.columns.map((_, at) => Math.max(...lines.map((cells) => (cells[at] ?? "").length)));

@@ -18,7 +18,7 @@ export type End = "client" | "server";
 
 export interface Route {
   readonly to: Address;
-  /** Pauses one direction of this connection alone. Call `resume` when the answer has changed. */
+  /** Whether one direction of this connection is paused. Call `resume` when the result changes. */
   isPaused?(towards: End): boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Where a cluster's nodes live and how the links between them are cut: loopback, namespaces, proxies, file systems of their own. */
+/** A testbed gives each node its addresses and directories, and may be able to cut the links between nodes. */
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,37 +8,37 @@ import { freePort } from "./support.js";
 /** The directions in which a node loses its peers: both, inbound or outbound. */
 export type Cut = "both" | "hearing" | "speaking";
 
-/** All that a node is told about where it is. */
+/** A node's addresses and files, and how its process is launched. */
 export interface Place {
   readonly http: Address;
   readonly mqtt: Address;
   readonly peer: Address;
-  /** The address that its peers dial; the same as `peer` where nothing is in between. */
+  /** The address that its peers connect to. It equals `peer` unless a proxy is in between. */
   readonly advertised: Address;
   readonly dataDir: string;
-  /** Everything that it prints is kept here. */
+  /** The file that receives the node's output. */
   readonly logFile: string;
-  /** A program that runs the node there, with its arguments. */
+  /** A command that wraps the node's process, such as `ip netns exec NAME`. */
   readonly launcher: readonly string[];
-  /** The built file that Node runs there; the product's own when left out. */
+  /** The built file that Node runs. The default is this checkout's dist/jangada.js. */
   readonly program?: string;
   /** Flags that this place needs. */
   readonly flags: readonly string[];
 }
 
 export interface Testbed {
-  /** A new place. Ids are asked for once. */
+  /** Creates the place of a node. Call it only once for each id. */
   place(id: number): Promise<Place>;
   /** Cuts a node off from all its peers; its clients still reach it. */
   cut(id: number, cut: Cut): Promise<void>;
-  /** Joins everything again. */
+  /** Restores all links. */
   heal(): Promise<void>;
   close(): Promise<void>;
 }
 
 const LOOPBACK = "127.0.0.1";
 
-/** Everything on 127.0.0.1; nothing can be cut. */
+/** Puts all nodes on 127.0.0.1. It cannot cut links. */
 export class LoopbackTestbed implements Testbed {
   readonly #directory: string;
   readonly #flags: readonly string[];
@@ -80,6 +80,6 @@ export class LoopbackTestbed implements Testbed {
   }
 
   async close(): Promise<void> {
-    // The directories are their owner's.
+    // The caller removes the directories.
   }
 }

@@ -29,16 +29,16 @@ export function tlsFlags({ cert, key }: Certificate): string[] {
   return ["--tls-cert", cert, "--tls-key", key, "--mqtts-port", "0", "--https-port", "0"];
 }
 
-/** A TLS port of a node, as a client that trusts the certificate dials it. */
+/** Adds the certificate's CA to a node's TLS address, so that `dial` verifies the server with it. */
 export function trusting(address: Address | null, { caFile }: Certificate): Address {
   if (address === null) throw new Error("the ready line names no TLS port");
   return { ...address, caFile };
 }
 
-/** By CA file. A context for each connection would slow the load down. */
+/** TLS contexts by CA file. Creating one for each connection would slow the load generator down. */
 const contexts = new Map<string, SecureContext>();
 
-/** The first choice of OpenSSL, Go and browsers. A system's openssl.cnf may prefer P-384, which costs several times as much. */
+/** The key exchange group that OpenSSL, Go and browsers prefer. A system's openssl.cnf may choose the much slower P-384. */
 const GROUP = "X25519";
 
 interface DialOptions {

@@ -18,7 +18,7 @@ export class WallClocks {
     return ["--import", `${module}?file=${encodeURIComponent(this.#file)}`];
   }
 
-  /** Makes all clocks wrong by so much, or else that of one member, and the others right. */
+  /** Offsets all clocks by `offsetMs`. With `nodeId`, it offsets only that member's clock, and resets the others. */
   set(offsetMs: number, nodeId?: number): void {
     writeFileSync(`${this.#file}.new`, JSON.stringify({ [nodeId ?? "all"]: offsetMs }));
     renameSync(`${this.#file}.new`, this.#file);
