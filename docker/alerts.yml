@@ -1,5 +1,8 @@
 # Prometheus alerts for Jangada. docs/monitoring.md explains each one under its name.
 #
+# The nodes decide what is a problem, so these rules have no thresholds. They only say how long a problem may last, and whom it
+# wakes. jangada_problems counts the problems of the whole cluster, and jangada_node_problems those of the scraped node.
+#
 # The scrape job may have any name, and may scrape other programs too. Nodes with the same labels `job` and `namespace` count as one cluster.
 groups:
   - name: jangada
@@ -25,11 +28,8 @@ groups:
           summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} has no leader: it takes no writes"
 
       - alert: JangadaQuorumAtRisk
-        # As the leader sees it: itself and whom it hears but for learners, against a majority of the voters.
-        expr: >
-          1 + sum by (job, namespace) (jangada_raft_peer_alive and on (job, instance) jangada_raft_is_leader == 1)
-          - max by (job, namespace) (jangada_raft_learners)
-          <= floor(max by (job, namespace) (jangada_raft_voters > 2) / 2) + 1
+        # The problem also appears while a member restarts, which takes less than a minute.
+        expr: max by (job, namespace) (jangada_problems{kind="quorum_at_risk"})
         for: 1m
         labels: { severity: page }
         annotations:
@@ -42,21 +42,40 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not respond"
 
+      - alert: JangadaDiskHung
+        # If the member itself cannot be scraped, the others report it, and the alert has no instance.
+        expr: >
+          max without (kind, severity) (jangada_node_problems{kind="disk_hung"})
+          or max by (job, namespace) (jangada_problems{kind="disk_hung"})
+          unless on (job, namespace) jangada_node_problems{kind="disk_hung"}
+        for: 15s
+        labels: { severity: page }
+        annotations:
+          summary: "the disk of {{ or $labels.instance \"a member\" }} does not complete writes"
+
+      - alert: JangadaLinkBroken
+        expr: max by (job, namespace) (jangada_problems{kind="link_broken"})
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "two members of {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} cannot reach each other: jangada doctor names them"
+
+      - alert: JangadaMemberStarting
+        expr: max by (job, namespace) (jangada_problems{kind="member_starting"})
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "a member of {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} does not finish starting: jangada doctor names it"
+
       - alert: JangadaDiskLow
-        expr: jangada_disk_free_bytes / jangada_disk_size_bytes < 0.2
+        expr: max without (kind, severity) (jangada_node_problems{kind="disk_low"})
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
+          summary: "the disk of {{ $labels.instance }} is nearly full"
 
       - alert: JangadaDiskFull
-        # The refusals count only for a release without the gauge.
-        expr: >
-          max by (job, instance) (jangada_disk_full) == 1
-          or (
-            sum by (job, instance) (increase(jangada_refused_total{code="disk_full"}[5m])) > 0
-            or sum by (job, instance) (increase(jangada_messages_dropped_total{reason="disk_full"}[5m])) > 0
-          ) unless on (job, instance) last_over_time(jangada_disk_full[5m])
+        expr: max without (kind, severity) (jangada_node_problems{kind="disk_full"})
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} refuses writes: its disk is full"
@@ -68,49 +87,50 @@ groups:
           summary: "{{ $labels.instance }} has no disk space for log entries: it serves no clients and stores no new messages"
 
       - alert: JangadaFilesDamaged
-        expr: jangada_damaged_files > 0
+        expr: max without (kind, severity) (jangada_node_problems{kind="damaged"})
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has damaged files that it could not repair yet: see jangada damage ls"
 
-      # A repair at the start ends before the first scrape, so that the counter is never seen to rise.
       - alert: JangadaFilesRepaired
-        expr: jangada_damaged_files_replaced_total > 0 unless jangada_damaged_files_replaced_total == jangada_damaged_files_replaced_total offset 1h
+        expr: max without (kind, severity) (jangada_node_problems{kind="repaired"})
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has replaced a damaged file: check its disk"
 
       - alert: JangadaMemoryLow
-        expr: sum without (holder) (jangada_memory_used_bytes) / jangada_memory_limit_bytes > 0.8
+        expr: max without (kind, severity) (jangada_node_problems{kind="memory_low"})
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "state and clients take {{ $value | humanizePercentage }} of the memory that {{ $labels.instance }} has for them"
+          summary: "state and clients take most of the memory that {{ $labels.instance }} has for them"
 
       - alert: JangadaMemoryFull
-        expr: jangada_memory_full == 1
+        expr: max without (kind, severity) (jangada_node_problems{kind="memory_full"})
         labels: { severity: page }
         annotations:
           summary: "the memory of {{ $labels.instance }} is full: new topics, retained messages and persistent sessions are refused"
 
       - alert: JangadaMessagesLost
-        expr: increase(jangada_session_messages_lost_total[10m]) > 0
+        expr: max without (kind, severity) (jangada_node_problems{kind="messages_lost"})
         labels: { severity: page }
         annotations:
-          summary: "retention removed {{ $value }} messages that sessions or consumers on {{ $labels.instance }} had not got"
+          summary: "retention removed messages that sessions or consumers on {{ $labels.instance }} had not got"
 
       - alert: JangadaRemovalPostponed
-        expr: jangada_retention_postponed_messages > 0
+        expr: max without (kind, severity) (jangada_node_problems{kind="removal_postponed"})
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} will remove many messages within a day, because its settings or the clock have changed"
           description: Put that right to keep them. jangada retention apply --dry-run names the cause.
 
       - alert: JangadaRetentionCutShort
-        expr: >-
-          increase(jangada_retention_early_messages_total{retention="topic"}[10m]) > 0
-          or increase(jangada_retention_early_messages_total{retention="rule"}[10m]) > 0
+        # Each member reports rule_cut_short for its own removals.
+        expr: >
+          max without (kind, severity) (
+            jangada_node_problems{kind="removed_early", severity="critical"} or jangada_problems{kind="rule_cut_short"}
+          )
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} removed messages within the retention of their topic or rule"
@@ -130,11 +150,11 @@ groups:
           summary: "The retention rule {{ $labels.filter }} is full and refuses new messages"
 
       - alert: JangadaSessionsHoldDisk
-        expr: jangada_store_held_bytes{reason="sessions"} > on (job, instance) jangada_disk_free_bytes
+        expr: max without (kind, severity) (jangada_node_problems{kind="backlogs_hold_disk"})
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "sessions and consumers that are behind hold {{ $value | humanize1024 }}B on {{ $labels.instance }}, more than is free"
+          summary: "sessions and consumers that are behind hold more space on {{ $labels.instance }} than is free"
 
       # Every node reports the same consumers, so these take the highest value of a cluster.
       - alert: JangadaEndpointDown
@@ -159,17 +179,11 @@ groups:
           summary: "the user of the consumer {{ $labels.consumer }} may read none of its filters"
 
       - alert: JangadaConsumerStalled
-        # Messages wait, none was finished, and no other alert tells why.
-        expr: >
-          max by (job, namespace, consumer) (
-            jangada_consumer_lag_messages > 0
-            and increase(jangada_consumer_done_total[5m]) == 0
-            unless jangada_consumer_down + jangada_consumer_paused + jangada_consumer_unauthorized > 0
-          )
-        for: 15m
+        expr: max by (job, namespace, consumer) (jangada_consumer_stalled) == 1
+        for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value }} messages wait for the consumer {{ $labels.consumer }}, and it finishes none"
+          summary: "messages wait for the consumer {{ $labels.consumer }}, and it finishes none"
 
       - alert: JangadaDeadLetters
         expr: max by (job, namespace, consumer) (jangada_consumer_dead_messages) > 0
@@ -178,79 +192,89 @@ groups:
           summary: "the consumer {{ $labels.consumer }} has {{ $value }} dead letters"
 
       - alert: JangadaLoginServiceFailing
-        # Most logins, so that one user whom the service stumbles over is no outage. A service that is too slow leaves them unasked.
-        expr: >
-          sum by (job, instance) (
-            increase(jangada_login_questions_total{outcome=~"timeout|failed|invalid"}[5m])
-            or increase(jangada_logins_unasked_total{reason="overloaded"}[5m])
-          ) > 2
-          > sum by (job, instance) (increase(jangada_login_questions_total{outcome=~"accepted|refused"}[5m]))
+        expr: max without (kind, severity) (jangada_node_problems{kind="login_service", severity="critical"})
         for: 2m
         labels: { severity: page }
         annotations:
           summary: "the login service of {{ $labels.instance }} fails for most logins: its users cannot log in"
 
       - alert: JangadaOverloaded
-        expr: sum by (job, instance) (rate(jangada_refused_total{code="overloaded"}[5m])) > 0
+        expr: max without (kind, severity) (jangada_node_problems{kind="overloaded"})
         for: 2m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} is asked for more than it can commit"
 
       - alert: JangadaSlowDisk
-        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(jangada_log_append_seconds_bucket[5m]))) > 0.1
+        expr: max without (kind, severity) (jangada_node_problems{kind="disk_slow"})
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "one write in a hundred takes the disk of {{ $labels.instance }} {{ $value | humanizeDuration }}"
+          summary: "the disk of {{ $labels.instance }} is slow to complete writes"
 
       - alert: JangadaFallingBehind
-        expr: >
-          max by (job, namespace) (jangada_raft_commit_index)
-          - on (job, namespace) group_right () jangada_raft_applied_index > 10000
+        expr: max without (kind, severity) (jangada_node_problems{kind="falling_behind"})
         for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} entries behind and does not catch up"
+          summary: "{{ $labels.instance }} is far behind the log and does not catch up"
 
       - alert: JangadaLeaderChanges
-        expr: max by (job, namespace) (increase(jangada_raft_leader_changes_total[15m])) > 6
+        expr: max by (job, namespace) (jangada_problems{kind="leader_changes"})
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} changes its leader again and again"
 
       - alert: JangadaBusy
-        expr: nodejs_eventloop_lag_p99_seconds > 0.25 and jangada:up
+        expr: max without (kind, severity) (jangada_node_problems{kind="busy"})
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has more to do than one core can"
 
       - alert: JangadaFewDescriptors
-        expr: process_open_fds / process_max_fds > 0.8 and jangada:up
+        expr: max without (kind, severity) (jangada_node_problems{kind="descriptors_low"})
         for: 1m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} will soon have no file descriptor for another connection"
 
       - alert: JangadaClock
-        expr: abs(jangada_wall_clock_offset_seconds) > 5
+        expr: max without (kind, severity) (jangada_node_problems{kind="clock_offset"})
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "the clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off"
+          summary: "the clock of {{ $labels.instance }} differs from the cluster's time"
 
       - alert: JangadaBackupOverdue
-        # This suits daily backups. The metric is 0 for a cluster that has never had one.
-        expr: time() - max by (job, namespace) (jangada_backup_last_success_timestamp_seconds) > 26 * 3600
+        # A cluster that has never had a backup lists no problem, and its timestamp is 0.
+        expr: >
+          max by (job, namespace) (jangada_problems{kind="backup_overdue"})
+          or max by (job, namespace) (jangada_backup_last_success_timestamp_seconds) == 0
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} has no good backup from the last 26 hours"
+          summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} has no recent good backup"
 
       - alert: JangadaCertificateExpiry
-        expr: jangada_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: max without (kind, severity) (jangada_node_problems{kind="certificate"})
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "the TLS certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
+          summary: "the TLS certificate of {{ $labels.instance }} expires soon, or has expired"
+
+      - alert: JangadaCriticalProblem
+        # Every critical problem for which no rule above pages. JangadaQuorumAtRisk pages for a critical member_down.
+        expr: >
+          max by (job, namespace, kind) (
+            {
+              __name__=~"jangada_problems|jangada_node_problems",
+              severity="critical",
+              kind!~"quorum_at_risk|member_down|disk_hung|link_broken|disk_full|damaged|memory_full|messages_lost|removal_postponed|removed_early|rule_cut_short|rule_refusing|endpoint_down|bridge_down|login_service"
+            }
+          )
+          unless on (job, namespace) ALERTS{alertname="JangadaNoLeader"}
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} has the critical problem {{ $labels.kind }}: jangada doctor gives the cause and the remedy"

@@ -14,25 +14,38 @@ import type { SocketBudget } from "../protocols/socket-budget.js";
 import type { LastBackup } from "../services/backup/last-backup.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
+import { versionLimitProblems } from "../services/overview/cluster-version.js";
 import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
+import type { History } from "../services/overview/history.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
 import { nodeLimitUsage, stateLimitUsage } from "../services/overview/limit-usage.js";
 import { Meters, STEP_MS } from "../services/overview/meters.js";
 import { NodeMetrics } from "../services/overview/node-metrics.js";
 import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../services/overview/node-query.js";
 import { Overview, type OverviewSources } from "../services/overview/overview.js";
+import { registerProblemMetrics } from "../services/overview/problem-metrics.js";
 import {
   certificateProblem,
   cutOffProblem,
   diskQuotaProblem,
   limitProblems,
   loginServiceProblems,
+  MINUTE_MS,
   memoryProblems,
   proxyProblem,
   secretRotationProblem,
   userProblems,
 } from "../services/overview/problems.js";
+import {
+  busyProblems,
+  clockProblems,
+  descriptorProblems,
+  watchDescriptors,
+} from "../services/overview/process.js";
+import { fallingBehindProblems, leaderChangeProblems } from "../services/overview/replication.js";
 import { type OverviewProblem, overviewQuestions } from "../services/overview/report.js";
+import { backlogProblems } from "../services/overview/storage.js";
+import { droppedProblems, overloadProblems } from "../services/overview/traffic.js";
 import { expiresSoon } from "../services/security/served-certificate.js";
 import type { LoginService } from "../services/security/service/login-service.js";
 import type { UsageTracker } from "../services/security/usage.js";
@@ -78,6 +91,8 @@ export interface MonitoredSources
    * disk and asks the Raft member that it is connected to.
    */
   readonly memberFacts?: () => MemberFacts;
+  /** Returns the bytes that a member keeps only for the backlogs of sessions and consumers. */
+  readonly backlogBytes?: () => number;
 }
 
 export function startMonitoring(
@@ -114,7 +129,8 @@ export function startMonitoring(
   for (const service of sources.services) service.metrics?.(metrics);
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
-  registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
+  registerConsumerMetrics(metrics, () => machine().consumers.all(), overview, clock);
+  registerProblemMetrics(metrics, overview, links, clock);
   return {
     meters,
     monitoring: {
@@ -148,6 +164,8 @@ function createOverview(
     ...(await overview.lags.ofConnections()),
   ]);
   const reports = new NodeQuery(links, overviewQuestions.report, () => overview.nodeReport());
+  const scrapes = new NodeQuery(links, overviewQuestions.scrape, () => overview.nodeReport("scrape"));
+  const descriptors = watchDescriptors(clock);
   const overview: Overview = new Overview({
     ...sources,
     clock,
@@ -159,9 +177,15 @@ function createOverview(
     clients: () => clientsOf(front),
     clientCount: () => front.servers.reduce((sum, server) => sum + server.clientCount, 0),
     sections: (mayRead) => sources.services.flatMap((service) => service.overview?.(mayRead) ?? []),
-    ownProblems: ({ lost }) => ownProblems(parts, serving, sources, front, lost),
+    ownProblems: async (history) => [
+      ...descriptorProblems(nodeOfProcess(parts.config.nodeId), await descriptors()),
+      ...ownProblems(parts, serving, sources, front, history),
+      ...measuredProblems(parts, serving, sources, history),
+    ],
     connectionsAt: (node) => lags.at(node, undefined).then((table) => table && new Map(table)),
-    reportAt: (node) => reports.at(node, undefined),
+    // Releases before 1.2 know only the query for the whole report.
+    reportAt: async (node, purpose) =>
+      (purpose === "scrape" ? await scrapes.at(node, undefined) : null) ?? reports.at(node, undefined),
   });
   return overview;
 }
@@ -217,6 +241,7 @@ export function memberSources(core: Core, lastBackup: LastBackup): MonitoredSour
     disks: () => member.raft.diskPressure.disks(),
     links,
     services: [...member.maintenance.services, lastBackup],
+    backlogBytes: () => ports.storage.store.held.sessions,
     confirmBackup: () => lastBackup.confirm(),
   };
 }
@@ -237,7 +262,7 @@ function* ownProblems(
   serving: Serving,
   { machine, services, links }: MonitoredSources,
   front: Front,
-  lost: number,
+  history: History,
 ): Iterable<OverviewProblem> {
   const { connectionsMax } = config;
   const nodeId = nodeOfProcess(config.nodeId);
@@ -245,7 +270,7 @@ function* ownProblems(
   // Report that this node has lost contact with the cluster. Skip that if it knows no leader, because
   // `GET /overview` already reports the missing leader, and would show the same problem twice.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
-  for (const service of services) yield* service.problems?.({ lost }) ?? [];
+  for (const service of services) yield* service.problems?.(history) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
   if (config.additionalClusterSecretFile !== null) yield secretRotationProblem(nodeId);
   // Report low memory here only for edge nodes and worker processes. Raft members already send their memory
@@ -265,8 +290,35 @@ function* ownProblems(
   ]);
   yield* userProblems(nodeId, front.usage.limited());
   if (http?.signOfProxy !== undefined) yield proxyProblem(nodeId, http.signOfProxy);
-  yield* loginServiceProblems(config.nodeId, front.authenticationService?.trouble ?? null);
+  yield* loginServiceProblems(
+    config.nodeId,
+    front.authenticationService?.trouble ?? null,
+    history.events(MINUTE_MS),
+  );
   const pair = front.tls?.certificate.pair();
   if (pair && expiresSoon(pair, clock.nowMs()))
     yield certificateProblem(nodeId, pair.expiresAtMs - clock.nowMs());
+}
+
+/** Yields the problems that follow from this process's measurements of its load, its clock and its log. */
+function* measuredProblems(
+  { config, lifecycle, stalls }: FrontParts,
+  serving: Serving,
+  { links, machine, disks, backlogBytes }: MonitoredSources,
+  history: History,
+): Iterable<OverviewProblem> {
+  const node = nodeOfProcess(config.nodeId);
+  yield* busyProblems(node, stalls.recentStalls());
+  // A worker shares its node's clock, and the node's history includes the worker's counters.
+  if (roleOf(links) === "worker") return;
+  // The cluster's time is known only through a leader.
+  if (lifecycle.knowsLeader && serving.clock.isSet) yield* clockProblems(node, serving.clock.wallOffsetMs);
+  yield* overloadProblems(node, history);
+  yield* droppedProblems(node, history);
+  if (roleOf(links) === "edge") return;
+  const status = serving.broker.status();
+  yield* fallingBehindProblems(status);
+  yield* leaderChangeProblems(status, history);
+  yield* backlogProblems(node, backlogBytes?.() ?? 0, disks().get(node));
+  yield* versionLimitProblems(node, machine().clusterVersion, config.clusterVersionMax);
 }

@@ -11,6 +11,7 @@ import { blocks, code, joined, list, sentence } from "./markdown.js";
 
 /** A metric stands under the first title that fits. */
 const SECTIONS = Object.entries({
+  Problems: /^jangada_(node_)?problems/,
   "Messages and topics":
     /^jangada_(message|publish|delivery|topic|retained|queued|refused|requests|commands)/,
   "Clients and sessions": /^jangada_(connections|subscriptions|session|share|wills|presence|lag)/,
@@ -32,7 +33,9 @@ const scrape = async ({ url }: TestNode, headers = {}): Promise<string> =>
 function registered(): RegExp[] {
   const files = readdirSync("src", { recursive: true, encoding: "utf8" }).filter((it) => it.endsWith(".ts"));
   const sources = files.map((file) => readText(`src/${file}`)).join("");
-  return [...sources.matchAll(/\b(?:gauges?|totals|counter|timing|sums)\(\s*["`](?:jangada_)?([^"`]+)/g)].map(
+  return [
+    ...sources.matchAll(/\b(?:gauges?|tally|totals|counter|timing|sums)\(\s*["`](?:jangada_)?([^"`]+)/g),
+  ].map(
     ([, name = ""]) =>
       new RegExp(`^# HELP jangada_${name.replace(/\$\{.*?\}/g, "\\w+")}(_total|_seconds)? `, "m"),
   );

@@ -46,6 +46,7 @@ export interface ProtocolMetrics {
 }
 
 type Labelled = Iterable<readonly [string, number]>;
+type Labels = Readonly<Record<string, string>>;
 
 export interface Metrics {
   protocol(name: ProtocolName): ProtocolMetrics;
@@ -78,6 +79,8 @@ export interface Metrics {
    * value of the label.
    */
   gauges(name: string, help: string, label: string, read: () => Labelled | Promise<Labelled>): void;
+  /** Registers a gauge that counts items by several labels. `read` returns the labels of each item. */
+  tally(name: string, help: string, labels: readonly string[], read: () => Promise<Iterable<Labels>>): void;
   /**
    * Registers a Prometheus counter with one label. The caller does the counting: at each scrape, `read`
    * returns the total for each value of the label. If a total decreases, Prometheus treats that as a counter
@@ -94,6 +97,8 @@ export interface Metrics {
    * count for a histogram.
    */
   values(name: string): Promise<readonly number[]>;
+  /** Returns a counter's current values, each with its value of `label`. A label value may occur twice. */
+  valuesBy(name: string, label: string): Promise<Labelled>;
   /**
    * Returns the metrics in the Prometheus exposition format, with the content type. Metrics that `isWanted`
    * rejects are not collected.
@@ -173,7 +178,7 @@ function replaceOpenDescriptors(registry: Registry): void {
  * Returns the number of open file descriptors. Since Linux 6.2, that is the size of /proc/self/fd. Otherwise
  * the directory is listed, and the listing's own descriptor is subtracted.
  */
-async function openDescriptors(): Promise<number> {
+export async function openDescriptors(): Promise<number> {
   const directory = "/proc/self/fd";
   return (await stat(directory)).size || (await readdir(directory)).length - 1;
 }
@@ -238,13 +243,20 @@ export function createMetrics(): Metrics {
   };
 }
 
-function outputsOf(registry: Registry, timings: readonly Latencies[]): Pick<Metrics, "values" | "expose"> {
+function outputsOf(
+  registry: Registry,
+  timings: readonly Latencies[],
+): Pick<Metrics, "values" | "valuesBy" | "expose"> {
   return {
     async values(name) {
       const timing = timings.find((it) => it.name === `jangada_${name}`);
       if (timing !== undefined) return timing.values();
       const metric = await registry.getSingleMetric(`jangada_${name}`)?.get();
       return metric?.values.map(({ value }) => value) ?? [];
+    },
+    async valuesBy(name, label) {
+      const metric = await registry.getSingleMetric(`jangada_${name}`)?.get();
+      return metric?.values.map(({ labels, value }) => [String(labels[label]), value] as const) ?? [];
     },
     async expose(isWanted = () => true) {
       const wanted = registry.getMetricsAsArray().filter((it) => isWanted(it.name, it instanceof Gauge));
@@ -299,7 +311,7 @@ function sumsOf(totals: Metrics["totals"], name: string, help: string): (protoco
 }
 
 /** Returns the methods that register metrics whose values come from a callback at each scrape. */
-function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "totals"> {
+function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "tally" | "totals"> {
   return {
     gauge(name, help, read) {
       new Gauge({
@@ -321,6 +333,19 @@ function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "t
           const values = await read();
           this.reset();
           for (const [value, number] of values) this.labels(value).set(number);
+        },
+      });
+    },
+    tally(name, help, labelNames, read) {
+      new Gauge({
+        name: `jangada_${name}`,
+        help,
+        labelNames,
+        registers,
+        async collect() {
+          const items = await read();
+          this.reset();
+          for (const labels of items) this.inc(labels);
         },
       });
     },

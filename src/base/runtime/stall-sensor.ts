@@ -47,6 +47,16 @@ const CAUSES = {
 } as const;
 type Cause = keyof typeof CAUSES;
 
+/** How long `recentStalls` remembers a stall of the event loop. */
+const RECENT_MS = 60_000;
+
+export interface Stall {
+  readonly cause: Cause;
+  readonly ms: number;
+  /** The monotonic time at which the stall ended. */
+  readonly endMs: number;
+}
+
 interface ThreadSample extends ThreadTimes {
   readonly collectingMs: number;
 }
@@ -77,6 +87,7 @@ export class StallSensor {
   #minute = { atMs: 0, lines: 0 };
   /** The monotonic time at which each background job was last seen running. */
   readonly #jobs = new Map<string, number>();
+  #recent: Stall[] = [];
   /** The end of the last stall of the event loop. */
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
   /**
@@ -133,6 +144,12 @@ export class StallSensor {
     return nowMs - this.#dueMs > UNREAD_MS ? nowMs - this.#dueMs : 0;
   }
 
+  /** Returns the event loop's stalls of the last minute. Unlike a scrape, this resets nothing. */
+  recentStalls(): readonly Stall[] {
+    const sinceMs = this.#clock.monotonicMs() - RECENT_MS;
+    return this.#recent.filter(({ endMs }) => endMs > sinceMs);
+  }
+
   /** Records the duration of a durable append to the Raft log, and reports a disk stall if it was slow. */
   appended(seconds: number): void {
     const ms = 1_000 * seconds;
@@ -185,6 +202,7 @@ export class StallSensor {
       ["suspended", ms - Math.max(runningMs, collectedMs) - waitingMs],
     ];
     const [cause] = parts.reduce((largest, part) => (part[1] > largest[1] ? part : largest));
+    this.#recent = [...this.recentStalls(), { cause, ms, endMs: this.#stalledUntilMs }];
     this.#report(cause, ms, { runningMs, collectingMs, waitingMs });
     this.#scheduleNextSample(meter);
   }

@@ -14,6 +14,7 @@ import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import { createMemberQuery } from "../../replica/ask-members.js";
 import type { OverviewSection } from "../overview/report.js";
+import { backupProblems } from "../overview/storage.js";
 import type { MemberService } from "../service.js";
 
 export interface LastBackupOptions {
@@ -78,7 +79,8 @@ export class LastBackup implements MemberService {
   }
 
   overview(): OverviewSection {
-    return { problems: [], lastBackupAt: this.#atMs || null };
+    const lastBackupAt = this.#atMs || null;
+    return { problems: [...backupProblems(lastBackupAt, this.#options.calendarMs())], lastBackupAt };
   }
 
   get #atMs(): number {

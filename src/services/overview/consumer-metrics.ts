@@ -6,8 +6,9 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
 import { stateOf, topConsumers } from "./consumers.js";
-import { forScrapes, type Lags, type LagTable } from "./lags.js";
+import type { Lags } from "./lags.js";
 import { CONSUMER_STATES } from "./report.js";
+import type { StalledConsumers } from "./stalled-consumers.js";
 
 /**
  * The maximum number of consumers for which a node exports individual time series. If there are more,
@@ -53,7 +54,7 @@ const BRIDGE_TOTALS: readonly Figure[] = [
 export function registerConsumerMetrics(
   metrics: Metrics,
   all: () => Iterable<Consumer>,
-  lags: Pick<Lags, "ofConsumers">,
+  { lags, stalled }: { lags: Pick<Lags, "ofConsumersForScrapes">; stalled: Pick<StalledConsumers, "has"> },
   clock: Clock,
 ): void {
   let chosen: readonly Consumer[] | null = null;
@@ -87,14 +88,19 @@ export function registerConsumerMetrics(
   for (const [name, help, read] of BRIDGE_TOTALS)
     metrics.totals(`bridge_${name}`, help, "consumer", bridgeRows(read));
 
-  const counted = forScrapes<LagTable>(clock, new Map(), () => lags.ofConsumers(named()));
+  metrics.gauges(
+    "consumer_stalled",
+    "1 while the consumer has the problem consumer_stalled",
+    "consumer",
+    rows((consumer) => Number(stalled.has(consumer))),
+  );
   metrics.gauges(
     "consumer_lag_messages",
     "Messages that a consumer has not finished",
     "consumer",
     async () => {
       const consumers = named();
-      const table = await counted();
+      const table = await lags.ofConsumersForScrapes();
       // Report how many messages each consumer has yet to finish. If all of them are in its in-memory queue,
       // the queue's `size` is the exact answer. Otherwise use the count in `table`, which includes the
       // messages on disk but may be out of date.

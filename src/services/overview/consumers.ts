@@ -12,6 +12,7 @@ import {
 import { type LagTable, NO_LAG } from "./lags.js";
 import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
 import type { CONSUMER_STATES, ConsumerRow, Lag, OverviewProblem } from "./report.js";
+import { STALLED_MS, type StalledConsumers } from "./stalled-consumers.js";
 import { TopN } from "./top-n.js";
 
 /**
@@ -70,6 +71,7 @@ interface Asked {
    * address or a message.
    */
   readonly isAdmin: boolean;
+  readonly stalled?: Pick<StalledConsumers, "has">;
 }
 
 /**
@@ -193,6 +195,14 @@ const RULES: readonly Rule[] = [
       problem("consumer_lost", true, {
         cause: `In the last hour consumer ${name} found that retention had removed messages of its backlog.`,
         remedy: "Raise `--session-backlog-bytes`, or add workers so that the backlog stays smaller.",
+      }),
+  },
+  {
+    applies: (consumer, _, { stalled }) => stalled?.has(consumer) ?? false,
+    describe: (consumer, lag, asked) =>
+      problem("consumer_stalled", false, {
+        cause: `Consumer ${consumer.name} is ${behind(lag)}, and has finished none for over ${formatSpan(STALLED_MS)}.${lastErrorOf(consumer, asked)}`,
+        remedy: `Check that its workers or its endpoint run and acknowledge (\`jangada consumer show ${consumer.name}\`). Remove a consumer that is not used any more.`,
       }),
   },
   {

@@ -8,10 +8,10 @@ import type { Metrics } from "../../base/runtime/metrics.js";
 import { type Meters, rounded, STEP_MS } from "./meters.js";
 import type { NodeLinks } from "./node-query.js";
 import type { HistoryPoint } from "./report.js";
-import { type ProcessStats, WorkerTally } from "./worker-tally.js";
+import { combined, type Numbers, type ProcessStats, WorkerTally } from "./worker-tally.js";
 
 export interface HistorySources {
-  readonly metrics: Pick<Metrics, "values">;
+  readonly metrics: Pick<Metrics, "values" | "valuesBy">;
   readonly meters: Meters;
   readonly clock: Clock;
   readonly clientCount: () => number;
@@ -27,17 +27,31 @@ const COUNTERS = {
   bytesOut: "message_delivered_bytes",
   refused: "refused",
   lost: "session_messages_lost",
+  leaderChanges: "raft_leader_changes",
 };
+/** The counters that problems are derived from, each with the label by which it is kept apart. */
+const LABELLED = {
+  refused: "code",
+  messages_dropped: "reason",
+  login_questions: "outcome",
+  logins_unasked: "reason",
+};
+/** Matches the counters whose growth is kept for each step. They stand still on a healthy, quiet node. */
+const EVENT = new RegExp(`^(?:lost$|leaderChanges$|(?:${Object.keys(LABELLED).join("|")}) )`);
 const TIMINGS = ["publish", "delivery", "log_append"] as const;
 
 /**
  * Reads this process's counters and gauges. Each bucket of a latency histogram is returned as a separate
- * counter. For example, `publish 3` is bucket 3 of the publish latency histogram.
+ * counter. For example, `publish 3` is bucket 3 of the publish latency histogram. So is each label value of
+ * the counters in `LABELLED`, as in `refused overloaded`.
  */
 async function figuresOf({ metrics, clientCount }: HistorySources): Promise<ProcessStats> {
   const counters: Record<string, number> = {};
   for (const [name, metric] of Object.entries(COUNTERS))
     counters[name] = (await metrics.values(`${metric}_total`)).reduce((all, value) => all + value, 0);
+  for (const [metric, label] of Object.entries(LABELLED))
+    for (const [value, count] of await metrics.valuesBy(`${metric}_total`, label))
+      counters[`${metric} ${value}`] = (counters[`${metric} ${value}`] ?? 0) + count;
   for (const timing of TIMINGS)
     for (const [bucket, count] of (await metrics.values(`${timing}_seconds`)).entries())
       counters[`${timing} ${bucket}`] = count;
@@ -55,7 +69,7 @@ function growthOf(before: Totals, now: Totals, counter: string): number {
 
 export class History {
   readonly #sources: HistorySources;
-  readonly #steps: { readonly point: HistoryPoint; readonly lost: number }[] = [];
+  readonly #steps: { readonly point: HistoryPoint; readonly events: Numbers }[] = [];
   readonly #workers: WorkerTally | undefined;
   #older: Promise<Totals>;
   #newer: Promise<Totals>;
@@ -77,7 +91,11 @@ export class History {
     this.#older = this.#newer;
     this.#newer = this.#totals();
     const [before, now] = await Promise.all([this.#older, this.#newer]);
-    this.#steps.push({ point: this.#between(before, now), lost: growthOf(before, now, "lost") });
+    const events: Record<string, number> = {};
+    for (const counter in now.counters)
+      if (growthOf(before, now, counter) > 0 && EVENT.test(counter))
+        events[counter] = growthOf(before, now, counter);
+    this.#steps.push({ point: this.#between(before, now), events });
     if (this.#steps.length > POINTS_MAX) this.#steps.shift();
   }
 
@@ -95,7 +113,17 @@ export class History {
 
   /** The number of messages that sessions and shared subscriptions lost to retention in the last hour. */
   get lost(): number {
-    return this.#steps.reduce((sum, { lost }) => sum + lost, 0);
+    return this.#steps.reduce((sum, { events }) => sum + (events["lost"] ?? 0), 0);
+  }
+
+  /** Returns how much each counter that matches `EVENT` grew in each step of the last `spanMs`. */
+  eventsByStep(spanMs: number): readonly Numbers[] {
+    return this.#steps.slice(-Math.ceil(spanMs / STEP_MS)).map(({ events }) => events);
+  }
+
+  /** Returns how much each counter that matches `EVENT` grew in the last `spanMs`. */
+  events(spanMs: number): Numbers {
+    return combined(this.eventsByStep(spanMs));
   }
 
   async #totals(): Promise<Totals> {

@@ -100,6 +100,11 @@ const TREND_MS_MAX = 60_000;
  * cache is cleared when nobody has asked for a count for this long.
  */
 const READ_CACHE_MS = 600_000;
+/**
+ * How long the scrapes of all members reuse one count of a process's connections. It exceeds the usual scrape
+ * interval of 15 seconds, so the count that the process makes for its own lag gauge serves them all.
+ */
+const RECENT_MS = 20_000;
 
 export class Lags {
   /** Returns the lag of this process's connections, keyed by `clientKey`. */
@@ -108,6 +113,10 @@ export class Lags {
   readonly ofAllSessions: () => Promise<LagTable>;
   /** Returns the lag of all consumers, keyed by consumer name. */
   readonly ofAllConsumers: () => Promise<LagTable>;
+  /** Like `ofAllConsumers`, but returns the previous result instead of waiting for a slow count. */
+  readonly ofConsumersForScrapes: () => Promise<LagTable>;
+  readonly #ofConnectionsForScrapes: () => Promise<LagTable>;
+  #recent: { readonly table: LagTable; readonly atMs: number } | null = null;
   readonly #sources: LagSources;
   readonly #counter: UnreadCounter;
   readonly #countUnread: UnreadCounter["count"];
@@ -129,6 +138,15 @@ export class Lags {
     this.ofAllSessions = throttled(clock, () =>
       this.ofSessions(machine().sessions.page(0, Number.POSITIVE_INFINITY)),
     );
+    this.ofConsumersForScrapes = forScrapes(clock, new Map(), this.ofAllConsumers);
+    this.#ofConnectionsForScrapes = forScrapes(clock, new Map(), this.ofConnections);
+  }
+
+  /** Like `ofConnections`, but reuses a recent count, and does not wait for a slow one. */
+  async ofConnectionsForScrapes(): Promise<LagTable> {
+    const recent = this.#recent;
+    const isUsable = recent !== null && this.#sources.clock.monotonicMs() - recent.atMs < RECENT_MS;
+    return isUsable ? recent.table : this.#ofConnectionsForScrapes();
   }
 
   /**
@@ -223,7 +241,9 @@ export class Lags {
       const outflow = waiting > 0 || cursors.size === 0 ? null : meters.rates(client.meter).messagesOut;
       readers.push({ key: clientKey(client), cursors, more: backlog.unacknowledged + waiting, outflow });
     });
-    return this.#count(readers, new Map());
+    const table = await this.#count(readers, new Map());
+    this.#recent = { table, atMs: this.#sources.clock.monotonicMs() };
+    return table;
   }
 
   #readerOf(session: Session): Reader {

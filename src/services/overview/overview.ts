@@ -10,9 +10,10 @@ import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
 import type { NodeStatus } from "../../replica/broker.js";
 import { NEWEST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
+import { clusterVersionProblems } from "./cluster-version.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
-import { type LagSources, Lags, NO_LAG } from "./lags.js";
+import { type LagSources, Lags, type LagTable, NO_LAG } from "./lags.js";
 import { type Metered, STEP_MS } from "./meters.js";
 import { missingFieldProblems } from "./missing-fields.js";
 import {
@@ -22,6 +23,7 @@ import {
   floodProblems,
   memberProblems,
   memoryProblems,
+  SLOW,
   silenceProblems,
   slowProblems,
   USER_LIMIT,
@@ -35,6 +37,7 @@ import {
   type OverviewReport,
   type OverviewSection,
 } from "./report.js";
+import { StalledConsumers } from "./stalled-consumers.js";
 import { StoppedDelays } from "./stopped-delays.js";
 import { highest, TopN } from "./top-n.js";
 
@@ -50,13 +53,16 @@ export interface OverviewSources extends LagSources, HistorySources {
   /** Records the time of a good backup. Edges and workers lack it, and forward the request to a member. */
   readonly confirmBackup?: () => Promise<void>;
   /** Returns the health warnings for GET /overview that only this node can detect. */
-  readonly ownProblems: (history: History) => Iterable<OverviewProblem>;
+  readonly ownProblems: (history: History) => Iterable<OverviewProblem> | Promise<Iterable<OverviewProblem>>;
   /**
    * Fetches the `nodeReport` of any member, edge or worker, including this process. Resolves with `null` if
    * it does not respond.
    */
-  readonly reportAt: (node: string) => Promise<NodeReport | null>;
+  readonly reportAt: (node: string, purpose: Purpose) => Promise<NodeReport | null>;
 }
+
+/** A scrape needs only the problems, and accepts older lags so that it stays cheap. */
+type Purpose = "overview" | "scrape";
 
 export type TopicFigure = "messagesIn" | "bytesIn" | "messages" | "bytes";
 
@@ -64,6 +70,7 @@ const ROWS = 10;
 
 export class Overview {
   readonly lags: Lags;
+  readonly stalled: StalledConsumers;
   readonly #sources: OverviewSources;
   readonly #history: History;
   readonly #stoppedDelays: StoppedDelays;
@@ -71,6 +78,7 @@ export class Overview {
   constructor(sources: OverviewSources) {
     this.#sources = sources;
     this.lags = new Lags(sources);
+    this.stalled = new StalledConsumers(sources);
     this.#history = new History(sources);
     this.#stoppedDelays = new StoppedDelays(sources.clock);
   }
@@ -82,6 +90,7 @@ export class Overview {
   step(): Promise<void> {
     this.#sources.meters.step();
     this.lags.step();
+    this.stalled.step();
     return this.#history.step();
   }
 
@@ -94,51 +103,18 @@ export class Overview {
     mayRead: (name: string) => boolean,
     isAdmin: boolean,
   ): Promise<OverviewReport> {
-    const { clock, disks, machine, memories, reportAt } = this.#sources;
-    const status = this.#sources.status();
-    const fed = [...machine().nodes.up()].map(({ node }) => node).filter(isEdge);
-    const edges = fed.filter((name) => nodeOfWorker(name) === null);
-    const ask = async (process: string) => [process, await reportAt(process)] as const;
-    const [given, now] = await Promise.all([
-      Promise.all([...status.members.map(({ id }) => id), ...fed].map(ask)),
+    const { clock, machine } = this.#sources;
+    const [survey, now] = await Promise.all([
+      this.#survey("overview", mayRead, isAdmin),
       this.#history.now(),
     ]);
-    const byNode = reportsByNode(new Map(given));
+    const { status, edges, byNode, clients, slow, shares, consumers, consumerLags, sections } = survey;
     const responseOf = (id: string) => ({ build: byNode.get(id)?.build, now: byNode.get(id)?.now ?? null });
-    const reports = [...byNode.values()];
-    const clients = reports.flatMap((report) => report.clients);
-    const slow = highest(clients, ROWS, ({ lag }) => lag);
-    const waiting = [...this.lags.ofSharedSubscriptions()].map(([name, lag]) => ({
-      name: mayRead(name) ? name : "",
-      ...lag,
-    }));
-    const shares = highest(waiting, ROWS, ({ name, lag }) => (name === "" ? 0 : lag));
-    const unnamed = highest(waiting, 1, ({ name, lag }) => (name === "" ? lag : 0));
-    const consumerLags = await this.lags.ofAllConsumers();
-    const consumers = [...machine().consumers.all()];
-    const sections = this.#sources.sections?.(mayRead) ?? [];
-    const nowMs = machine().calendar.logTimeOf(clock.nowMs());
-    const problems = [
-      ...memberProblems(status),
-      ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
-      ...diskProblems(disks()),
-      ...memoryProblems(memories()),
-      ...reports.flatMap((report) => report.problems),
-      ...sections.flatMap((section) => section.problems),
-      ...floodProblems(reports),
-      ...slowProblems(slow, [...shares, ...unnamed]),
-      ...(await this.#stoppedDelays.problems(machine())),
-      ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin }),
-      ...(isAdmin ? missingFieldProblems(machine().alarms.all(), nowMs) : []),
-    ];
     return {
       nodeId: status.nodeId,
       at: clock.nowMs(),
       behaviour: machine().clusterVersion,
-      problems: distinct(problems)
-        .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
-        .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
-        .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical")),
+      problems: survey.problems,
       lastBackupAt: sections.find((section) => section.lastBackupAt)?.lastBackupAt ?? null,
       now,
       history: { stepMs: STEP_MS, points: this.#history.since(sinceMs) },
@@ -154,13 +130,83 @@ export class Overview {
     };
   }
 
+  /** Returns the problems that the overview lists for an administrator, without building the rest of it. */
+  async problems(): Promise<readonly OverviewProblem[]> {
+    return (await this.#survey("scrape", () => true, true)).problems;
+  }
+
+  /** Returns the problems that this process detects by itself, without asking any other. */
+  async ownProblems(): Promise<readonly OverviewProblem[]> {
+    return [...(await this.#sources.ownProblems(this.#history))];
+  }
+
+  /** Queries every process, and returns the cluster's problems with the facts from which they follow. */
+  async #survey(purpose: Purpose, mayRead: (name: string) => boolean, isAdmin: boolean) {
+    const { clock, disks, machine, memories, reportAt } = this.#sources;
+    const status = this.#sources.status();
+    const fed = [...machine().nodes.up()].map(({ node }) => node).filter(isEdge);
+    const edges = fed.filter((name) => nodeOfWorker(name) === null);
+    const ask = async (process: string) => [process, await reportAt(process, purpose)] as const;
+    const [given, consumerLags] = await Promise.all([
+      Promise.all([...status.members.map(({ id }) => id), ...fed].map(ask)),
+      purpose === "scrape" ? this.lags.ofConsumersForScrapes() : this.lags.ofAllConsumers(),
+    ]);
+    const byNode = reportsByNode(new Map(given));
+    const reports = [...byNode.values()];
+    const clients = reports.flatMap((report) => report.clients);
+    const slow = highest(clients, ROWS, ({ lag }) => lag);
+    const waiting = [...this.lags.ofSharedSubscriptions()].map(([name, lag]) => ({
+      name: mayRead(name) ? name : "",
+      ...lag,
+    }));
+    const shares = highest(waiting, ROWS, ({ name, lag }) => (name === "" ? 0 : lag));
+    const unnamed = highest(waiting, 1, ({ name, lag }) => (name === "" ? lag : 0));
+    const consumers = [...machine().consumers.all()];
+    const sections = this.#sources.sections?.(mayRead) ?? [];
+    const nowMs = machine().calendar.logTimeOf(clock.nowMs());
+    const problems = [
+      ...memberProblems(status),
+      ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
+      ...diskProblems(disks()),
+      ...memoryProblems(memories()),
+      ...reports.flatMap((report) => report.problems),
+      ...sections.flatMap((section) => section.problems),
+      ...clusterVersionProblems(machine().clusterVersion, byNode),
+      ...floodProblems(reports),
+      ...slowProblems(slow, [...shares, ...unnamed]),
+      ...(await this.#stoppedDelays.problems(machine())),
+      ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin, stalled: this.stalled }),
+      ...(isAdmin ? missingFieldProblems(machine().alarms.all(), nowMs) : []),
+    ];
+    const visible = distinct(problems)
+      .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
+      .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
+      .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical"));
+    return {
+      problems: visible,
+      status,
+      edges,
+      byNode,
+      clients,
+      slow,
+      shares,
+      consumers,
+      consumerLags,
+      sections,
+    };
+  }
+
   /**
    * Builds this process's contribution to GET /overview. The current rates (`now`) and the connections in
    * `clientCount` include the node's worker processes. Everything else describes this process alone.
    */
-  async nodeReport(): Promise<NodeReport> {
-    const { clients, meters, ownProblems } = this.#sources;
-    const [lags, now] = await Promise.all([this.lags.ofConnections(), this.#history.now()]);
+  async nodeReport(purpose: Purpose = "overview"): Promise<NodeReport> {
+    const { clients, meters } = this.#sources;
+    const [lags, now, own] = await Promise.all([
+      purpose === "scrape" ? this.lags.ofConnectionsForScrapes().then(farBehind) : this.lags.ofConnections(),
+      this.#history.now(),
+      this.ownProblems(),
+    ]);
     const status = this.#sources.status();
     const lagOf = (client: Metered) => lags.get(clientKey(client)) ?? NO_LAG;
     const busiest = (["messagesIn", "bytesIn", "messagesOut"] as const).flatMap((figure) =>
@@ -182,7 +228,7 @@ export class Overview {
     return {
       build: { version: version(), behaviour: NEWEST_CLUSTER_VERSION },
       now,
-      problems: [...catchUpProblems(status), ...ownProblems(this.#history)],
+      problems: [...catchUpProblems(status), ...own],
       clients: [...new Set([...busiest, ...slowest])].map(rowOf),
       clientCount: now.clients + meters.httpPublishers.size,
     };
@@ -213,6 +259,11 @@ export class Overview {
     });
     return top.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));
   }
+}
+
+/** Keeps the lags that may be a problem. Usually none is left, which saves a pass over all clients. */
+function farBehind(lags: LagTable): LagTable {
+  return new Map([...lags].filter(([, { lag }]) => lag >= SLOW.messages));
 }
 
 /**

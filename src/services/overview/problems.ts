@@ -20,7 +20,7 @@ import type { ClientRow, Lag, NodeReport, OverviewProblem } from "./report.js";
  * The cluster overview shows a warning when more than this fraction of a disk, of memory or of a limit is in
  * use.
  */
-const HIGH = 0.8;
+export const HIGH = 0.8;
 /**
  * The thresholds for reporting a client as flooding. Its messages or bytes per second must reach both the
  * value given here and the average of all other clients multiplied by `times`.
@@ -34,6 +34,7 @@ const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
  * - The backlog grows by more messages per second than the client receives.
  */
 export const SLOW = { messages: 1_000, seconds: 2 };
+export const MINUTE_MS = 60_000;
 export const HOUR_MS = 3_600_000;
 /**
  * The `kind` of the warning that a user is close to one of its limits. Only administrators see it, as only
@@ -273,16 +274,24 @@ const OUTAGE_FAILURES = 3;
 /**
  * Yields a warning if the external login service has failed recently. If no request has succeeded since, the
  * warning stays for an hour, because the node contacts the service only when a client authenticates.
+ *
+ * It is critical after several failures in a row, or if most logins in `events`, those of the last minute,
+ * failed. A service that is too slow answers some logins, while the rest are never sent to it.
  */
 export function* loginServiceProblems(
   node: string,
   trouble: { readonly reason: string; readonly ageMs: number; readonly inRow: number } | null,
+  events: Readonly<Record<string, number>> = {},
 ): Iterable<OverviewProblem> {
   if (trouble === null || trouble.ageMs >= (trouble.inRow > 0 ? HOUR_MS : RECOVERED_MS)) return;
   const { reason, ageMs, inRow } = trouble;
   const which =
     inRow > 1 ? `the last ${whole(inRow)} logins` : inRow === 1 ? "the last login" : "some logins";
-  yield problem("login_service", inRow >= OUTAGE_FAILURES, {
+  const count = (...outcomes: string[]): number =>
+    outcomes.reduce((sum, outcome) => sum + (events[`login_questions ${outcome}`] ?? 0), 0);
+  const failed = count("timeout", "failed", "invalid") + (events["logins_unasked overloaded"] ?? 0);
+  const failsMostly = failed >= OUTAGE_FAILURES && failed > count("accepted", "refused");
+  yield problem("login_service", inRow >= OUTAGE_FAILURES || failsMostly, {
     node,
     cause: `The login service of node ${node} could not check ${which}, most recently ${formatSpan(ageMs)} ago: ${reason}.`,
     remedy:

@@ -178,6 +178,8 @@ export const shapes = { overview };
 /** The queries that nodes send each other to build the overview. They take no parameters. */
 export const overviewQuestions = {
   report: { name: "overview", question: z.undefined(), answer: nodeReport },
+  /** Like `report`, but cheaper: the lags may be older, and clients that are only a little behind are omitted. */
+  scrape: { name: "overview-scrape", question: z.undefined(), answer: nodeReport },
   lags: { name: "lags", question: z.undefined(), answer: z.array(z.tuple([z.string(), lag])) },
 };
 

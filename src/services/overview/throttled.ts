@@ -4,6 +4,25 @@ import type { Clock } from "../../base/runtime/clock.js";
 /** A query that finishes within this time is cheap enough to repeat, so its result is not cached. */
 const CHEAP_MS = 50;
 
+/** Wraps `work` so that concurrent callers share one run, whose result is then reused for `keepMs`. */
+export function cached<Result>(
+  clock: Pick<Clock, "monotonicMs">,
+  keepMs: number,
+  work: () => Promise<Result>,
+): () => Promise<Result> {
+  let result: Promise<Result> | null = null;
+  let untilMs = 0;
+  return () => {
+    if (result === null || clock.monotonicMs() >= untilMs) {
+      untilMs = Number.POSITIVE_INFINITY;
+      result = work().finally(() => {
+        untilMs = clock.monotonicMs() + keepMs;
+      });
+    }
+    return result;
+  };
+}
+
 /**
  * Wraps `work` so that concurrent callers share one run. The result of a slow run is cached for about
  * `factor` times its duration, so by default the work uses at most a fifth of the time.

@@ -15,58 +15,19 @@ type Series = Readonly<Record<string, number | string>>;
 
 const MINUTES = 20;
 const MINUTES_MAX = 150;
-const rising = (perMinute: number): string => `0+${perMinute}x${MINUTES_MAX}`;
 
-const PROCESS: Series = {
-  up: 1,
-  nodejs_eventloop_lag_p99_seconds: 0.01,
-  process_open_fds: 100,
-  process_max_fds: 1_000,
-};
 const ofConsumer = (figures: Series): Series =>
   Object.fromEntries(
     Object.entries(figures).map(([name, values]) => [`jangada_consumer_${name}{consumer="jobs"}`, values]),
   );
-const FOLLOWER: Series = {
-  ...PROCESS,
-  ...ofConsumer({
-    lag_messages: 5,
-    done_total: rising(10),
-    dead_messages: 0,
-    down: 0,
-    paused: 0,
-    unauthorized: 0,
-  }),
+const NODE: Series = {
+  up: 1,
+  ...ofConsumer({ lag_messages: 5, dead_messages: 0, down: 0, paused: 0, unauthorized: 0, stalled: 0 }),
   jangada_raft_has_leader: 1,
-  jangada_raft_is_leader: 0,
-  jangada_raft_voters: 3,
-  jangada_raft_learners: 0,
-  'jangada_raft_peer_alive{peer="a"}': 1,
-  'jangada_raft_peer_alive{peer="b"}': 1,
-  jangada_raft_commit_index: 50_000,
-  jangada_raft_applied_index: 50_000,
-  jangada_raft_leader_changes_total: 1,
-  jangada_disk_free_bytes: 500,
-  jangada_disk_size_bytes: 1_000,
-  jangada_disk_full: 0,
   jangada_disk_paused: 0,
-  jangada_damaged_files: 0,
-  jangada_damaged_files_replaced_total: 0,
-  'jangada_memory_used_bytes{holder="state"}': 500,
-  'jangada_memory_used_bytes{holder="clients"}': 100,
-  jangada_memory_limit_bytes: 1_000,
-  jangada_memory_full: 0,
-  jangada_session_messages_lost_total: 0,
-  'jangada_retention_early_messages_total{retention="topic"}': 0,
-  'jangada_store_held_bytes{reason="sessions"}': 0,
-  'jangada_log_append_seconds_bucket{le="0.01"}': rising(100),
-  'jangada_log_append_seconds_bucket{le="1"}': rising(100),
-  'jangada_log_append_seconds_bucket{le="+Inf"}': rising(100),
-  jangada_wall_clock_offset_seconds: 0,
-  jangada_tls_certificate_expiry_timestamp_seconds: 90 * 86_400,
+  jangada_backup_last_success_timestamp_seconds: 1,
 };
-const LEADER: Series = { ...FOLLOWER, jangada_raft_is_leader: 1 };
-const HEALTHY = [LEADER, FOLLOWER, FOLLOWER];
+const HEALTHY = [NODE, NODE, NODE];
 
 /** A target that is gone from the third minute on. */
 const gone = (node: Series): Series =>
@@ -74,99 +35,110 @@ const gone = (node: Series): Series =>
     Object.entries(node).map(([name, value]) => [name, `${typeof value === "number" ? value : 0}x1 stale`]),
   );
 const down = (node: Series): Series => ({ ...gone(node), up: `1 1 0x${MINUTES_MAX}` });
-const withLeader = (changes: Series): Series[] => [{ ...LEADER, ...changes }, FOLLOWER, FOLLOWER];
-/** All nodes report the same of a consumer. */
-const withIdleConsumer = (figures: Series): Series[] =>
-  HEALTHY.map((node) => ({ ...node, ...ofConsumer({ done_total: 7, ...figures }) }));
-/** The age of the last backup at each node. promtool's time starts at 0. */
-const withBackupsAged = (...hours: number[]): Series[] =>
-  HEALTHY.map((node, at) => ({
+const withFirst = (changes: Series): Series[] => [{ ...NODE, ...changes }, NODE, NODE];
+const withAll = (changes: Series): Series[] => HEALTHY.map((node) => ({ ...node, ...changes }));
+/** A problem such as "critical disk_full", as one of the two gauges counts it. */
+function counted(gauge: string, problem: string, values: Series[string] = 1): Series {
+  const [severity, kind] = problem.split(" ");
+  return { [`jangada_${gauge}{kind="${kind}",severity="${severity}"}`]: values };
+}
+const withClusterProblem = (problem: string, values?: string): Series[] =>
+  withAll(counted("problems", problem, values));
+/** Every member counts the problem, which concerns the first. */
+const withNodeProblem = (problem: string): Series[] =>
+  withClusterProblem(problem).map((node, at) => ({
     ...node,
-    jangada_backup_last_success_timestamp_seconds: -3_600 * hours[at]!,
+    ...(at === 0 && counted("node_problems", problem)),
   }));
-/** A node with a login service counts each outcome from its start. */
-const withQuestions = (figures: Series, overloaded: Series[string] = 0): Series[] =>
-  withLeader({
-    ...Object.fromEntries(
-      ["accepted", "refused", "timeout", "failed", "invalid"].map((outcome) => [
-        `jangada_login_questions_total{outcome="${outcome}"}`,
-        figures[outcome] ?? 0,
-      ]),
-    ),
-    'jangada_logins_unasked_total{reason="overloaded"}': overloaded,
-  });
+const LEADERLESS = { jangada_raft_has_leader: 0, ...counted("problems", "critical no_leader") };
+/** Each of three members is away for one scrape, with a healthy one in between. */
+const RESTARTS = "_x14 1 stale 1 stale 1 stale";
+
+/** The alerts that name a node, by the problem that raises them. */
+const OF_A_NODE = {
+  DiskHung: "critical disk_hung",
+  DiskLow: "warning disk_low",
+  DiskFull: "critical disk_full",
+  FilesDamaged: "critical damaged",
+  FilesRepaired: "warning repaired",
+  MemoryLow: "warning memory_low",
+  MemoryFull: "critical memory_full",
+  MessagesLost: "critical messages_lost",
+  RemovalPostponed: "critical removal_postponed",
+  RetentionCutShort: "critical removed_early",
+  SessionsHoldDisk: "warning backlogs_hold_disk",
+  LoginServiceFailing: "critical login_service",
+  Overloaded: "warning overloaded",
+  SlowDisk: "warning disk_slow",
+  FallingBehind: "warning falling_behind",
+  Busy: "warning busy",
+  FewDescriptors: "warning descriptors_low",
+  Clock: "warning clock_offset",
+  CertificateExpiry: "warning certificate",
+};
 
 /** The alert, what happens, the three nodes, and the minute of the check. */
 type Case = readonly [alerts: string, cause: string, nodes: readonly Series[], minute?: number];
 
 const CASES: readonly Case[] = [
-  ["", "all is well", HEALTHY],
-  ["NoLeader", "no node knows one", HEALTHY.map(() => ({ ...FOLLOWER, jangada_raft_has_leader: 0 }))],
-  ["NoLeader NodeDown", "no node answers", HEALTHY.map(down)],
+  ["", "all is well", HEALTHY, MINUTES_MAX],
+  ["NoLeader", "no node knows one", withAll(LEADERLESS)],
+  ["NoLeader NodeDown", "no node responds", HEALTHY.map(down)],
   ["NoLeader", "all pods are gone", HEALTHY.map(gone)],
-  ["NodeDown", "down for hours", [LEADER, FOLLOWER, down(FOLLOWER)], MINUTES_MAX],
-  ["QuorumAtRisk", "a peer is silent", withLeader({ 'jangada_raft_peer_alive{peer="b"}': 0 })],
-  ["DiskLow", "a tenth is free", withLeader({ jangada_disk_free_bytes: 100 })],
-  ["DiskFull", "the gauge says so", withLeader({ jangada_disk_full: 1 })],
+  ["NodeDown", "down for hours", [NODE, NODE, down(NODE)], MINUTES_MAX],
   [
-    "DiskFull",
-    "a release without the gauge refuses",
-    withLeader({ jangada_disk_full: "_", 'jangada_refused_total{code="disk_full"}': rising(1) }),
+    "QuorumAtRisk",
+    "one of three members is down",
+    withAll({
+      ...counted("problems", "critical quorum_at_risk"),
+      ...counted("problems", "critical member_down"),
+    }),
   ],
-  ["MemberPaused", "the gauge says so", withLeader({ jangada_disk_paused: 1 })],
-  [
-    "MemoryLow",
-    "state and clients together",
-    withLeader({ 'jangada_memory_used_bytes{holder="clients"}': 350 }),
-  ],
-  ["FilesDamaged", "the gauge says so", withLeader({ jangada_damaged_files: 1 })],
-  ["FilesRepaired", "before the first scrape", withLeader({ jangada_damaged_files_replaced_total: 1 })],
-  ["", "a repair was hours ago", withLeader({ jangada_damaged_files_replaced_total: 1 }), MINUTES_MAX],
-  ["BackupOverdue", "the last one is two days old", withBackupsAged(48, 48, 48), MINUTES_MAX],
-  ["", "only one member knows of last night's backup", withBackupsAged(48, 22, 48), MINUTES_MAX],
-  ["MemoryFull", "the gauge says so", withLeader({ jangada_memory_full: 1 })],
-  ["MessagesLost", "they are counted", withLeader({ jangada_session_messages_lost_total: rising(1) })],
-  [
-    "RetentionCutShort",
-    "they are counted",
-    withLeader({ 'jangada_retention_early_messages_total{retention="topic"}': rising(1) }),
-  ],
-  ["RemovalPostponed", "the gauge says so", withLeader({ jangada_retention_postponed_messages: 1 })],
-  ["BudgetFilling", "a rule says so", withLeader({ 'jangada_retention_rule_filling{filter="a"}': 1 })],
-  ["BudgetRefusing", "a rule says so", withLeader({ 'jangada_retention_rule_refusing{filter="a"}': 1 })],
-  [
-    "SessionsHoldDisk",
-    "more than is free",
-    withLeader({ 'jangada_store_held_bytes{reason="sessions"}': 600 }),
-  ],
-  ["", "a consumer has nothing to do", withIdleConsumer({ lag_messages: 0 })],
-  ["", "a paused consumer has no backlog", withIdleConsumer({ lag_messages: 0, paused: 1 })],
-  ["", "an endpoint was down for minutes", withIdleConsumer({ lag_messages: 0, down: "0x14 1x9" })],
-  ["EndpointDown", "the gauge says so", withIdleConsumer({ down: 1 })],
-  ["ConsumerPaused", "messages wait", withIdleConsumer({ paused: 1 })],
-  ["ConsumerUnauthorized", "the gauge says so", withIdleConsumer({ unauthorized: 1 })],
-  ["ConsumerStalled", "no worker pulls", withIdleConsumer({})],
-  ["DeadLetters", "there is one", withIdleConsumer({ lag_messages: 0, dead_messages: 1 })],
-  ...["timeout", "failed", "invalid"].map(
-    (outcome): Case => ["LoginServiceFailing", outcome, withQuestions({ [outcome]: rising(1) })],
+  ...["quorum_at_risk", "member_down", "no_leader", "cut_off", "link_broken", "member_starting"].map(
+    (kind): Case => [
+      "",
+      `${kind} during a rolling restart`,
+      withClusterProblem(`critical ${kind}`, RESTARTS),
+      19,
+    ],
   ),
-  ["LoginServiceFailing", "it is too slow", withQuestions({ accepted: rising(10) }, rising(100))],
-  ["", "a login service stumbles over one user", withQuestions({ accepted: rising(10), failed: rising(2) })],
-  ["", "a login service refuses strangers", withQuestions({ refused: rising(100) })],
-  ["", "a quiet login service has failed once", withQuestions({ failed: "0x16 1x9" })],
-  ["", "a login service has recovered", withQuestions({ failed: "0+9x10 90x9" })],
-  ["Overloaded", "refusals go on", withLeader({ 'jangada_refused_total{code="overloaded"}': rising(1) })],
-  ["SlowDisk", "a tenth is slow", withLeader({ 'jangada_log_append_seconds_bucket{le="0.01"}': rising(90) })],
-  ["FallingBehind", "20,000 entries", withLeader({ jangada_raft_applied_index: 30_000 })],
-  ["LeaderChanges", "one a minute", withLeader({ jangada_raft_leader_changes_total: rising(1) })],
-  ["Busy", "half a second of lag", withLeader({ nodejs_eventloop_lag_p99_seconds: 0.5 })],
-  ["FewDescriptors", "nine in ten are used", withLeader({ process_open_fds: 900 })],
-  ["Clock", "a minute behind", withLeader({ jangada_wall_clock_offset_seconds: -60 })],
+  ...Object.entries(OF_A_NODE).map(([alert, problem]): Case => [alert, problem, withNodeProblem(problem)]),
+  ["DiskHung", "only the other members report it", withClusterProblem("critical disk_hung")],
+  ["LinkBroken", "as a warning", withNodeProblem("warning link_broken")],
+  ["LinkBroken", "as a critical problem", withNodeProblem("critical link_broken")],
+  ["MemberStarting", "the others report it", withClusterProblem("warning member_starting")],
+  ["MemberPaused", "the gauge says so", withFirst({ jangada_disk_paused: 1 })],
+  ["LeaderChanges", "the problem is listed", withClusterProblem("warning leader_changes")],
+  ["BackupOverdue", "the problem is listed", withClusterProblem("warning backup_overdue"), MINUTES_MAX],
   [
-    "CertificateExpiry",
-    "a week is left",
-    withLeader({ jangada_tls_certificate_expiry_timestamp_seconds: 7 * 86_400 }),
+    "BackupOverdue",
+    "there never was one",
+    withAll({ jangada_backup_last_success_timestamp_seconds: 0 }),
+    MINUTES_MAX,
   ],
+  [
+    "",
+    "one member knows of no backup",
+    withFirst({ jangada_backup_last_success_timestamp_seconds: 0 }),
+    MINUTES_MAX,
+  ],
+  ["RetentionCutShort", "a rule's budget is full", withClusterProblem("critical rule_cut_short")],
+  ["", "messages are removed within the node's default retention", withNodeProblem("warning removed_early")],
+  ["BudgetFilling", "a rule says so", withFirst({ 'jangada_retention_rule_filling{filter="a"}': 1 })],
+  ["BudgetRefusing", "a rule says so", withFirst({ 'jangada_retention_rule_refusing{filter="a"}': 1 })],
+  ["", "a paused consumer has no backlog", withAll(ofConsumer({ lag_messages: 0, paused: 1 }))],
+  ["", "an endpoint was down for minutes", withAll(ofConsumer({ down: "0x14 1x9" }))],
+  ["EndpointDown", "the gauge says so", withAll(ofConsumer({ down: 1 }))],
+  ["ConsumerPaused", "messages wait", withAll(ofConsumer({ paused: 1 }))],
+  ["ConsumerUnauthorized", "the gauge says so", withAll(ofConsumer({ unauthorized: 1 }))],
+  ["ConsumerStalled", "the gauge says so", withAll(ofConsumer({ stalled: 1 }))],
+  ["DeadLetters", "there is one", withAll(ofConsumer({ dead_messages: 1 }))],
+  ["", "a login service fails for one user", withNodeProblem("warning login_service")],
+  ["", "a warning has no rule", withNodeProblem("warning flooding_client")],
+  ["CriticalProblem", "a critical problem has no rule", withNodeProblem("critical ceiling")],
+  ["CriticalProblem", "only one node knows no leader", withFirst(LEADERLESS)],
+  ["CriticalProblem", "an edge is cut off", withFirst(counted("node_problems", "critical cut_off"))],
+  ["CriticalProblem CertificateExpiry", "a certificate has expired", withNodeProblem("critical certificate")],
 ];
 
 interface Job {
@@ -175,11 +147,7 @@ interface Job {
   readonly others: readonly (readonly [Labels, Series])[];
 }
 
-const OTHER_PROGRAMS = [
-  { up: 0 },
-  { ...PROCESS, nodejs_eventloop_lag_p99_seconds: 1, process_open_fds: 999 },
-];
-const AHEAD: Series = { jangada_raft_commit_index: 900_000, jangada_raft_applied_index: 900_000 };
+const OTHER_PROGRAMS = [{ up: 0 }, { up: 1 }];
 const PODS = { job: "kubernetes-pods", namespace: "iot" };
 
 const JOBS: Readonly<Record<string, Job>> = {
@@ -192,21 +160,18 @@ const JOBS: Readonly<Record<string, Job>> = {
     labels: { ...PODS, app: "jangada" },
     others: [
       ...OTHER_PROGRAMS.map((series) => [{ ...PODS, app: "shop" }, series] as const),
-      ...HEALTHY.map(
-        (node) =>
-          [
-            { ...PODS, namespace: "staging", app: "jangada" },
-            { ...node, ...AHEAD },
-          ] as const,
-      ),
+      ...HEALTHY.map((node) => [{ ...PODS, namespace: "staging", app: "jangada" }, node] as const),
     ],
   },
 };
 
-function inputOf(labels: Labels, series: Series, minutes: number): object[] {
-  const target = Object.entries(labels)
+const labelText = (labels: Labels): string =>
+  Object.entries(labels)
     .map(([name, value]) => `${name}="${value}"`)
     .join(",");
+
+function inputOf(labels: Labels, series: Series, minutes: number): object[] {
+  const target = labelText(labels);
   return Object.entries(series).map(([name, values]) => ({
     series: name.includes("{") ? name.replace("{", `{${target},`) : `${name}{${target}}`,
     values: typeof values === "number" ? `${values}x${minutes}` : values,
@@ -214,13 +179,17 @@ function inputOf(labels: Labels, series: Series, minutes: number): object[] {
 }
 
 /** Runs promtool, which compares all alerts that fire with those of the case. */
-function expectAlerts({ labels, others }: Job, [alerts, , nodes, minute = MINUTES]: Case): void {
+function expectAlerts(
+  { labels, others }: Job,
+  [alerts, , nodes, minute = MINUTES]: Case,
+  expectedLabels: Labels = {},
+): void {
   const targets = [...nodes.map((node) => [labels, node] as const), ...others];
   const firing = {
-    expr: 'group by (alertname) (ALERTS{alertstate="firing"})',
+    expr: `group by (${["alertname", ...Object.keys(expectedLabels)]}) (ALERTS{alertstate="firing"})`,
     eval_time: `${minute}m`,
     exp_samples: (alerts.match(/\w+/g) ?? []).map((name) => ({
-      labels: `{alertname="Jangada${name}"}`,
+      labels: `{${labelText({ alertname: `Jangada${name}`, ...expectedLabels })}}`,
       value: 1,
     })),
   };
@@ -240,6 +209,13 @@ function expectAlerts({ labels, others }: Job, [alerts, , nodes, minute = MINUTE
 
 describe.each(Object.entries(JOBS))("scraped by %s", (_name, job) => {
   it.for(CASES)("fires [%s]: %s", (one) => expectAlerts(job, one));
+});
+
+it.for(Object.entries(OF_A_NODE))("%s has the instance of the node that it concerns", ([alert, problem]) => {
+  const labels = { job: "jangada" };
+  const severity = problem.startsWith("critical") ? "page" : "ticket";
+  const expected = { ...labels, instance: "target-0", severity };
+  expectAlerts({ labels, others: [] }, [alert, "", withNodeProblem(problem)], expected);
 });
 
 it.each([{ job: "jangada" }, { ...PODS, app: "jangada" }])(

@@ -29,6 +29,8 @@ const known = new Set(
 const metricsIn = (source: string): string[] => source.match(/\b(?:jangada|nodejs|process)_[a-z]\w*/g) ?? [];
 
 const alerts = readText("docker/alerts.yml");
+const kindTable = /^\| area \| kinds \|$.*?^$/ms.exec(readText("docs/monitoring.md"))![0];
+const listedKinds = [...kindTable.matchAll(/`(\w+)`/g)].map(([, kind]) => kind!);
 const dashboard = readText("docker/grafana/dashboards/jangada.json");
 
 it("every metric that a page, an alert or the dashboard names exists", (context) => {
@@ -50,22 +52,16 @@ it("every metric that a page, an alert or the dashboard names exists", (context)
   expect([...named].filter((name) => !exists(name))).toEqual([]);
 });
 
-it("the labels by which alerts select gauges have those values", () => {
-  for (const series of [
-    'jangada_store_held_bytes{reason="sessions"}',
-    'jangada_retention_early_messages_total{retention="topic"}',
-    'jangada_retention_early_messages_total{retention="rule"}',
-  ]) {
-    expect(alerts).toContain(series);
-    expect(exposed).toContain(`\n${series} 0\n`);
-  }
+it("every kind of problem that an alert selects is listed in the manual", () => {
+  const selected = [...alerts.matchAll(/kind(?:=|!~)"(.+?)"/g)].flatMap(([, kinds]) => kinds!.split("|"));
+  expect(selected.length).toBeGreaterThan(20);
+  expect(selected.filter((kind) => !listedKinds.includes(kind))).toEqual([]);
 });
 
-it("the outcomes by which an alert judges a login service are those that a node counts", () => {
-  const selected = [...alerts.matchAll(/outcome=~"(.+?)"/g)].flatMap(([, outcomes]) => outcomes!.split("|"));
-  const counted = [...ofLogins.matchAll(/^jangada_login_questions_total\{outcome="(\w+)"/gm)];
-  expect(selected.sort()).toEqual(counted.map(([, outcome]) => outcome).sort());
-  expect(ofLogins).toContain('\njangada_logins_unasked_total{reason="overloaded"} 0\n');
+it("no alert compares a metric with a threshold", () => {
+  const { groups } = parse(alerts) as { groups: { rules: { expr: string }[] }[] };
+  const numbers = groups.flatMap(({ rules }) => rules.flatMap(({ expr }) => expr.match(/\b[\d.]+\b/g) ?? []));
+  expect(new Set(numbers)).toEqual(new Set(["0", "1"]));
 });
 
 it("the dashboard needs no job name and no label that only our own scrape job gives", () => {
