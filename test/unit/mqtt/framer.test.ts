@@ -1,4 +1,4 @@
-/** Packets out of chunks: whatever the cuts, the same packets; nothing is buffered for a header that is refused. */
+/** Splitting a byte stream into MQTT packets. Chunk boundaries do not matter, and a rejected header buffers nothing. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";
@@ -28,20 +28,20 @@ function split(bytes: Buffer, cuts: readonly number[]): Buffer[] {
   return [...at, bytes.length].map((end, index) => bytes.subarray(index === 0 ? 0 : at[index - 1], end));
 }
 
-describe("whole packets", () => {
+describe("complete packets", () => {
   const rows: readonly (readonly [string, Buffer, string[]])[] = [
-    ["one", packet(0x30, Buffer.from("abc")), ["30 616263"]],
-    ["an empty one", packet(0xc0), ["c0 "]],
-    ["two in a chunk", Buffer.concat([packet(0xc0), packet(0x40, Buffer.from([0, 1]))]), ["c0 ", "40 0001"]],
-    ["a length in more bytes than it needs", Buffer.from([0x40, 0x82, 0x00, 0, 1]), ["40 0001"]],
+    ["one packet", packet(0x30, Buffer.from("abc")), ["30 616263"]],
+    ["an empty packet", packet(0xc0), ["c0 "]],
+    ["two packets", Buffer.concat([packet(0xc0), packet(0x40, Buffer.from([0, 1]))]), ["c0 ", "40 0001"]],
+    ["a non-minimal Remaining Length", Buffer.from([0x40, 0x82, 0x00, 0, 1]), ["40 0001"]],
   ];
-  it.each(rows)("%s", (_what, bytes, frames) => {
+  it.each(rows)("are framed from a chunk with %s", (_what, bytes, frames) => {
     const log: Log = { headers: [], frames: [] };
     framerInto(log).push(bytes);
     expect(log.frames).toEqual(frames);
   });
 
-  it("are handed on as ranges of the chunk itself", () => {
+  it("are passed on as ranges of the chunk, without copying", () => {
     const chunk = Buffer.concat([packet(0xc0), packet(0x30, Buffer.from("abc"))]);
     const seen: Buffer[] = [];
     const framer = new Framer({
@@ -53,7 +53,7 @@ describe("whole packets", () => {
   });
 });
 
-it("gives the same packets however the bytes are cut, and judges each header once", () => {
+it("any chunking yields the same packets, and each header is checked once", () => {
   const packets = fc.array(fc.tuple(fc.integer({ min: 0x10, max: 255 }), fc.uint8Array({ maxLength: 300 })), {
     minLength: 1,
     maxLength: 12,
@@ -72,7 +72,7 @@ it("gives the same packets however the bytes are cut, and judges each header onc
   );
 });
 
-it("a packet of a mebibyte, byte by byte", () => {
+it("a 1 MiB packet is reassembled from single bytes", () => {
   const log: Log = { headers: [], frames: [] };
   const framer = framerInto(log);
   const bytes = packet(0x30, Buffer.alloc(1024 * 1024, 0x61));
@@ -81,8 +81,8 @@ it("a packet of a mebibyte, byte by byte", () => {
   expect(log.frames.map((frame) => frame.length)).toEqual([3 + 2 * 1024 * 1024]);
 });
 
-describe("of a packet whose end is not wanted", () => {
-  it("the beginning is handed on with the number of bytes that were skipped, however they are cut, and the next packets whole", () => {
+describe("when only a packet's prefix is wanted", () => {
+  it("the prefix is passed on with the skipped byte count, and later packets are intact", () => {
     const packets = fc.array(fc.tuple(fc.uint8Array({ maxLength: 600 }), fc.option(fc.nat(300))), {
       minLength: 1,
       maxLength: 12,
@@ -113,7 +113,7 @@ describe("of a packet whose end is not wanted", () => {
     );
   });
 
-  it("no more than that is held, whatever comes", () => {
+  it("little more than the prefix is buffered, even for a packet of the maximum size", () => {
     let held = 0;
     const framer: Framer = new Framer({
       header: () => 1_000,
@@ -133,7 +133,7 @@ describe("a header is refused before anything is buffered", () => {
   it.each([
     ["in one chunk", [Buffer.from([0x10, 0xff, 0xff, 0xff, 0x7f])]],
     ["byte by byte", [0x10, 0xff, 0xff, 0xff, 0x7f].map((byte) => Buffer.from([byte]))],
-  ])("above the ceiling, %s", (_how, chunks) => {
+  ])("above the size limit, %s", (_how, chunks) => {
     const framer = framerInto({ headers: [], frames: [] }, 1_000);
     expect(() => {
       for (const chunk of chunks) framer.push(chunk);
@@ -143,7 +143,7 @@ describe("a header is refused before anything is buffered", () => {
   it.each([
     ["in one chunk", [Buffer.from([0x30, 0x80, 0x80, 0x80, 0x80])]],
     ["byte by byte", [0x30, 0x80, 0x80, 0x80, 0x80].map((byte) => Buffer.from([byte]))],
-  ])("with five bytes of remaining length (2.2.3), %s", (_how, chunks) => {
+  ])("with a Remaining Length of more than four bytes (2.2.3), %s", (_how, chunks) => {
     const framer = framerInto({ headers: [], frames: [] });
     expect(() => {
       for (const chunk of chunks) framer.push(chunk);
@@ -151,7 +151,7 @@ describe("a header is refused before anything is buffered", () => {
   });
 });
 
-it("hands on nothing after it was stopped, not even from the chunk in hand", () => {
+it("a stopped framer passes on no more packets, even from the current chunk", () => {
   const frames: number[] = [];
   const framer: Framer = new Framer({
     header: (_first, length) => length,
@@ -164,8 +164,8 @@ it("hands on nothing after it was stopped, not even from the chunk in hand", () 
   expect(frames).toEqual([0xe0]);
 });
 
-describe("held between two packets", () => {
-  it("gives the same packets, wherever it is held and however the bytes are cut", () => {
+describe("a framer paused between packets", () => {
+  it("yields the same packets, wherever it is paused and however the bytes are chunked", () => {
     const packets = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 12 });
     fc.assert(
       fc.property(
@@ -189,7 +189,7 @@ describe("held between two packets", () => {
           const all = Buffer.concat(bodies.map((body) => packet(0x30, Buffer.from(body))));
           for (const chunk of split(all, cuts)) {
             framer.push(chunk);
-            // Every other hold lasts for a chunk more.
+            // Every second pause lasts until after the next chunk.
             if (frames.length % 2 === 0) continue;
             while (isHeld) {
               isHeld = false;
@@ -208,7 +208,7 @@ describe("held between two packets", () => {
     );
   });
 
-  it("and released before the handler returns, it was not held", () => {
+  it("continues immediately if it is released before the handler returns", () => {
     const frames: number[] = [];
     const framer: Framer = new Framer({
       header: (_first, length) => length,
@@ -222,7 +222,7 @@ describe("held between two packets", () => {
     expect(frames).toEqual([0xe0, 0xc0]);
   });
 
-  it("and stopped, it hands on nothing any more", () => {
+  it("passes on no more packets once it is stopped", () => {
     const frames: number[] = [];
     const framer: Framer = new Framer({
       header: (_first, length) => length,

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { HistorySearches } from "../../../src/protocols/mqtt/history-searches.js";
 
-it("a long search waits only for its user's long ones, also if they fail", async () => {
+it("a long history search waits only for the same user's long searches, even if one fails", async () => {
   const lanes = new HistorySearches();
   const begun = new Map<string, (error: Error) => void>();
   const run = (user: string, last: number): Promise<number> =>

@@ -1,4 +1,4 @@
-/** Silence, measured. */
+/** The MQTT keep-alive timeout. */
 import { expect, it, vi } from "vitest";
 import { KeepAlive, KeepAliveTimer } from "../../../src/protocols/mqtt/keep-alive.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -19,7 +19,7 @@ function create(keepAliveSeconds: number): {
   return { clock, keepAlive, silences, paused };
 }
 
-it("is one and a half times the keep-alive, once (MQTT-3.1.2-24)", () => {
+it("the timeout fires once, after 1.5 times the keep-alive (MQTT-3.1.2-24)", () => {
   const { clock, silences } = create(2);
   clock.advance(2_999);
   expect(silences).toEqual([]);
@@ -27,7 +27,7 @@ it("is one and a half times the keep-alive, once (MQTT-3.1.2-24)", () => {
   expect(silences).toEqual([3_000]);
 });
 
-it("begins again with each packet, without a timer for each", () => {
+it("each packet restarts the timeout", () => {
   const { clock, keepAlive, silences } = create(2);
   for (let i = 0; i < 10; i += 1) {
     clock.advance(1_000);
@@ -37,7 +37,7 @@ it("begins again with each packet, without a timer for each", () => {
   expect(silences).toEqual([13_000]);
 });
 
-it("is none while the server does not read", () => {
+it("the timeout does not fire while the server has paused reading", () => {
   const { clock, silences, paused } = create(2);
   paused.is = true;
   clock.advance(10_000);
@@ -47,7 +47,7 @@ it("is none while the server does not read", () => {
   expect(silences).toEqual([12_000]);
 });
 
-it("ends with the connection", () => {
+it("stopping the keep-alive cancels its timer", () => {
   const { clock, keepAlive, silences } = create(2);
   keepAlive.stop();
   clock.advance(10_000);
@@ -55,7 +55,7 @@ it("ends with the connection", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("needs one timer for a thousand clients", () => {
+it("a thousand clients share one timer", () => {
   const clock = new ManualClock();
   const after = vi.spyOn(clock, "after");
   const timer = new KeepAliveTimer(clock);
@@ -66,7 +66,7 @@ it("needs one timer for a thousand clients", () => {
   expect(after).toHaveBeenCalledTimes(1);
 });
 
-it("is exact for each client, whichever others come and go", () => {
+it("each client times out at exactly its own deadline while others come and go", () => {
   const clock = new ManualClock();
   const timer = new KeepAliveTimer(clock);
   const silences: [seconds: number, atMs: number][] = [];

@@ -54,7 +54,7 @@ function acknowledged(window: PublishWindow): number[] {
 }
 
 describe("acknowledgements", () => {
-  it("come in the order of the publishes, whatever the order in which they are settled (MQTT-4.6.0-2)", () => {
+  it("are sent in publish order, whatever order the publishes complete in (MQTT-4.6.0-2)", () => {
     const { window } = create();
     const [first, second, third] = [7, 8, 9].map((id) => window.open(Puback, id, 1));
     third?.(DONE);
@@ -66,7 +66,7 @@ describe("acknowledgements", () => {
     expect(window.isEmpty).toBe(true);
   });
 
-  it("leave out QoS 0 and what was refused, and count what was published", () => {
+  it("are not sent for QoS 0 or a rejected 3.1.1 publish, and only stored messages are counted", () => {
     const { window, refused } = create();
     window.open(0, 0, 5)(PUBLISHED);
     window.open(Puback, 1, 6)(FAILED);
@@ -81,7 +81,7 @@ describe("acknowledgements", () => {
     ]);
   });
 
-  it("of more publishes than it was made for, settled while it grows", () => {
+  it("stay in order when the window grows beyond its initial capacity", () => {
     const { window } = create(10_000, 1_000_000);
     const settles = Array.from({ length: 200 }, (_, i) => window.open(Puback, i + 1, 1));
     for (const settle of settles.slice(0, 50)) settle(DONE);
@@ -92,8 +92,8 @@ describe("acknowledgements", () => {
   });
 });
 
-describe("of QoS 2", () => {
-  it("PUBREC and PUBCOMP stand in one order with PUBACK, and only messages are counted", () => {
+describe("with QoS 2", () => {
+  it("PUBREC, PUBACK and PUBCOMP share one order, and PUBCOMP does not count as a message", () => {
     const { window } = create();
     const settles = ([Pubrec, Puback, Pubcomp] as const).map((type, i) => window.open(type, i + 1, 3));
     for (const settle of settles.slice(0, 2)) settle(PUBLISHED);
@@ -103,7 +103,7 @@ describe("of QoS 2", () => {
     expect([messages, bytes]).toEqual([2, 6]);
   });
 
-  it("one that was received before is answered and not counted", () => {
+  it("a duplicate publish is acknowledged but not counted", () => {
     const { window } = create();
     window.open(Pubrec, 1, 3)({ ...PUBLISHED, replayed: true });
     const first = window.open(Pubrec, 2, 3);
@@ -114,16 +114,16 @@ describe("of QoS 2", () => {
   });
 });
 
-describe("of MQTT 5", () => {
+describe("with MQTT 5", () => {
   it.each<[string, AckType, PublishAck, string]>([
     ["a reason", Puback, { reason: Reason.QuotaExceeded, reasonString: "" }, "4003000997"],
     [
-      "a reason and words",
+      "a reason code and string",
       Pubrec,
       { reason: Reason.QuotaExceeded, reasonString: "no" },
       "500900099705" + "1f00026e6f",
     ],
-  ])("a refused publish is answered with %s, between its neighbours", (_what, type, answer, hex) => {
+  ])("a rejected publish is acknowledged in order, with %s", (_what, type, answer, hex) => {
     const { window } = create(10, 1_000, answer);
     window.open(Puback, 8, 1)(PUBLISHED);
     window.open(type, 9, 1)(FAILED);
@@ -134,7 +134,7 @@ describe("of MQTT 5", () => {
   });
 });
 
-it("holds no answer that was given, though a publish is always under way", async () => {
+it("sent acknowledgements are garbage collected even if the window is never empty", async () => {
   const given: WeakRef<PublishAck>[] = [];
   const { window } = create(10, 1_000, () => {
     const answer = { reason: Reason.QuotaExceeded, reasonString: "" };
@@ -148,15 +148,15 @@ it("holds no answer that was given, though a publish is always under way", async
     expect(window.flush().acknowledgements).toHaveLength(5);
     settle = next;
   }
-  // A WeakRef holds on to its target until the present job of the event loop is over.
+  // A WeakRef keeps its target alive until the current job of the event loop ends.
   await new Promise((resolve) => setImmediate(resolve));
   collect();
   expect(given.filter((answer) => answer.deref() !== undefined)).toHaveLength(0);
   expect(window.isEmpty).toBe(false);
 });
 
-describe("ceilings", () => {
-  it("in number: full at the ceiling, room at half of it", () => {
+describe("the publish window", () => {
+  it("is full at its message limit, and has capacity again at half of it", () => {
     const { window } = create(4);
     const settles = [1, 2, 3, 4].map((id) => window.open(Puback, id, 0));
     expect([window.isFull, window.hasCapacity]).toEqual([true, false]);
@@ -168,7 +168,7 @@ describe("ceilings", () => {
     expect(window.hasCapacity).toBe(true);
   });
 
-  it("in bytes: full at the ceiling, room at half of it", () => {
+  it("is full at its byte limit, and has capacity again at half of it", () => {
     const { window } = create(100, 10);
     const first = window.open(Puback, 1, 6);
     expect(window.isFull).toBe(false);
@@ -180,7 +180,7 @@ describe("ceilings", () => {
   });
 });
 
-it("asks to be flushed whenever something is settled", () => {
+it("the window requests a flush when a publish completes", () => {
   const { window, asked } = create();
   const settle = window.open(Puback, 1, 1);
   expect(asked()).toBe(0);

@@ -1,4 +1,4 @@
-/** Topic names by their bytes: the cache must not change any answer. */
+/** The cache of decoded topic names, which must not change any result. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
@@ -25,12 +25,12 @@ it.each([
   ["a\uffff", "malformed_packet"],
   ["$SYS/a", null],
   ["a".repeat(1_025), null],
-])("%s", (topic, wanted) => {
+])("the topic %j has the same result when uncached and when cached", (topic, wanted) => {
   const cache = new TopicCache();
   expect([1, 2].map(() => answer(cache, Buffer.from(topic)))).toEqual([wanted, wanted]);
 });
 
-it("gives the same string again", () => {
+it("a cached name is unaffected by later changes to the source buffer", () => {
   const cache = new TopicCache();
   const chunk = Buffer.from("a/b a/b");
   expect(cache.read(chunk, 0, 3)).toBe("a/b");
@@ -39,7 +39,7 @@ it("gives the same string again", () => {
   expect(cache.read(chunk, 0, 3)).toBe("c/b");
 });
 
-it("answers as if it remembered nothing", () => {
+it("a warm cache returns the same result as an empty one for any bytes", () => {
   const cache = new TopicCache();
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 6 }),
@@ -53,7 +53,7 @@ it("answers as if it remembered nothing", () => {
   );
 });
 
-it("does not take the Latin-1 bytes of a known name for that name", () => {
+it("a known name is not matched by its Latin-1 bytes, an empty topic or a different topic", () => {
   const cache = new TopicCache();
   expect(() => cache.read(Buffer.from("praça", "latin1"), 0, 5, "praça")).toThrow("not UTF-8");
   expect(() => cache.read(Buffer.alloc(0), 0, 0, "")).toThrow("without a topic name");

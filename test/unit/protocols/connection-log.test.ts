@@ -1,4 +1,4 @@
-/** The bound on the lines for arrivals and departures. test/integration/mqtt/connection-lines.test.ts has their content. */
+/** Rate limiting of connect and disconnect log lines. test/integration/mqtt/connection-lines.test.ts tests their content. */
 import { expect, it } from "vitest";
 import { createLogger } from "../../../src/base/runtime/logger.js";
 import {
@@ -25,7 +25,7 @@ function crowded() {
 
 const COUNTS = { connected: 18_000 - LINES_PER_PERIOD_MAX, disconnected: { kicked: 2, disconnected: 1 } };
 
-it("the lines past the limit are counted at the end of the period, and the next period has lines again", () => {
+it("lines over the limit are summarized at the end of the period, and logging then resumes", () => {
   const { lines, clock, log } = crowded();
   clock.advance(PERIOD_MS);
   expect(lines).toMatchObject([COUNTS]);
@@ -34,7 +34,7 @@ it("the lines past the limit are counted at the end of the period, and the next 
   expect(lines).toMatchObject([COUNTS, { msg: "client disconnected", code: "kicked" }]);
 });
 
-it("an edge that stops reports its counts at once, and once", () => {
+it("a stopping server logs its summary immediately, and only once", () => {
   const { lines, clock, log } = crowded();
   log.report();
   expect(lines).toMatchObject([COUNTS]);

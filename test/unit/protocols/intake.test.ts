@@ -1,4 +1,4 @@
-/** Accepted connections on their way to being read, under a clock that the test moves. */
+/** The queue of accepted connections that wait to be read, tested with a manual clock. */
 import { expect, it } from "vitest";
 import { Intake } from "../../../src/protocols/listen/ports.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -8,7 +8,7 @@ function intakeOf(isBusy?: () => boolean) {
   const begun: number[] = [];
   const intake = new Intake<number>(clock, (nth) => begun.push(nth), isBusy);
   let accepted = 0;
-  /** One in each turn, as Node does. */
+  /** Accepts one connection per event loop turn, as Node does. */
   const accept = (count: number, turnMs = 0): void => {
     for (const end = accepted + count; accepted < end; accepted += 1) {
       intake.add(accepted);
@@ -19,14 +19,14 @@ function intakeOf(isBusy?: () => boolean) {
   return { clock, begun, intake, accept };
 }
 
-it("a single connection begins in the next turn, without any time passing", () => {
+it("a single connection is started in the next turn, without a delay", () => {
   const { clock, begun, accept } = intakeOf();
   accept(1);
   clock.turn();
   expect(begun).toEqual([0]);
 });
 
-it("a crowd is accepted first, and then begins in order, a batch in each turn", () => {
+it("a connection storm is accepted first, and then started in order, one batch per turn", () => {
   const { clock, begun, accept } = intakeOf();
   accept(70);
   const counts = [begun.length];
@@ -38,13 +38,13 @@ it("a crowd is accepted first, and then begins in order, a batch in each turn", 
   expect(begun).toEqual([...Array(70).keys()]);
 });
 
-it("connections that never stop coming do not keep the earlier ones from beginning", () => {
+it("a continuous flow of new connections does not starve the earlier ones", () => {
   const { begun, accept } = intakeOf();
   accept(25, 10);
   expect(begun).toHaveLength(20);
 });
 
-it("nothing begins while the edge is busy", () => {
+it("no connection is started while the server is busy", () => {
   let isBusy = true;
   const { clock, begun, accept } = intakeOf(() => isBusy);
   accept(3);
@@ -55,7 +55,7 @@ it("nothing begins while the edge is busy", () => {
   expect(begun).toEqual([0, 1, 2]);
 });
 
-it("cleared connections never begin", () => {
+it("cleared connections are never started", () => {
   const { clock, begun, intake, accept } = intakeOf();
   accept(2);
   expect(intake.clear()).toEqual([0, 1]);

@@ -1,4 +1,4 @@
-/** Properties of a message: what was built is read again, and what nobody built is refused. */
+/** Encoding and decoding a message's stored properties, and rejecting invalid ones. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { JangadaError } from "../../../src/base/errors.js";
@@ -17,7 +17,7 @@ const properties = fc.record({
   userProperties: fc.array(fc.tuple(text, text), { maxLength: 4 }),
 });
 
-it("reads what it built", () => {
+it("any properties survive encoding and decoding", () => {
   fc.assert(
     fc.property(properties, (given) => {
       expect(readMessageProperties(buildMessageProperties(given))).toEqual(given);
@@ -25,7 +25,7 @@ it("reads what it built", () => {
   );
 });
 
-it("builds the form of MQTT (2.2.2)", () => {
+it("properties are encoded in the MQTT wire format (2.2.2)", () => {
   const built = buildMessageProperties({
     payloadFormat: 1,
     responseTopic: "r/é",
@@ -39,7 +39,7 @@ it("builds the form of MQTT (2.2.2)", () => {
   expect(Buffer.from(built)).toEqual(bytes(wanted));
 });
 
-it("makes nothing of nothing", () => {
+it("empty properties are encoded as zero bytes, and decoded from them", () => {
   expect(buildMessageProperties(EMPTY_PROPERTIES)).toHaveLength(0);
   expect(readMessageProperties(new Uint8Array(0))).toEqual(EMPTY_PROPERTIES);
 });
@@ -50,7 +50,7 @@ it("keeps a byte order mark, which is a character (MQTT-1.5.4-3)", () => {
 });
 
 it.each([
-  ["an identifier that is not a message's", "23 00 01"],
+  ["an identifier that is not a message property", "23 00 01"],
   ["a payload format without its byte", "01"],
   ["a field without its length", "08 00"],
   ["a field beyond the end", "09 00 02 00"],
@@ -61,9 +61,9 @@ it.each([
 
 it.each([
   ["NUL", "a\0"],
-  ["half a character", "\ud800"],
+  ["a lone surrogate", "\ud800"],
   ["65,536 bytes", "a".repeat(65_536)],
-])("does not build a value with %s", (_what, value) => {
+])("refuses to encode a value with %s", (_what, value) => {
   const given = { ...EMPTY_PROPERTIES, userProperties: [["name", value] as const] };
   expect(() => buildMessageProperties(given)).toThrow(
     expect.objectContaining({ code: "invalid_request" }) as Error,

@@ -4,7 +4,7 @@ import { memoryLimit } from "../../../src/base/runtime/cgroups.js";
 const NO_LIMIT = "9223372036854771712\n";
 
 it.each<[string, string, Record<string, string>, number]>([
-  ["another system", "", {}, Number.POSITIVE_INFINITY],
+  ["a system without cgroups", "", {}, Number.POSITIVE_INFINITY],
   ["a container", "0::/", { "memory.max": "512\n", "memory.high": "max\n" }, 512],
   [
     "a systemd slice",
@@ -19,7 +19,7 @@ it.each<[string, string, Record<string, string>, number]>([
     300,
   ],
   [
-    "a parent in version 1",
+    "a parent group in cgroup v1",
     "4:memory:/task/app\n0::/",
     { "memory/task/app/memory.limit_in_bytes": NO_LIMIT, "memory/task/memory.limit_in_bytes": "256\n" },
     256,

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { LATENCY_BUCKETS, Latencies } from "../../../src/base/runtime/latencies.js";
 
 test.each([[[]], [[0, 0.0002, 0.00021, 0.3, 10, 11]]])(
-  "%j read as in prom-client's histogram",
+  "observing %j gives the same output as prom-client's histogram",
   async (seconds) => {
     const registry = new Registry();
     const theirs = new Histogram({

@@ -1,4 +1,4 @@
-/** Clients' text in a log line can neither command a terminal nor forge or turn a line. */
+/** Text from clients in a log line cannot inject terminal escapes, forge a line, or reverse the text direction. */
 import { prettyFactory } from "pino-pretty";
 import { expect, it } from "vitest";
 import { createLogger, keepingEscapes } from "../../../src/base/runtime/logger.js";
@@ -7,7 +7,7 @@ import { as, closedHost } from "../../integration/http/access/closed-host.js";
 const TEXT = "a\u001b\u007f\u0085\u009b\u061c\u200f\u202e\u2066\u2028\u2029é\\u";
 const ESCAPED = String.raw`a\u001b\u007f\u0085\u009b\u061c\u200f\u202e\u2066\u2028\u2029é`;
 
-it("escapes it in facts, their names, errors and the sentence, and the line parses to the same", () => {
+it("control characters are escaped in fields, keys, errors and the message, and parse back", () => {
   const lines: string[] = [];
   const logger = createLogger("info", { write: (line) => void lines.push(line) });
   logger.warn({ [TEXT]: [TEXT], err: { message: TEXT } }, TEXT);
@@ -16,7 +16,7 @@ it("escapes it in facts, their names, errors and the sentence, and the line pars
   expect(JSON.parse(line)).toMatchObject({ [TEXT]: [TEXT], err: { message: TEXT }, msg: TEXT });
 });
 
-it("keeps the escapes in the pretty lines of a terminal", () => {
+it("pretty-printed lines keep control characters escaped", () => {
   const pretty = prettyFactory({ colorize: false, singleLine: true });
   const lines: string[] = [];
   const logger = createLogger("info", keepingEscapes({ write: (line) => void lines.push(pretty(line)) }));

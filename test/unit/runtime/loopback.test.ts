@@ -1,8 +1,8 @@
-/** The second loopback address of a machine that may have none. */
+/** Listening on the second loopback address (IPv4 or IPv6), which a machine may not have. */
 import { expect, it } from "vitest";
 import { type Listening, listenOnSecondLoopback } from "../../../src/base/runtime/loopback.js";
 
-/** A server that fails to listen with a code of the system, or listens where the code is "". */
+/** A fake server whose `listen` fails with this system error code, or succeeds if the code is "". */
 function server(code: string): Listening & { readonly asked: unknown[] } {
   let failed: (error: NodeJS.ErrnoException) => void = () => undefined;
   const asked: unknown[] = [];
@@ -33,25 +33,25 @@ it.each([
   ["127.0.0.1", "127.0.0.1", "::1"],
   ["localhost", "127.0.0.1", "::1"],
   ["LocalHost", "::1", "127.0.0.1"],
-])("%s, which is %s here: %s as well", async (host, address, other) => {
+])("with host %s bound to %s, the server also listens on %s", async (host, address, other) => {
   expect(await second(host, address)).toEqual({
     asked: [{ host: other, port: 1883, backlog: 1 }],
     warned: [],
   });
 });
 
-it.each(["::1", "127.0.0.2", "0.0.0.0", "::", "192.0.2.1"])("%s stands for itself", async (host) => {
-  expect(await second(host, host)).toEqual({ asked: [], warned: [] });
-});
-
-it.each(["EADDRNOTAVAIL", "EAFNOSUPPORT"])(
-  "a machine without IPv6 (%s) has nothing to be warned of",
-  async (code) => {
-    expect((await second("127.0.0.1", "127.0.0.1", code)).warned).toEqual([]);
+it.each(["::1", "127.0.0.2", "0.0.0.0", "::", "192.0.2.1"])(
+  "with host %s, no second address is used",
+  async (host) => {
+    expect(await second(host, host)).toEqual({ asked: [], warned: [] });
   },
 );
 
-it("a port that another program has there is told", async () => {
+it.each(["EADDRNOTAVAIL", "EAFNOSUPPORT"])("a machine without IPv6 (%s) causes no warning", async (code) => {
+  expect((await second("127.0.0.1", "127.0.0.1", code)).warned).toEqual([]);
+});
+
+it("a port that is in use on the second address causes a warning", async () => {
   const { warned } = await second("127.0.0.1", "127.0.0.1", "EADDRINUSE");
   expect(warned).toEqual([{ address: "::1", port: 1883, code: "EADDRINUSE" }]);
 });

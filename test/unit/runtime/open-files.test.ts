@@ -1,4 +1,4 @@
-/** How many sockets a process may have when it needs descriptors for its own files. */
+/** The number of sockets that a process may open, after reserving descriptors for its own files. */
 import { describe, expect, it } from "vitest";
 import { openFilesMax, socketsWithin } from "../../../src/base/runtime/open-files.js";
 
@@ -7,16 +7,20 @@ Max cpu time              unlimited            unlimited            seconds
 Max open files            1024                 524288               files
 `;
 
-describe("the ceiling of open files", () => {
+describe("the open files limit", () => {
   it.each([
-    ["a number", LIMITS, 1_024],
-    ["none", LIMITS.replace("1024  ", "unlimited"), Number.POSITIVE_INFINITY],
-    ["something else", "?", Number.POSITIVE_INFINITY],
+    ["the soft limit if that is a number", LIMITS, 1_024],
+    [
+      "infinite if the soft limit is unlimited",
+      LIMITS.replace("1024  ", "unlimited"),
+      Number.POSITIVE_INFINITY,
+    ],
+    ["infinite if the limits cannot be parsed", "?", Number.POSITIVE_INFINITY],
   ])("is %s", (_what, text, files) => {
     expect(openFilesMax(() => text)).toBe(files);
   });
 
-  it("is none where the system does not tell", () => {
+  it("is infinite if the limits cannot be read", () => {
     const fails = (): string => {
       throw new Error("ENOENT");
     };
@@ -24,7 +28,7 @@ describe("the ceiling of open files", () => {
   });
 });
 
-describe("sockets", () => {
+describe("the socket limit", () => {
   const needs = {
     retentionBytes: 1_000,
     messageSegmentBytes: 100,
@@ -33,14 +37,17 @@ describe("sockets", () => {
   };
 
   it.each([
-    ["some", 1_000, 22],
-    ["more", 2_000, 42],
-    ["more than the store has open at once", 1e9, 128],
-  ])("leave room for segments with their indexes where %s are kept", (_what, retentionBytes, files) => {
-    expect(socketsWithin(1_024, { ...needs, retentionBytes })).toBe(1_024 - 64 - files - 18);
-  });
+    ["10 segments", 1_000, 22],
+    ["20 segments", 2_000, 42],
+    ["more segments than the store opens at once", 1e9, 128],
+  ])(
+    "reserves descriptors for segment and index files when %s are retained",
+    (_what, retentionBytes, files) => {
+      expect(socketsWithin(1_024, { ...needs, retentionBytes })).toBe(1_024 - 64 - files - 18);
+    },
+  );
 
-  it("are a few at least, and any number without a ceiling", () => {
+  it("is at least 16, and infinite without an open files limit", () => {
     expect(socketsWithin(60, needs)).toBe(16);
     expect(socketsWithin(Number.POSITIVE_INFINITY, needs)).toBe(Number.POSITIVE_INFINITY);
   });

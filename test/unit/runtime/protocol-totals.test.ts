@@ -1,8 +1,8 @@
-/** `$SYS` reads an edge's totals from the counters that GET /metrics exposes. */
+/** `$SYS` reads a protocol's totals from the counters that GET /metrics exposes. */
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 
-it("an edge's totals are its own, and are the ones that are exposed", async () => {
+it("each protocol has its own totals, which match the exposed metrics", async () => {
   const metrics = createMetrics();
   const [mqtt, http] = [metrics.protocol("mqtt"), metrics.protocol("http")];
   mqtt.connections.inc();

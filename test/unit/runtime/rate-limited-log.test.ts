@@ -1,4 +1,4 @@
-/** What happens all the time is one line a minute, and none of it is left uncounted. */
+/** A repeated warning is logged once a minute, with a count of the suppressed ones. */
 import { beforeEach, expect, it } from "vitest";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -14,7 +14,7 @@ beforeEach(() => {
   log = new RateLimitedLog(logger, clock);
 });
 
-it("the first of a kind comes at once, those after it once a minute with their number and the facts of the last", () => {
+it("the first warning is logged immediately, and repeats once a minute with a count and the last fields", () => {
   for (let size = 1; size <= 100; size += 1) log.warn("a", { size }, "refused");
   expect(lines).toEqual([[{ size: 1 }, "refused"]]);
   clock.advance(59_999);
@@ -26,7 +26,7 @@ it("the first of a kind comes at once, those after it once a minute with their n
   expect(lines.slice(2)).toEqual([[{ size: 7, more: 1 }, "refused"]]);
 });
 
-it("one that rests for a minute is new again, and leaves no timer behind", () => {
+it("after a quiet minute, no timer remains, and the next warning is logged immediately", () => {
   log.warn("a", {}, "refused");
   clock.advance(60_000);
   expect(clock.nextTimerMs).toBeNull();
@@ -34,7 +34,7 @@ it("one that rests for a minute is new again, and leaves no timer behind", () =>
   expect(lines).toHaveLength(2);
 });
 
-it("the period can be shorter", () => {
+it("a custom period replaces the default minute", () => {
   log = new RateLimitedLog({ warn: (facts, text) => lines.push([facts, text]) }, clock, 5_000);
   for (let size = 1; size <= 3; size += 1) log.warn("a", { size }, "refused");
   clock.advance(4_999);
@@ -43,13 +43,13 @@ it("the period can be shorter", () => {
   expect(lines.slice(1)).toEqual([[{ size: 3, more: 2 }, "refused"]]);
 });
 
-it("kinds do not hide each other", () => {
+it("different kinds of warning do not suppress each other", () => {
   log.warn("a", { of: "a" }, "refused");
   log.warn("b", { of: "b" }, "refused");
   expect(lines.map(([facts]) => facts)).toEqual([{ of: "a" }, { of: "b" }]);
 });
 
-it("a thousand are told apart, all others are counted together", () => {
+it("up to 1,000 kinds are tracked separately, and the rest are counted together", () => {
   for (let kind = 0; kind < 5_000; kind += 1) log.warn(`client ${kind}`, { kind }, "refused");
   expect(lines).toHaveLength(1_001);
   clock.advance(60_000);

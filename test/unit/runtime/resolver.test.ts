@@ -1,4 +1,4 @@
-/** Look-ups that hang take one thread, and keep as few endpoints waiting as they can. */
+/** DNS lookups that hang occupy only one thread, and delay as few other lookups as possible. */
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { oneAtATime } from "../../../src/base/runtime/resolver.js";
@@ -26,7 +26,7 @@ function stage() {
   return { clock, begun, ask, answer };
 }
 
-it("one look-up runs at a time, and serves all who ask for its name", async () => {
+it("lookups run one at a time, and concurrent requests for a name share one", async () => {
   const { begun, ask, answer } = stage();
   const asked = Promise.all(["a", "b", "a", "c", "b"].map((name) => ask(name)));
   for (const address of ["10.0.0.1", new Error("none"), "10.0.0.3"]) await answer(address);
@@ -34,7 +34,7 @@ it("one look-up runs at a time, and serves all who ask for its name", async () =
   expect(begun).toEqual(["a", "b", "c"]);
 });
 
-it("a known name gets its last addresses while another hangs, and its new ones afterwards", async () => {
+it("while another lookup hangs, a known name resolves from the cache, and is refreshed later", async () => {
   const { clock, ask, answer } = stage();
   await Promise.all([ask("a"), answer("10.0.0.1")]);
   void ask("hangs");
@@ -47,7 +47,7 @@ it("a known name gets its last addresses while another hangs, and its new ones a
   expect(await later).toBe("10.0.0.2");
 });
 
-it("a name that hung goes last", async () => {
+it("a name whose last lookup hung goes to the back of the queue", async () => {
   const { begun, ask, answer } = stage();
   await Promise.all([ask("hangs"), answer(new Error("late"), 10_000)]);
   for (const name of ["a", "hangs", "b"]) void ask(name);
@@ -55,7 +55,7 @@ it("a name that hung goes last", async () => {
   expect(begun).toEqual(["hangs", "a", "b", "hangs"]);
 });
 
-it("an urgent name waits only for the look-up that runs, unless it has hung itself", async () => {
+it("an urgent name waits only for the running lookup, unless its own last lookup hung", async () => {
   const { begun, ask, answer } = stage();
   await Promise.all([ask("hangs", true), answer(new Error("late"), 10_000)]);
   for (const name of ["a", "b", "c"]) void ask(name);

@@ -1,4 +1,4 @@
-/** Long work in turns, and queues that are fair among users. */
+/** Cooperative scheduling of long-running work, and queues that are fair between users. */
 
 import { setImmediate as settled } from "node:timers/promises";
 import { expect, it } from "vitest";
@@ -26,7 +26,7 @@ function create() {
         work(user, costMs);
       }
     },
-    /** What long work does in one turn, in which the clients have taken `busyMs`. */
+    /** Runs one event loop turn after `busyMs` of client work, and returns the scheduled work that ran. */
     async turn(busyMs = 0) {
       done.length = 0;
       clock.spend(busyMs);
@@ -37,7 +37,7 @@ function create() {
   };
 }
 
-it("runs short tasks at once, also beside long work, and those of a crowd in turns", async () => {
+it("short tasks run immediately, even beside long work, but a burst is spread over turns", async () => {
   const { clock, scheduler, done, loop, turn } = create();
   void loop("-", 3, 1);
   for (const name of "abcdefgh") scheduler.run(() => clock.spend(done.push(name) && 1), "departures");
@@ -50,34 +50,34 @@ it("runs short tasks at once, also beside long work, and those of a crowd in tur
   expect(clock.hasSoon).toBe(false);
 });
 
-it("lets no latecomer of the same user pass, but another user", async () => {
+it("one user's tasks run in order, and another user's task is interleaved", async () => {
   const { later, turn } = create();
   for (const name of "abc") later(name, 0.25, { user: "greedy" });
   later("X", 0.25, { user: "other" });
   expect(await turn()).toBe("aXbc");
 });
 
-it("lets no crowd of users starve a kind of work", async () => {
+it("tasks of many users do not starve another kind of work", async () => {
   const { later, turn } = create();
   for (const user of "abcdefgh") later(user, 0.25, { user });
   for (const name of "XY") later(name, 0.25, "delivery");
   expect(await turn()).toBe("aXbY");
 });
 
-it("gives any number of loops one budget, and their users take turns", async () => {
+it("all loops share one time budget per turn, and their users alternate", async () => {
   const { loop, turn } = create();
   for (const user of "aaaaaaaab") void loop(user, 100, 0.5);
   expect([await turn(), await turn(), await turn(), await turn()]).toEqual(["aa", "bb", "aa", "bb"]);
 });
 
-it("resumes as many short jobs as fit", async () => {
+it("a turn resumes as many short jobs as fit in its budget", async () => {
   const { loop, turn } = create();
   void loop("-", 1, 1);
   for (const user of "abcdef") void loop(user, 1, 0.25);
   expect([await turn(), await turn()]).toEqual(["abcd", "ef"]);
 });
 
-it("keeps a fifth of a flooded thread for long work, and at most 10 ms of a turn", async () => {
+it("on a busy thread, long work gets a fifth of the time, up to 10 ms per turn", async () => {
   const { loop, turn } = create();
   void loop("a", 100, 1);
   const lengths = [];
@@ -85,7 +85,7 @@ it("keeps a fifth of a flooded thread for long work, and at most 10 ms of a turn
   expect(lengths).toEqual([1, 5, 10]);
 });
 
-it("lets the clients in after each step of a loop that always yields", async () => {
+it("a loop that always yields runs one step per event loop turn", async () => {
   const { scheduler, done, turn } = create();
   void (async () => {
     for (const name of "abc") await scheduler.nextTurn().then(() => done.push(name));
@@ -93,19 +93,19 @@ it("lets the clients in after each step of a loop that always yields", async () 
   expect([await turn(), await turn()]).toEqual(["a", "b"]);
 });
 
-it("counts work that a task only sets off", () => {
+it("work that a task charges explicitly counts against the budget", () => {
   const { scheduler, done } = create();
   for (let nth = 0; nth < 12; nth += 1) scheduler.run(() => scheduler.charge(done.push("") && 1));
   expect(done).toHaveLength(5);
 });
 
-it("counts steps on a clock that stands still", async () => {
+it("a loop yields after a bounded number of steps even if the clock does not advance", async () => {
   const { loop, turn } = create();
   void loop("a", 10_000, 0);
   expect((await turn()).length).toBeLessThan(2_100);
 });
 
-it("a queue bounds all users and each, passes over what was withdrawn, and outlives a failure", async () => {
+it("FairQueue limits total and per-user concurrency, skips withdrawn tasks, and survives a failure", async () => {
   const queue = new FairQueue(3, 2);
   const ends = new Map<string, (error: Error) => void>();
   const task = (name: string) => () => new Promise((_, fail) => ends.set(name, fail));

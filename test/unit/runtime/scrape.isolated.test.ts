@@ -2,7 +2,7 @@ import { closeSync, openSync } from "node:fs";
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 
-it("a scrape lets other work run between slow gauges, and still has them all", async () => {
+it("a scrape yields to the event loop between slow gauges, and still includes them all", async () => {
   const metrics = createMetrics();
   const happened: string[] = [];
   for (const name of ["first", "second", "third"])
@@ -16,7 +16,7 @@ it("a scrape lets other work run between slow gauges, and still has them all", a
   expect(text).toMatch(/^jangada_first 1$[\s\S]*^jangada_third [45]$/m);
 });
 
-it("a gauge that fails early fails the scrape, and nothing else", async () => {
+it("a gauge that throws rejects the scrape, without an unhandled rejection", async () => {
   const metrics = createMetrics();
   metrics.gauge("broken", "broken", () => {
     for (const endMs = performance.now() + 5; performance.now() < endMs; );
@@ -26,7 +26,7 @@ it("a gauge that fails early fails the scrape, and nothing else", async () => {
   await expect(metrics.expose()).rejects.toThrow("no figure");
 });
 
-it("counts the open descriptors, on Linux", async () => {
+it("process_open_fds counts the open descriptors on Linux", async () => {
   const metrics = createMetrics();
   const count = async () => Number(/^process_open_fds (\d+)$/m.exec((await metrics.expose()).text)?.[1]);
   const before = await count();

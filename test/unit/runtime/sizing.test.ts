@@ -1,4 +1,4 @@
-/** A process fits the memory that it is given: by its options at the start, and by collections near the limit. */
+/** Fitting a process into its memory limit, through startup options and garbage collections near the limit. */
 import { expect, it } from "vitest";
 import { memoryBounds, memoryLimitOf } from "../../../src/base/limits/limits.js";
 import { collectWhenIdle, guardMemory } from "../../../src/base/runtime/memory-guard.js";
@@ -7,7 +7,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 
 const MIB = 2 ** 20;
 const BARE = { execArgv: [], env: {} };
-/** With V8's own limit of the heap. */
+/** A container's memory size, and the heap limit that V8 would choose for it. */
 const container = (mib: number) => ({ totalBytes: mib * MIB, heapBytes: Math.max(256, mib / 2) * MIB });
 
 it.each([
@@ -24,24 +24,27 @@ it.each([
     "--max-semi-space-size=8 --heap-growing-percent=80 --no-allocation-site-pretenuring --v8-pool-size=2",
   ],
   [8_192, 64, 99, "--max-semi-space-size=16 --v8-pool-size=4"],
-])("%i MiB and %i cores on Node %i", (mib, cores, major, flags) => {
+])("with %i MiB and %i cores on Node %i, the expected V8 flags are chosen", (mib, cores, major, flags) => {
   const start = tuneStartupOptions(BARE, container(mib), cores, major);
   expect(start.execArgv.join(" ")).toBe(flags);
-  // Otherwise the process would replace itself for ever.
+  // Tuning must be idempotent, or the process would re-execute itself forever.
   expect(tuneStartupOptions(start, container(mib), cores, major)).toEqual(start);
 });
 
-it("keeps an operator's choices, however they are spelt", () => {
+it("an operator's own V8 and malloc options are kept, however they are spelt", () => {
   const env = { NODE_OPTIONS: "--max_old_space_size=200", MALLOC_ARENA_MAX: "8" };
   const own = ["--v8-pool-size=3", "--allocation-site-pretenuring"];
   const start = tuneStartupOptions({ execArgv: own, env }, container(256), 2, 24);
   expect(start).toMatchObject({ execArgv: ["--max-semi-space-size=2", ...own], env });
 });
 
-it.each([192, 256, 320, 448])("the smaller heap of %i MiB takes no room from the state", (mib) => {
-  const heapBytes = memoryBounds(mib * MIB).oldSpaceBytes;
-  expect(memoryLimitOf({ ...container(mib), heapBytes })).toBe(memoryLimitOf(container(mib)));
-});
+it.each([192, 256, 320, 448])(
+  "with %i MiB, the reduced heap size does not lower the state's memory limit",
+  (mib) => {
+    const heapBytes = memoryBounds(mib * MIB).oldSpaceBytes;
+    expect(memoryLimitOf({ ...container(mib), heapBytes })).toBe(memoryLimitOf(container(mib)));
+  },
+);
 
 function guarded(limitMib: number) {
   const clock = new ManualClock();
@@ -51,7 +54,7 @@ function guarded(limitMib: number) {
     allocatedBytes: () => (mib.live + mib.garbage) * MIB,
     collect: async () => Object.assign(mib, { garbage: 0, collections: mib.collections + 1 }),
   });
-  /** Returns the most that was in use. */
+  /** Advances the time while producing garbage, and returns the peak memory use in MiB. */
   const pass = async (ms: number, garbagePerMs: number): Promise<number> => {
     let most = 0;
     for (let passed = 0; passed < ms; passed += 10) {
@@ -65,7 +68,7 @@ function guarded(limitMib: number) {
   return { clock, mib, pass, stop };
 }
 
-it("garbage that begins at rest is collected before the limit, and not long before", async () => {
+it("garbage that builds up after an idle period is collected shortly before the limit", async () => {
   const { pass, mib } = guarded(256);
   await pass(5_000, 0);
   const most = await pass(5_000, 0.25);
@@ -74,7 +77,7 @@ it("garbage that begins at rest is collected before the limit, and not long befo
   expect(mib.collections).toBeLessThan(12);
 });
 
-it("live data near the limit is not collected again and again", async () => {
+it("live data near the limit does not cause repeated collections", async () => {
   const { pass, mib } = guarded(256);
   await pass(10, 0);
   mib.live = 220;
@@ -88,28 +91,31 @@ it.each([
   ["once under a light load", { grownMib: 60, heapMib: 70, busyRatio: 0.05 }, 1],
   ["not while it is busy", { grownMib: 60, heapMib: 40, busyRatio: 0.2 }, 0],
   ["not if the pause would be long", { grownMib: 60, heapMib: 200, busyRatio: 0 }, 0],
-])("far from its limit, a node collects %s", (_when, { grownMib, heapMib, busyRatio }, expected) => {
-  const clock = new ManualClock();
-  let allocatedMib = 50;
-  let collections = 0;
-  let burstMs = 0;
-  let garbageMib = 100;
-  const stop = collectWhenIdle(clock, {
-    allocatedBytes: () => allocatedMib * MIB,
-    heapBytes: () => (heapMib + garbageMib) * MIB,
-    busyMs: () => burstMs + busyRatio * clock.monotonicMs(),
-    collect: async () => (collections += 1),
-  });
-  allocatedMib += grownMib;
-  burstMs = 5_000;
-  clock.advance(60_000);
-  garbageMib = 0;
-  clock.advance(600_000);
-  stop();
-  expect([collections, clock.nextTimerMs]).toEqual([expected, null]);
-});
+])(
+  "far from its memory limit, a node runs an idle garbage collection %s",
+  (_when, { grownMib, heapMib, busyRatio }, expected) => {
+    const clock = new ManualClock();
+    let allocatedMib = 50;
+    let collections = 0;
+    let burstMs = 0;
+    let garbageMib = 100;
+    const stop = collectWhenIdle(clock, {
+      allocatedBytes: () => allocatedMib * MIB,
+      heapBytes: () => (heapMib + garbageMib) * MIB,
+      busyMs: () => burstMs + busyRatio * clock.monotonicMs(),
+      collect: async () => (collections += 1),
+    });
+    allocatedMib += grownMib;
+    burstMs = 5_000;
+    clock.advance(60_000);
+    garbageMib = 0;
+    clock.advance(600_000);
+    stop();
+    expect([collections, clock.nextTimerMs]).toEqual([expected, null]);
+  },
+);
 
-it("a node with plenty of memory seldom looks, and a stopped one never", async () => {
+it("with plenty of memory, the guard polls rarely, and stopping it cancels its timer", async () => {
   const { pass, clock, stop } = guarded(16_000);
   await pass(10, 0);
   expect(clock.nextTimerMs).toBeGreaterThan(20_000);

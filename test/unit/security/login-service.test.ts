@@ -1,4 +1,4 @@
-/** What stands between clients and a login service: the check of answers, the time-out, the cache, the throttle and the bounds. */
+/** The layer between clients and a login service: response validation, the timeout, the cache, throttling and limits. */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
@@ -42,7 +42,7 @@ function staged(answer: LoginServiceOptions["ask"], more: Partial<LoginServiceOp
   });
   const verdict = async (fields: Partial<LoginQuestion> = {}) =>
     service.verdictOn({ ...QUESTION, ...fields });
-  /** The user's name, "refused", or the code of the error. */
+  /** Returns the user name, "refused", or the error code. */
   const outcome = (fields: Partial<LoginQuestion> = {}) =>
     verdict(fields).then(
       (accepted) => accepted?.user ?? "refused",
@@ -52,8 +52,8 @@ function staged(answer: LoginServiceOptions["ask"], more: Partial<LoginServiceOp
   return { clock, asked, lines, service, verdict, outcome, problems };
 }
 
-describe("an answer", () => {
-  it("gives groups, grants and the earlier expiry, and no built-in group", async () => {
+describe("a login service's response", () => {
+  it("yields its groups, grants and the earlier expiry, but no built-in group", async () => {
     const grants = ["a/%u", "a/%u", "b/%g"].map((filter) => ({ right: "read", filter }));
     const answer = {
       user: 17,
@@ -75,7 +75,7 @@ describe("an answer", () => {
     ]);
   });
 
-  it("may have null for what is missing", async () => {
+  it("may use null for absent fields", async () => {
     const { verdict } = staged(() => ({
       user: "a",
       groups: null,
@@ -87,7 +87,7 @@ describe("an answer", () => {
   });
 
   it.each([null, undefined, false, { user: "a", expiresIn: 0 }, { user: "a", expiresAt: new Date(0) }])(
-    "%j refuses",
+    "of %j refuses the login",
     async (answer) => {
       const { outcome, problems } = staged(() => answer);
       expect([await outcome(), problems()]).toEqual(["refused", []]);
@@ -113,15 +113,15 @@ describe("an answer", () => {
     [{ user: "a", expiresAt: 1_800_000_000 }, "use expiresIn"],
     [{ user: "a", expiresAt: "2999-01-01T00:00:00" }, "with a zone"],
     [{ user: "a", expiresAt: new Date(Number.NaN) }, "must be a Date"],
-  ])("case %# is a failure, which is not cached", async (answer, reason) => {
+  ])("that is invalid (case %#) fails the login, is reported, and is not cached", async (answer, reason) => {
     const { outcome, problems, asked } = staged(() => answer);
     expect([await outcome(), await outcome(), asked.length]).toEqual(["not_ready", "not_ready", 2]);
     expect(problems()[0]?.cause).toContain(reason);
   });
 });
 
-describe("a service that fails", () => {
-  it("loses its place at the time-out even if it ignores the signal, and shows until it answers again", async () => {
+describe("a failing login service", () => {
+  it("frees its slot on timeout even if it ignores the abort, and is reported until it recovers", async () => {
     const signals: AbortSignal[] = [];
     let isWell = false;
     const { outcome, clock, problems } = staged(
@@ -141,7 +141,7 @@ describe("a service that fails", () => {
     expect([await outcome(), problems()]).toEqual(["ana", []]);
   });
 
-  it("for one user keeps no other out", async () => {
+  it("does not block other users if it fails for only one", async () => {
     const { outcome, problems } = staged((question) =>
       question.user === "bad" ? JSON.parse("") : byPassword(question),
     );
@@ -164,7 +164,7 @@ describe("a service that fails", () => {
     expect(JSON.stringify([lines, problems()])).not.toContain("k7#Z");
   });
 
-  it("is not asked by those who have waited too long", async () => {
+  it("is not called for logins that have waited too long in the queue", async () => {
     const { outcome, clock, asked } = staged(never, { openMax: 1, timeoutMs: 20_000 });
     const all = Promise.all(many(50, (nth) => outcome({ user: `u${nth}` })));
     for (let step = 0; step < 3; step += 1) {
@@ -175,7 +175,7 @@ describe("a service that fails", () => {
     expect(asked).toHaveLength(2);
   });
 
-  it("holds no client when the node stops", async () => {
+  it("does not keep clients waiting when the node shuts down", async () => {
     const { outcome, service } = staged(never, { openMax: 1 });
     const all = Promise.all([outcome(), outcome({ user: "b" })]);
     service.close();
@@ -184,7 +184,7 @@ describe("a service that fails", () => {
 });
 
 describe("the cache", () => {
-  it("answers equal questions, and use does not prolong it", async () => {
+  it("serves identical requests, and a hit does not extend its lifetime", async () => {
     const { outcome, clock, asked } = staged(byPassword);
     await Promise.all(many(100, () => outcome()));
     for (let second = 0; second < 47; second += 1) {
@@ -197,7 +197,7 @@ describe("the cache", () => {
     expect(asked).toHaveLength(2);
   });
 
-  it("tells apart questions that differ in any field", async () => {
+  it("distinguishes requests that differ in any field", async () => {
     const { outcome, asked } = staged(({ user }) => ({ user }));
     const others = [{ user: "anak", password: "7#Zq9!x" }, { clientId: "d" }, { address: "192.0.2.2" }];
     for (const fields of [{}, ...others, { protocol: "http" } as const, { passwordBase64: "/w==" }])
@@ -205,7 +205,7 @@ describe("the cache", () => {
     expect(asked).toHaveLength(6);
   });
 
-  it("ends with the answer's expiry, and keeps a refusal for a second", async () => {
+  it("honours the response's expiry, and keeps a refusal for one second", async () => {
     let answer: object | null = null;
     const { outcome, clock, asked } = staged(() => answer);
     await outcome();
@@ -217,7 +217,7 @@ describe("the cache", () => {
     expect([await outcome(), asked.length]).toEqual(["ana", 3]);
   });
 
-  it("forgets the oldest when large answers fill it", async () => {
+  it("evicts the oldest entries when large responses fill it", async () => {
     const groups = many(100, (nth) => `${nth}`.padEnd(100, "x"));
     const { outcome, asked } = staged(({ user }) => ({ user, groups }), { cacheBytesMax: 2 ** 20 });
     for (let nth = 0; nth < 100; nth += 1) await outcome({ user: `u${nth}` });
@@ -228,8 +228,8 @@ describe("the cache", () => {
   });
 });
 
-describe("a crowd", () => {
-  it("of 10,000 behind one address and with one name gets in, a few at a time", async () => {
+describe("a connection storm", () => {
+  it("of 10,000 clients with one address and user name is admitted with bounded concurrency", async () => {
     let [open, most] = [0, 0];
     const { outcome } = staged(async ({ clientId }) => {
       open += 1;
@@ -244,15 +244,15 @@ describe("a crowd", () => {
     expect([new Set(users).size, most]).toEqual([10_000, 24]);
   });
 
-  it("from one address leaves open questions to the others", async () => {
+  it("from one IPv6 network leaves request slots free for other addresses", async () => {
     const { outcome } = staged((question) => (question.user === "ana" ? byPassword(question) : never()));
     for (let nth = 0; nth < 1_000; nth += 1) void outcome({ user: `u${nth}`, address: `2001:db8::${nth}` });
     expect(await outcome()).toBe("ana");
   });
 });
 
-describe("guessing", () => {
-  it("is throttled by name and address, even for a cached password and for guesses that are sent together", async () => {
+describe("credential guessing", () => {
+  it("is throttled by user and address, even for a cached password and for concurrent guesses", async () => {
     const { outcome, asked, clock } = staged(byPassword);
     await outcome();
     await Promise.all(many(1_000, (nth) => outcome({ password: `guess${nth}` })));
@@ -263,13 +263,13 @@ describe("guessing", () => {
     expect(await outcome()).toBe("ana");
   });
 
-  it("is not what a device does that repeats an outdated password with new client ids", async () => {
+  it("is not suspected when a device retries one outdated password with new client ids", async () => {
     const { outcome } = staged(byPassword);
     for (let nth = 0; nth < 50; nth += 1) await outcome({ password: "old", clientId: `c${nth}` });
     expect(await outcome()).toBe("ana");
   });
 
-  it("of tokens is throttled by address, and spares a token that was right", async () => {
+  it("of tokens is throttled by address, except for a token that was already accepted", async () => {
     const { outcome, asked } = staged(({ token }) => token === "right" && { user: "ana" });
     const bearer = (token: string) => outcome({ user: "", password: "", token });
     await bearer("right");
@@ -277,7 +277,7 @@ describe("guessing", () => {
     expect([asked.length, await bearer("more"), await bearer("right")]).toEqual([101, "rate_limited", "ana"]);
   });
 
-  it("by a stranger behind the same proxy locks out no long token, and no long password of another name", async () => {
+  it("from behind a shared proxy does not lock out long tokens, or other users' long passwords", async () => {
     const right = "r".repeat(authenticationLimits.unguessableLength);
     const { outcome } = staged(({ password, token }) => (password || token) === right && { user: "in" });
     const ways = (secret: string, user: string) => [
@@ -292,7 +292,7 @@ describe("guessing", () => {
   });
 
   it.each([" ".repeat(40), "\0".repeat(40), `\0${"x".repeat(40)}`])(
-    "gains nothing by the padding %j, which a database or a hash may ignore",
+    "is still throttled with the padding %j, which a database or a hash may ignore",
     async (padding) => {
       const { outcome, asked } = staged(byPassword);
       for (let nth = 0; nth < 200; nth += 1) await outcome({ password: `guess${nth}${padding}` });
@@ -301,7 +301,7 @@ describe("guessing", () => {
   );
 });
 
-it("a cluster with an old member asks no service, says why, and begins by itself after the upgrade", async () => {
+it("logins through the service fail as not ready until the cluster is upgraded, and then work", async () => {
   const { service, clock, asked } = staged(byPassword);
   const state = new Machine();
   const { access } = state;
@@ -321,7 +321,7 @@ it("a cluster with an old member asks no service, says why, and begins by itself
   expect(await logins.logIn(QUESTION)).toMatchObject({ by: "service", user: "ana" });
 });
 
-it("what looks like a placeholder and is none gets a warning", () => {
+it("an unknown placeholder in a grant causes a warning, and valid filters do not", () => {
   // biome-ignore lint/suspicious/noTemplateCurlyInString: EMQX writes its placeholders so.
   for (const filter of ["a/%g", "%U/#", "%u/%%/%d", "a/${username}", "a/{client_id}"])
     expect(placeholderWarnings([filter, filter]), filter).toHaveLength(1);

@@ -1,4 +1,4 @@
-/** The names of a login service and of an issuer leave the second thread for look-ups to the peers. */
+/** DNS lookups for a login service and an issuer share one thread with webhooks, which leaves the other thread for peers. */
 import dns from "node:dns";
 import { syncBuiltinESMExports } from "node:module";
 import { setImmediate as turn } from "node:timers/promises";
@@ -9,7 +9,7 @@ import { LoginUrl } from "../../../src/services/security/service/login-url.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { RSA, startProvider } from "./provider.js";
 
-it("they wait for the look-up of a webhook that hangs, and go before those of other webhooks", async () => {
+it("login and issuer lookups wait for a hung webhook lookup, but run before other webhooks", async () => {
   const begun: string[] = [];
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
@@ -31,7 +31,7 @@ it("they wait for the look-up of a webhook that hangs, and go before those of ot
   syncBuiltinESMExports();
   onTestFinished(async () => {
     release();
-    // No name that still waits may reach the system.
+    // Let the queued lookups finish, so that none reaches the real resolver.
     await turn();
     for (const spy of spies) spy.mockRestore();
     syncBuiltinESMExports();

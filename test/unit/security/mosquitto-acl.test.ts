@@ -1,4 +1,4 @@
-/** An imported ACL never allows more than mosquitto does, and says so wherever it allows less. */
+/** An imported ACL never allows more than mosquitto does, and the import reports wherever it allows less. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { expand } from "../../../src/base/access/filters.js";
@@ -19,7 +19,7 @@ function imported(acl: string, users: string[] = [], anonymous = false) {
 it.each<[string, string[], [number, string][]]>([
   ["user a\ntopic read x/#\ntopic deny y/#", ["a read x/#"], []],
   ["user a\ntopic read x/1\ntopic read y\ntopic deny x/#", ["a read y"], []],
-  // mosquitto asks a user's own lines before any pattern.
+  // mosquitto checks a user's own lines before any pattern.
   ["user a\ntopic read x\npattern deny x\npattern read x", ["a read x"], []],
   ["user a\ntopic read x/#\ntopic deny x/1\ntopic read y", ["a read y"], [[2, "the deny in line 3"]]],
   [
@@ -50,14 +50,14 @@ it.each<[string, string[], [number, string][]]>([
       [2, "a part of the topic"],
     ],
   ],
-])("%j", (acl, words, differences) => {
+])("the ACL %j is imported with the expected grants and reported differences", (acl, words, differences) => {
   expect(imported(acl, ["b", "c/1"])).toMatchObject({
     words,
     differences: differences.map(([line, text]) => ({ line, detail: expect.stringContaining(text) })),
   });
 });
 
-it("offers the narrower grant and the wider one", () => {
+it("for a grant with deny exceptions, the import suggests a narrower and a wider grant", () => {
   const [difference] = imported(
     "user a\ntopic home/#\ntopic deny home/+/key\ntopic deny home/safe/#",
   ).differences;
@@ -74,13 +74,13 @@ it("refuses a file with too many pairs of rules to compare", () => {
 });
 
 interface Rule {
-  /** `null` for a pattern. */
+  /** The rule's user, or `null` for a pattern. */
   readonly of: string | null;
   readonly access: string;
   readonly filter: string;
 }
 
-/** The order of mosquitto's check; test/integration/access/mosquitto.test.ts compares with the program itself. */
+/** A model of mosquitto's ACL check. test/integration/access/mosquitto.test.ts compares with the real program. */
 function mosquittoAllows(rules: readonly Rule[], user: string, right: string, topic: string): boolean {
   const patterns = rules
     .filter(({ of, filter }) => of === null && (user !== ANONYMOUS || !filter.includes("%u")))
@@ -114,7 +114,7 @@ const anyRule: fc.Arbitrary<Rule> = fc
   )
   .map(([of, access, levels, last]) => ({ of, access, filter: [...levels, last].join("/") }));
 
-it("any ACL gives no more than on mosquitto, and the same unless a line is said to be left out", () => {
+it("any imported ACL allows no more than mosquitto, and the same unless a line is reported as omitted", () => {
   const property = fc.property(fc.array(anyRule, { minLength: 1, maxLength: 6 }), (rules) => {
     const sorted = [
       ...rules.filter(({ of }) => of === ANONYMOUS),

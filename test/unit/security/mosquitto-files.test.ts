@@ -8,7 +8,7 @@ const passwords = `a:${HASH}\n`;
 const changesOfMosquitto = (files: MosquittoFiles, hasGrants = false) =>
   importOfMosquitto(files, { hasGrants, users: [], entriesMax: 100 }).changes;
 
-it("reads a password file as editors leave it", () => {
+it("a password file may have a byte-order mark, CRLF, comments and extra spaces", () => {
   const text = `\ufeff# devices\r\n\r\n zoë b : ${HASH} \r\nc:${HASH}:note`;
   expect(changesOfMosquitto({ passwords: text }, true)).toEqual([user("zoë b", HASH), user("c", HASH)]);
 });
@@ -34,7 +34,7 @@ it.each<[MosquittoFiles, string[]]>([
   ],
   [{ acl: "User a\nTOPIC Read B" }, ["a|read|B"]],
   [{ passwords }, ["@users|read|#", "@users|write|#", "@users|read|$SYS/#"]],
-])("makes grants: %#", (files, expected) => {
+])("mosquitto files are converted to the expected grants (case %#)", (files, expected) => {
   const grants = changesOfMosquitto(files).flatMap((one) =>
     one.op === "grant" ? `${one.to}|${one.right}|${one.filter}` : [],
   );
@@ -70,6 +70,9 @@ it.each<[MosquittoFiles, string | RegExp]>([
   [{ acl: "topic a b" }, "expected read, write, readwrite or deny"],
   [{ acl: "topic read a # note" }, "filter is not valid"],
   [{ acl: "top\n".repeat(12) }, /line 10: expected user, topic or pattern; and 2 more$/],
-])("refuses all for one bad line: %#", (files, message) => {
-  expect(() => changesOfMosquitto(files)).toThrow(message);
-});
+])(
+  "invalid input rejects the whole import, with an error that names the cause (case %#)",
+  (files, message) => {
+    expect(() => changesOfMosquitto(files)).toThrow(message);
+  },
+);

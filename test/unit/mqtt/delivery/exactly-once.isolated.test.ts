@@ -1,7 +1,8 @@
 /**
- * Clients that keep their QoS 2 identifiers lose connections at random, and their nodes die with what was not committed. An outside checker, which
- * knows what was published and subscribed and what the clients saw, holds the promises: QoS 1 at least once, first deliveries in order; QoS 2 exactly
- * once; no identifier that could stand for two messages, with so few of them that positions collide all the time.
+ * A randomized test of delivery guarantees. Clients that remember their QoS 2 packet ids lose connections at random, and nodes
+ * crash with uncommitted commands. An independent checker compares what was published, subscribed and received: QoS 1 arrives at
+ * least once, with first deliveries in order; QoS 2 arrives exactly once; and no packet id ever refers to two messages. The id
+ * space is tiny, so that ids derived from positions collide often.
  */
 
 import { expect, test, vi } from "vitest";
@@ -54,7 +55,7 @@ const STEPS_BY_WEIGHT: readonly (readonly [number, (world: World, client: Client
 ];
 
 const PAST_FILTERS = ["t/+", "q/3"];
-/** Retention takes the oldest messages of this topic at any time, and the next node may still have them. */
+/** Retention removes this topic's oldest messages at random times, and the next node may still have them. */
 const TRIMMED = "t/old";
 
 const STEPS_WITH_PAST: typeof STEPS_BY_WEIGHT = [
@@ -109,7 +110,7 @@ function live(seed: number, isNarrow: boolean, hasPast: boolean): World {
   return world;
 }
 
-/** A round trip, so that faults also strike deep in a past. */
+/** Runs one round trip, so that faults also occur far into a history replay. */
 function exchange(world: World): void {
   world.state.clock.advance(1);
   world.node.commit();
@@ -119,7 +120,7 @@ function exchange(world: World): void {
   }
 }
 
-/** Everything is committed, read and acknowledged, until nothing comes any more. */
+/** Commits, reads and acknowledges everything, until delivery is quiescent. */
 function calm(world: World): void {
   for (let round = 0; round < 400; round += 1) {
     for (const client of world.clients) {
@@ -148,7 +149,7 @@ function check(world: World): void {
   checkShared(world);
 }
 
-/** Messages that come by a share as well are counted together: they have one identifier, and a client may take one copy for the other. */
+/** Messages that a shared subscription also delivers are counted together, because a client may confuse the copies. */
 function isShared({ topic }: { topic: string }): boolean {
   return topic === "s";
 }
@@ -185,7 +186,7 @@ function checkLive(world: World, client: Client, id: number): void {
   expect([...new Set(inOrder.map(({ position }) => position))]).toEqual(wanted);
 }
 
-/** Retained, stored and live messages are one sequence without a gap or a repeat. */
+/** Checks that retained, replayed and live messages form one sequence without gaps or duplicates. */
 function checkPast({ published }: World, client: Client, { filter, ids, after, until }: PastRun): void {
   const seen = client.seen.filter(
     ({ subscriptionId, position }) =>
@@ -206,7 +207,7 @@ function checkPast({ published }: World, client: Client, { filter, ids, after, u
   expect(got).toEqual(Number.isFinite(until) ? owed.filter((position) => counts.has(position)) : owed);
 }
 
-/** Each SUBSCRIBE to them asked for all; what was of QoS 0 on its way is lost with a connection, what is replaced or expires need not come. */
+/** Each SUBSCRIBE must deliver all retained messages, except QoS 0 ones lost with a connection and replaced or expired ones. */
 function checkRetained(world: World, client: Client): void {
   for (const [index, { topic, qos, retain }] of world.published.entries()) {
     const copies = client.seen.filter((it) => it.kind === "retained" && it.position === index + 1);
@@ -219,7 +220,7 @@ function checkRetained(world: World, client: Client): void {
   }
 }
 
-/** A message of a share is for one of its members; whoever subscribed by himself gets it besides. */
+/** A shared subscription delivers each message to one member. A client with its own matching subscription gets another copy. */
 function checkShared(world: World): void {
   for (const [index, message] of world.published.entries()) {
     if (!isShared(message)) continue;
@@ -244,32 +245,29 @@ function countsOf(seen: readonly Seen[]): Map<number, number> {
 }
 
 test.each([
-  ["as many unsettled messages as usual", false, false],
-  ["few unsettled messages, many that are replaced", true, false],
-  ["subscriptions that begin in the past", false, true],
-  ["subscriptions that begin in the past, few unsettled messages", true, true],
-])(
-  `%s, ${SEEDS} lives: at least once in order, exactly once, no identifier for two messages`,
-  (_, isNarrow, hasPast) => {
-    let deaths = 0;
-    let copies = 0;
-    let stored = 0;
-    for (let seed = 1; seed <= SEEDS; seed += 1) {
-      try {
-        const world = live(seed, isNarrow, hasPast);
-        check(world);
-        deaths += world.deaths;
-        for (const client of world.clients) copies += client.seen.length;
-        for (const { seen, runs } of world.clients)
-          stored += seen.filter((it) =>
-            runs.some(({ ids, asOf }) => ids[0] === it.subscriptionId && it.position <= asOf),
-          ).length;
-      } catch (error) {
-        throw new Error(`seed ${seed}`, { cause: error });
-      }
+  ["the default limit on unsettled messages", false, false],
+  ["a low limit on unsettled messages, and many replaced retained messages", true, false],
+  ["history replay", false, true],
+  ["history replay and a low limit on unsettled messages", true, true],
+])(`with %s, ${SEEDS} random runs keep the QoS 1, QoS 2 and packet id guarantees`, (_, isNarrow, hasPast) => {
+  let deaths = 0;
+  let copies = 0;
+  let stored = 0;
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    try {
+      const world = live(seed, isNarrow, hasPast);
+      check(world);
+      deaths += world.deaths;
+      for (const client of world.clients) copies += client.seen.length;
+      for (const { seen, runs } of world.clients)
+        stored += seen.filter((it) =>
+          runs.some(({ ids, asOf }) => ids[0] === it.subscriptionId && it.position <= asOf),
+        ).length;
+    } catch (error) {
+      throw new Error(`seed ${seed}`, { cause: error });
     }
-    expect(deaths).toBeGreaterThan(SEEDS / 2);
-    expect(copies).toBeGreaterThan(20 * SEEDS);
-    if (hasPast) expect(stored).toBeGreaterThan(10 * SEEDS);
-  },
-);
+  }
+  expect(deaths).toBeGreaterThan(SEEDS / 2);
+  expect(copies).toBeGreaterThan(20 * SEEDS);
+  if (hasPast) expect(stored).toBeGreaterThan(10 * SEEDS);
+});

@@ -1,4 +1,4 @@
-/** The table of open exchanges, beside a map that says the same. */
+/** The table of open QoS 1 and 2 exchanges, compared with a `Map` as its model. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ExchangeTable, LIVE, Stage } from "../../../../src/protocols/mqtt/delivery/exchange-table.js";
@@ -15,7 +15,7 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant("remove" as const), id }),
 );
 
-it("has what was opened and not removed, under its identifier, and counts its window and its bytes", () => {
+it("after any operations, the table's entries, free window and unacknowledged bytes match a model", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const exchanges = new ExchangeTable(10, new ManualClock());
@@ -89,7 +89,7 @@ it("releases the memory of a burst once it is empty and idle", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("knows nothing of identifier 0", () => {
+it("packet id 0 is never found", () => {
   const exchanges = new ExchangeTable(10, new ManualClock());
   expect(exchanges.find(0)).toBe(-1);
   exchanges.openLive(1, 1, Stage.AwaitsPuback, 0);

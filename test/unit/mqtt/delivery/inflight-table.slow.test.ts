@@ -1,4 +1,4 @@
-/** Deliveries that cannot have their derived packet identifier: behind a job that stays open, and further copies of a message. */
+/** Deliveries that cannot use the packet id derived from their position: an open job has it, or they are extra copies. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import type { Peer } from "./support/peer.js";
@@ -11,7 +11,7 @@ beforeEach(() => {
   nodes = new Succession();
 });
 
-/** The next message has the derived identifier of the first. */
+/** Advances the position so that the next message derives the same packet id as the first. */
 const goRound = () => nodes.node.publish("other", { count: 65_535 - nodes.node.head });
 
 function complete(peer: Peer, qos: 1 | 2, ...ids: number[]): void {
@@ -26,34 +26,37 @@ function complete(peer: Peer, qos: 1 | 2, ...ids: number[]): void {
 
 const kinds = ([4, 5] as const).flatMap((level) => ([1, 2] as const).map((qos) => ({ level, qos })));
 
-describe.each(kinds)("a worker with an open job, level $level, QoS $qos", ({ level, qos }) => {
-  test.each(["live", "retained", "shared"])(
-    "gets a %s message whose identifier the job has, also from the next node",
-    (source) => {
-      const workers = [true, false].map((isPersistent) =>
-        nodes.connect({ level, isPersistent, clientId: `${isPersistent}` }),
-      );
-      for (const worker of workers) worker.subscribe(options("job", qos));
-      nodes.node.publish("job", { qos });
-      for (const worker of workers) expect(worker.receive()).toEqual([`PUBLISH job m1 q${qos} id=1`]);
-      goRound();
-      const retain = source === "retained" ? " retain" : "";
-      if (retain) nodes.node.publish("next", { qos, retain: true });
-      for (const [index, worker] of workers.entries())
-        worker.subscribe(options("next", qos, { share: source === "shared" ? `g${index}` : "" }));
-      if (!retain) nodes.node.publish("next", { qos });
-      const next = `PUBLISH next m65536 q${qos} id=65535`;
-      for (const worker of workers) expect(worker.receive()).toEqual([`${next}${retain}`]);
-      nodes.die();
-      const back = nodes.connect({ level, clientId: "true" });
-      expect(back.receive().sort()).toEqual([`PUBLISH job m1 q${qos} id=1 dup`, `${next} dup${retain}`]);
-      complete(back, qos, 65_535, 1);
-      expect(back.state).toMatchObject({ inflight: [], passes: [], shared: [], live: { through: 65_536 } });
-    },
-  );
-});
+describe.each(kinds)(
+  "a client with an unacknowledged job, protocol level $level, QoS $qos",
+  ({ level, qos }) => {
+    test.each(["live", "retained", "shared"])(
+      "gets a %s message with a colliding packet id under another id, also after a failover",
+      (source) => {
+        const workers = [true, false].map((isPersistent) =>
+          nodes.connect({ level, isPersistent, clientId: `${isPersistent}` }),
+        );
+        for (const worker of workers) worker.subscribe(options("job", qos));
+        nodes.node.publish("job", { qos });
+        for (const worker of workers) expect(worker.receive()).toEqual([`PUBLISH job m1 q${qos} id=1`]);
+        goRound();
+        const retain = source === "retained" ? " retain" : "";
+        if (retain) nodes.node.publish("next", { qos, retain: true });
+        for (const [index, worker] of workers.entries())
+          worker.subscribe(options("next", qos, { share: source === "shared" ? `g${index}` : "" }));
+        if (!retain) nodes.node.publish("next", { qos });
+        const next = `PUBLISH next m65536 q${qos} id=65535`;
+        for (const worker of workers) expect(worker.receive()).toEqual([`${next}${retain}`]);
+        nodes.die();
+        const back = nodes.connect({ level, clientId: "true" });
+        expect(back.receive().sort()).toEqual([`PUBLISH job m1 q${qos} id=1 dup`, `${next} dup${retain}`]);
+        complete(back, qos, 65_535, 1);
+        expect(back.state).toMatchObject({ inflight: [], passes: [], shared: [], live: { through: 65_536 } });
+      },
+    );
+  },
+);
 
-test("another identifier is committed before it is sent, and later messages keep their place behind it", () => {
+test("a substitute packet id is committed before it is sent, and later messages wait behind it", () => {
   const peer = nodes.connect();
   peer.subscribe(options("a", 2));
   nodes.node.publish("a", { qos: 2 });
@@ -68,7 +71,7 @@ test("another identifier is committed before it is sent, and later messages keep
 });
 
 test.each([2, 3])(
-  "behaviour %i: a message that was given up never takes the identifier of a later one",
+  "cluster version %i: a message dropped by UNSUBSCRIBE never takes a later message's packet id",
   (behaviour) => {
     nodes = new Succession(behaviour);
     const peer = nodes.connect();
@@ -93,7 +96,7 @@ test.each([2, 3])(
   },
 );
 
-test("the state has the open job, not the thousands that were done after it", () => {
+test("the session state stores an unacknowledged job, but not the thousands acknowledged after it", () => {
   const peer = nodes.connect();
   peer.subscribe(options("a", 1));
   nodes.node.publish("a", { count: 10_000 });
@@ -113,86 +116,92 @@ test("the state has the open job, not the thousands that were done after it", ()
   expect(nodes.connect().receive()).toEqual(["PUBLISH a m1 q1 id=1 dup"]);
 });
 
-describe.each([1, 2] as const)("subscriptions with different identifiers, QoS %i", (qos) => {
-  const both = [options("x/#", qos, { subscriptionId: 1 }), options("x/a", qos, { subscriptionId: 2 })];
-  const first = (flags = "") => `PUBLISH x/a m1 q${qos} id=1${flags} subscriptionIdentifier=1`;
-  const second = (flags = "") => `PUBLISH x/a m1 q${qos} id=65535${flags} subscriptionIdentifier=2`;
+describe.each([1, 2] as const)(
+  "overlapping subscriptions with different subscription identifiers, QoS %i",
+  (qos) => {
+    const both = [options("x/#", qos, { subscriptionId: 1 }), options("x/a", qos, { subscriptionId: 2 })];
+    const first = (flags = "") => `PUBLISH x/a m1 q${qos} id=1${flags} subscriptionIdentifier=1`;
+    const second = (flags = "") => `PUBLISH x/a m1 q${qos} id=65535${flags} subscriptionIdentifier=2`;
 
-  test.each([true, false])("get a copy each, within Receive Maximum; kept: %s", (isPersistent) => {
-    const peer = nodes.connect({ isPersistent, receiveMax: 1 });
-    peer.subscribe(...both);
-    nodes.node.publish("x/a", { qos });
-    expect(peer.receive()).toEqual([first()]);
-    complete(peer, qos, 1);
-    expect(peer.receive()).toEqual([second()]);
-  });
+    test.each([true, false])(
+      "get a copy each, within Receive Maximum (persistent session: %s)",
+      (isPersistent) => {
+        const peer = nodes.connect({ isPersistent, receiveMax: 1 });
+        peer.subscribe(...both);
+        nodes.node.publish("x/a", { qos });
+        expect(peer.receive()).toEqual([first()]);
+        complete(peer, qos, 1);
+        expect(peer.receive()).toEqual([second()]);
+      },
+    );
 
-  test.each(["", " retain"])("the next node sends only the copy that is open%s", (retain) => {
-    const peer = nodes.connect();
-    if (retain) nodes.node.publish("x/a", { qos, retain: true });
-    for (const subscription of both) peer.subscribe(subscription);
-    if (!retain) nodes.node.publish("x/a", { qos });
-    expect(peer.receive()).toEqual([first(retain), second(retain)]);
-    complete(peer, qos, 1);
-    nodes.die();
-    expect(nodes.connect().receive()).toEqual([second(` dup${retain}`)]);
-  });
-
-  test("a further copy of a large message waits for the socket", () => {
-    const peer = nodes.connect();
-    peer.subscribe(...both);
-    const send = peer.wire.send.bind(peer.wire);
-    peer.wire.send = (bytes) => {
-      peer.wire.backlogBytes += bytes.length;
-      send(bytes);
-    };
-    nodes.node.publish("x/a", { qos: 0, payload: Buffer.alloc(500_000) });
-    expect(peer.receive()).toHaveLength(1);
-    peer.wire.backlogBytes = 0;
-    peer.delivery.pump();
-    expect(peer.receive()).toHaveLength(1);
-  });
-
-  test("copies whose topic was deleted meanwhile are ended", () => {
-    const peer = nodes.connect();
-    peer.subscribe(...both);
-    nodes.node.publish("x/a", { qos });
-    peer.receive();
-    nodes.die();
-    nodes.node.perform({ kind: "delete-topic", topic: "x/a" });
-    const back = nodes.connect();
-    nodes.state.clock.advance(limits.cursorPeriodMs);
-    expect(back.receive()).toEqual(qos === 1 ? [] : ["PUBREL 1", "PUBREL 65535"]);
-    back.pubcomp(1, 65_535);
-    nodes.commitProgress();
-    expect(back.state.inflight).toEqual([]);
-  });
-
-  test("one packet beside older nodes; that exchange stays one when the group has moved on", () => {
-    nodes = new Succession(2);
-    const peer = nodes.connect();
-    peer.subscribe(...both);
-    nodes.node.publish("x/a", { qos });
-    expect(peer.receive()).toEqual([`PUBLISH x/a m1 q${qos} id=1 subscriptionIdentifier=[1,2]`]);
-    nodes.state.adopt(3);
-    for (const _ of ["before the session has an in-flight table", "after"]) {
+    test.each(["", " retain"])("after a failover, resend only the unacknowledged copy%s", (retain) => {
+      const peer = nodes.connect();
+      if (retain) nodes.node.publish("x/a", { qos, retain: true });
+      for (const subscription of both) peer.subscribe(subscription);
+      if (!retain) nodes.node.publish("x/a", { qos });
+      expect(peer.receive()).toEqual([first(retain), second(retain)]);
+      complete(peer, qos, 1);
       nodes.die();
-      expect(nodes.connect().receive()).toEqual([
-        `PUBLISH x/a m1 q${qos} id=1 dup subscriptionIdentifier=[1,2]`,
-      ]);
-    }
-    const last = nodes.connect();
-    last.receive();
-    nodes.node.publish("x/a", { qos });
-    expect(last.receive()).toHaveLength(2);
-  });
-});
+      expect(nodes.connect().receive()).toEqual([second(` dup${retain}`)]);
+    });
 
-describe("subscriptions with the same identifier", () => {
+    test("send the second copy of a large message only when the socket drains", () => {
+      const peer = nodes.connect();
+      peer.subscribe(...both);
+      const send = peer.wire.send.bind(peer.wire);
+      peer.wire.send = (bytes) => {
+        peer.wire.backlogBytes += bytes.length;
+        send(bytes);
+      };
+      nodes.node.publish("x/a", { qos: 0, payload: Buffer.alloc(500_000) });
+      expect(peer.receive()).toHaveLength(1);
+      peer.wire.backlogBytes = 0;
+      peer.delivery.pump();
+      expect(peer.receive()).toHaveLength(1);
+    });
+
+    test("complete the exchanges of copies whose topic was deleted during a failover", () => {
+      const peer = nodes.connect();
+      peer.subscribe(...both);
+      nodes.node.publish("x/a", { qos });
+      peer.receive();
+      nodes.die();
+      nodes.node.perform({ kind: "delete-topic", topic: "x/a" });
+      const back = nodes.connect();
+      nodes.state.clock.advance(limits.cursorPeriodMs);
+      expect(back.receive()).toEqual(qos === 1 ? [] : ["PUBREL 1", "PUBREL 65535"]);
+      back.pubcomp(1, 65_535);
+      nodes.commitProgress();
+      expect(back.state.inflight).toEqual([]);
+    });
+
+    test("get one packet in cluster version 2, and that exchange stays one packet after an upgrade", () => {
+      nodes = new Succession(2);
+      const peer = nodes.connect();
+      peer.subscribe(...both);
+      nodes.node.publish("x/a", { qos });
+      expect(peer.receive()).toEqual([`PUBLISH x/a m1 q${qos} id=1 subscriptionIdentifier=[1,2]`]);
+      nodes.state.adopt(3);
+      for (const _ of ["before the session has an in-flight table", "after"]) {
+        nodes.die();
+        expect(nodes.connect().receive()).toEqual([
+          `PUBLISH x/a m1 q${qos} id=1 dup subscriptionIdentifier=[1,2]`,
+        ]);
+      }
+      const last = nodes.connect();
+      last.receive();
+      nodes.node.publish("x/a", { qos });
+      expect(last.receive()).toHaveLength(2);
+    });
+  },
+);
+
+describe("overlapping subscriptions with the same subscription identifier", () => {
   const both = [options("x/#", 1, { subscriptionId: 7 }), options("x/a", 2, { subscriptionId: 7 })];
   const packet = (words: string) => `PUBLISH x/a m1 ${words} subscriptionIdentifier=7`;
 
-  test("get a copy each, and the next node sends only the copy that is open", () => {
+  test("get a copy each, and after a failover resend only the unacknowledged copy", () => {
     const peer = nodes.connect();
     peer.subscribe(...both);
     nodes.node.publish("x/a", { qos: 2 });
@@ -202,7 +211,7 @@ describe("subscriptions with the same identifier", () => {
     expect(nodes.connect().receive()).toEqual([packet("q2 id=65535 dup")]);
   });
 
-  test("are resent with the RETAIN flag that they had", () => {
+  test("resend each copy with its original RETAIN flag", () => {
     const peer = nodes.connect();
     peer.subscribe(
       options("x/#", 1, { subscriptionId: 7 }),
@@ -215,7 +224,7 @@ describe("subscriptions with the same identifier", () => {
     expect(nodes.connect().receive()).toEqual(sent.map((words) => words.replace("retain", "dup retain")));
   });
 
-  test("the single exchange of an older release stays one, and takes no other packet identifier", () => {
+  test("resend an older release's single exchange as one packet, with the same packet id", () => {
     const peer = nodes.connect();
     peer.subscribe(...both);
     // The state of a session that was sent one canonical PUBLISH: its in-flight table is empty.

@@ -1,4 +1,4 @@
-/** How much a session that comes back is told to have lost. */
+/** The number of lost messages that is reported when a session resumes. */
 import { expect, test } from "vitest";
 import { createDeliveryContext } from "../../../../src/protocols/mqtt/delivery/context.js";
 import { MqttDelivery } from "../../../../src/protocols/mqtt/delivery/delivery.js";
@@ -9,13 +9,16 @@ test.each([
   { trimmed: 0, through: 5, lost: 0 },
   { trimmed: 5, through: 5, lost: 0 },
   { trimmed: 9, through: 5, lost: 4 },
-])("trimmed through $trimmed, dealt with through $through: $lost", ({ trimmed, through, lost }) => {
-  const live = { through, inflightThrough: 0, done: [], received: [] };
-  const session = keptSession({ live, subscriptions: [standing("a", 1)] });
-  expect(lostMessages({ trimmedThrough: () => trimmed }, session)).toBe(lost);
-});
+])(
+  "with topics trimmed through $trimmed and delivered through $through, $lost messages are lost",
+  ({ trimmed, through, lost }) => {
+    const live = { through, inflightThrough: 0, done: [], received: [] };
+    const session = keptSession({ live, subscriptions: [standing("a", 1)] });
+    expect(lostMessages({ trimmedThrough: () => trimmed }, session)).toBe(lost);
+  },
+);
 
-test("what went before a subscription began is no loss of it", () => {
+test("messages trimmed before a subscription started do not count as lost", () => {
   const session = keptSession({
     live: { through: 5, inflightThrough: 0, done: [], received: [] },
     subscriptions: [standing("a", 1), standing("b", 1, { since: 20 }), standing("c", 2, { since: 30 })],
@@ -31,7 +34,7 @@ test("what went before a subscription began is no loss of it", () => {
   expect(lost({ a: 6, c: 33 })).toBe(28);
 });
 
-test("only its own subscriptions are asked about: shares lose for all their members together, and QoS 0 is owed to nobody", () => {
+test("shared and QoS 0 subscriptions are excluded from the count of lost messages", () => {
   const session = keptSession({
     subscriptions: [standing("a", 1, { share: "s" }), standing("b", 1), standing("c", 0)],
   });
@@ -43,6 +46,6 @@ test("only its own subscriptions are asked about: shares lose for all their memb
   expect(asked).toEqual(["b"]);
 });
 
-test("the server's part and a client's part can be made", () => {
+test("createDeliveryContext and MqttDelivery are exported", () => {
   expect([typeof createDeliveryContext, typeof MqttDelivery]).toEqual(["function", "function"]);
 });

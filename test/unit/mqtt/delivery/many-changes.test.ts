@@ -1,4 +1,4 @@
-/** A client that is behind and subscribes and unsubscribes all the same: however often it does, it stays, and each change counts from where it was made. */
+/** A lagging client subscribes and unsubscribes many times. It stays connected, and each change applies from its own position. */
 import { beforeEach, expect, test } from "vitest";
 import type { Peer } from "./support/peer.js";
 import { options } from "./support/session.js";
@@ -12,7 +12,7 @@ beforeEach(() => {
   nodes = new Succession();
 });
 
-/** Payloads in the order in which they come to a client that takes one at a time. */
+/** Receives and acknowledges everything, and returns the payloads in order. */
 function takeAll(peer: Peer): string[] {
   const payloads: string[] = [];
   for (let came = peer.receive(); came.length > 0; came = peer.receive()) {
@@ -22,7 +22,7 @@ function takeAll(peer: Peer): string[] {
   return payloads;
 }
 
-/** It has not acknowledged what it was sent, and there is more. */
+/** Returns a client with one unacknowledged message and another waiting. */
 function slow(isPersistent: boolean): Peer {
   const peer = nodes.connect({ isPersistent, receiveMax: 1 });
   peer.subscribe(options("first", 1));
@@ -34,7 +34,7 @@ function slow(isPersistent: boolean): Peer {
 const say = (topic: string, payload: string): unknown =>
   nodes.node.publish(topic, { payload: Buffer.from(payload) });
 
-/** For each topic a message before its SUBSCRIBE, and one after it. */
+/** Subscribes to many topics. Each gets one message before its SUBSCRIBE, and one after. */
 function subscribeToMany(peer: Peer): void {
   for (let i = 0; i < CHANGES; i += 1) {
     say(`t/${i}`, `early-${i}`);
@@ -45,7 +45,7 @@ function subscribeToMany(peer: Peer): void {
 
 const wanted = Array.from({ length: CHANGES }, (_, i) => `wanted-${i}`);
 
-test("a session that is kept gets what came after each SUBSCRIBE, and nothing else", () => {
+test("a lagging persistent session gets only the messages published after each SUBSCRIBE", () => {
   const peer = slow(true);
   subscribeToMany(peer);
   peer.puback(1);
@@ -53,14 +53,14 @@ test("a session that is kept gets what came after each SUBSCRIBE, and nothing el
   expect(peer.failures).toEqual([]);
 });
 
-test("and the same from another node", () => {
+test("after a failover, a lagging session gets only the messages published after each SUBSCRIBE", () => {
   const peer = slow(true);
   subscribeToMany(peer);
   nodes.die();
   expect(takeAll(nodes.connect({ receiveMax: 1 }))).toEqual(["m1", "m2", ...wanted]);
 });
 
-test("one that is not kept gets the same", () => {
+test("a lagging non-persistent session gets only the messages published after each SUBSCRIBE", () => {
   const peer = slow(false);
   subscribeToMany(peer);
   peer.puback(1);
@@ -69,9 +69,9 @@ test("one that is not kept gets the same", () => {
 });
 
 test.each([
-  ["that is kept", true],
-  ["that is not kept", false],
-])("a topic for each request: a session %s gets nothing that came after UNSUBSCRIBE", (_, isPersistent) => {
+  ["persistent", true],
+  ["non-persistent", false],
+])("a lagging %s session gets no messages from topics that it has unsubscribed from", (_, isPersistent) => {
   const peer = slow(isPersistent);
   for (let i = 0; i < CHANGES; i += 1) {
     peer.subscribe(options(`t/${i}`, 1));
@@ -80,7 +80,7 @@ test.each([
     say(`t/${i}`, "late");
   }
   peer.puback(1);
-  // Nor anything from before it that was not under way (MQTT 5.0, 3.10.4).
+  // Messages from before the UNSUBSCRIBE are dropped too, unless they were already in flight (MQTT 5.0, 3.10.4).
   expect(takeAll(peer)).toEqual(["m2"]);
   expect(peer.failures).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Identifiers from positions. */
+/** Packet ids derived from message positions. */
 import { expect, test } from "vitest";
 import { PACKET_IDS, packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.js";
 
@@ -8,6 +8,6 @@ test.each([
   [65_536, 1],
   [65_535 * 70_000, 65_535],
   [2 ** 52, ((2 ** 52 - 1) % 65_535) + 1],
-])("position %i: %i (MQTT-2.2.1-3: never 0)", (position, id) => {
+])("position %i has packet id %i (never 0, MQTT-2.2.1-3)", (position, id) => {
   expect(packetIdOf(position, PACKET_IDS)).toBe(id);
 });

@@ -1,4 +1,4 @@
-/** When what clients acknowledged is proposed, and with whom. */
+/** When clients' acknowledgements are proposed as progress commands, and how they are batched. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import {
@@ -13,7 +13,7 @@ import { open } from "../../state-machine/session-script.js";
 
 let clock: ManualClock;
 let gatherer: ProgressGatherer;
-/** What was submitted and not answered. */
+/** The submitted commands that have no result yet. */
 let underWay: { sessions: number[]; done: (result: CommandResult) => void }[];
 /** Tells the gatherer that another command is being submitted. */
 let announce: (next: Command) => void;
@@ -36,7 +36,7 @@ beforeEach(() => {
   });
 });
 
-/** Has so many entries to tell, and writes down what became of them. */
+/** A fake client with `news` entries to report. It logs when they have been applied. */
 class Reporter implements ProgressReporter {
   readonly log: string[] = [];
   readonly #number: number;
@@ -85,19 +85,19 @@ describe("acknowledgements on which no delivery depends", () => {
     expect(sessions()).toEqual([]);
   });
 
-  test("go with the next command once they are due", () => {
+  test("are sent with the next command once they are due", () => {
     announce(publishOf("a", "x"));
     clock.turn();
     expect(sessions()).toEqual([[1]]);
     expect(clock.nextTimerMs).toBeNull();
   });
 
-  test("go ahead of a command that may take their session over", () => {
+  test("are sent before a command that may take over their session", () => {
     announce(open("me"));
     expect(sessions()).toEqual([[1]]);
   });
 
-  test("go alone if no command comes", () => {
+  test("are sent alone if no other command follows", () => {
     clock.advance(200);
     expect(sessions()).toEqual([[1]]);
   });
@@ -115,8 +115,8 @@ describe("acknowledgements on which no delivery depends", () => {
   });
 });
 
-describe("when", () => {
-  test("what a client waits for goes at the end of the turn, and takes along what could wait", () => {
+describe("scheduling of progress reports", () => {
+  test("an urgent report is sent at the end of the turn, together with non-urgent ones", () => {
     gatherer.later(new Reporter(1));
     gatherer.soon(new Reporter(2));
     expect(sessions()).toEqual([]);
@@ -124,7 +124,7 @@ describe("when", () => {
     expect(sessions()).toEqual([[1, 2]]);
   });
 
-  test("what can wait goes with all that came within a while", () => {
+  test("non-urgent reports within one period are sent together", () => {
     gatherer.later(new Reporter(1));
     clock.advance(limits.progressPeriodMs - 1);
     gatherer.later(new Reporter(2));
@@ -133,7 +133,7 @@ describe("when", () => {
     expect(sessions()).toEqual([[1, 2]]);
   });
 
-  test("members are asked now and then, until they leave", () => {
+  test("registered reporters are polled periodically until they leave", () => {
     const [stays, leaves] = [new Reporter(1), new Reporter(2, 0)];
     gatherer.join(stays);
     gatherer.join(leaves);
@@ -144,7 +144,7 @@ describe("when", () => {
     expect(clock.nextTimerMs).toBeNull();
   });
 
-  test("many members are asked at a steady pace, each once in a round", () => {
+  test("many reporters are polled at a steady rate, each once per round", () => {
     for (let session = 1; session <= 4_000; session += 1) gatherer.join(new Reporter(session, 0));
     const asked = vi.spyOn(Reporter.prototype, "takeProgress");
     onTestFinished(() => asked.mockRestore());
@@ -155,15 +155,15 @@ describe("when", () => {
     expect(new Set(asked.mock.contexts).size).toBe(4_000);
   });
 
-  test("nothing to tell makes no command", () => {
+  test("a reporter without progress causes no command", () => {
     gatherer.soon(new Reporter(1, 0));
     clock.turn();
     expect(sessions()).toEqual([]);
   });
 });
 
-describe("one report of a client at a time", () => {
-  test("more news wait for the answer, and go at once when the client waits for them", () => {
+describe("limits on progress commands in flight", () => {
+  test("a client's next urgent report waits for the previous result, and is then sent immediately", () => {
     const reporter = new Reporter(1);
     gatherer.soon(reporter);
     clock.turn();
@@ -177,7 +177,7 @@ describe("one report of a client at a time", () => {
     expect(sessions()).toEqual([[1]]);
   });
 
-  test("or after a while when it does not", () => {
+  test("a client's next non-urgent report waits for the previous result and one more period", () => {
     const reporter = new Reporter(1);
     gatherer.soon(reporter);
     clock.turn();
@@ -190,7 +190,7 @@ describe("one report of a client at a time", () => {
     expect(sessions()).toEqual([[1]]);
   });
 
-  test("a few commands of all clients at a time", () => {
+  test("at most four commands are in flight", () => {
     for (let session = 1; session <= 6; session += 1) {
       gatherer.soon(new Reporter(session));
       clock.turn();
@@ -201,15 +201,15 @@ describe("one report of a client at a time", () => {
     expect(sessions()).toEqual([[2], [3], [4], [5, 6]]);
   });
 
-  test("a command has a bounded size", () => {
+  test("a large batch is split into several commands", () => {
     for (let session = 1; session <= 3; session += 1) gatherer.soon(new Reporter(session, 600));
     clock.turn();
     expect(sessions().map((each) => each.length)).toEqual([1_200, 600]);
   });
 });
 
-describe("refused", () => {
-  test("it is asked for again, not at once", () => {
+describe("a rejected progress command", () => {
+  test("is retried after a delay", () => {
     const reporter = new Reporter(1);
     gatherer.soon(reporter);
     clock.turn();
@@ -222,7 +222,7 @@ describe("refused", () => {
     expect(sessions()).toEqual([[1, 2]]);
   });
 
-  test("within the call of submit", () => {
+  test("is also retried if submit rejects it synchronously", () => {
     const refusing = new ProgressGatherer({
       clock,
       broker: {
@@ -239,8 +239,8 @@ describe("refused", () => {
   });
 });
 
-describe("leaving", () => {
-  test("what was on its way is told again, at once: nobody will hear of the answer", () => {
+describe("a reporter that leaves", () => {
+  test("has its in-flight report resubmitted immediately, and gets no callback", () => {
     const reporter = new Reporter(1);
     gatherer.soon(reporter);
     clock.turn();
@@ -252,7 +252,7 @@ describe("leaving", () => {
     expect(reporter.log).toEqual([]);
   });
 
-  test("with nothing to tell makes no command", () => {
+  test("causes no command if it has no progress", () => {
     const reporter = new Reporter(1, 0);
     gatherer.join(reporter);
     gatherer.leave(reporter);

@@ -1,4 +1,4 @@
-/** Batches into PUBLISH packets, by table and as another codec reads them. */
+/** The encoding of batches as PUBLISH packets, checked against expected bytes and against mqtt-packet. */
 import fc from "fast-check";
 import { parser as createParser, type IPublishPacket } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
@@ -39,8 +39,8 @@ function filters(...parts: readonly (readonly [string, 0 | 1 | 2, Partial<Filter
   );
 }
 
-describe("a batch of 3.1.1", () => {
-  it("at QoS 0", () => {
+describe("a batch for MQTT 3.1.1", () => {
+  it("at QoS 0 is encoded as consecutive packets, with no exchanges", () => {
     const parts = [{ payload: "1" }, { topic: "b/c", payload: "" }];
     const encoded = encoders[4].encode(messages(parts), filters(["#", 0]));
     expect(encoded.bytes.toString("hex")).toBe(["3004000161", "31", "30050003622f63"].join(""));
@@ -49,7 +49,7 @@ describe("a batch of 3.1.1", () => {
     expect(encoded.exchanges).toEqual([]);
   });
 
-  it("at QoS 1 and 2: identifiers come from positions, and stand in the bytes", () => {
+  it("at QoS 1 and 2 has packet ids derived from the positions", () => {
     const parts = [{ payload: "1" }, { payload: "2", qos: 0 as const }, { payload: "3", qos: 2 as const }];
     const encoded = encoders[4].encode(messages(parts, 65_534), filters(["a", 2]));
     expect(encoded.bytes.toString("hex")).toBe(
@@ -61,7 +61,7 @@ describe("a batch of 3.1.1", () => {
     ]);
   });
 
-  it("with filters that differ in options, and one that matches nothing", () => {
+  it("uses each filter's QoS, and omits a message that no filter matches", () => {
     const parts = [{ topic: "a" }, { topic: "b" }, { topic: "c" }];
     const encoded = encoders[4].encode(messages(parts), filters(["a", 1], ["b", 0]));
     expect(encoded.exchanges).toMatchObject([{ index: 0 }]);
@@ -69,7 +69,7 @@ describe("a batch of 3.1.1", () => {
     expect(encoded.packets).toBe(2);
   });
 
-  it("leaves out what has expired, at its very millisecond, and says when the next does", () => {
+  it("omits messages from the millisecond that they expire, and reports the next expiry", () => {
     const parts = [{ expiresAtMs: NOW_MS }, { payload: "y", expiresAtMs: NOW_MS + 1 }, { expiresAtMs: 1 }];
     const encoded = encoders[4].encode(messages(parts), filters(["a", 0]));
     expect(encoded.bytes.toString("hex")).toBe("300400016179");
@@ -77,7 +77,7 @@ describe("a batch of 3.1.1", () => {
     expect(encoded).toMatchObject({ packets: 1, staleAtMs: NOW_MS + 1 });
   });
 
-  it("leaves out one's own messages under No Local, unless another filter matches", () => {
+  it("omits the client's own messages under No Local, unless another filter matches", () => {
     const set = filters(["a", 1, { noLocal: true }], ["b/#", 1, { noLocal: true }], ["b/1", 0]);
     const own = ["a", "b/1", "b/2"].map((topic) => ({ topic, publisher: 7 }));
     const encoded = encoders[4].encode(messages(own), set);
@@ -86,21 +86,21 @@ describe("a batch of 3.1.1", () => {
   });
 });
 
-describe("a batch of 5.0", () => {
+describe("a batch for MQTT 5.0", () => {
   const hexOf = (part: Part, set: FilterSet): string =>
     encoders[5].encode(messages([part]), set).bytes.toString("hex");
 
-  it("has an empty property length where there is nothing to say", () => {
+  it("has a property length of 0 for a message without properties", () => {
     expect(hexOf({}, filters(["a", 1]))).toBe("3207000161000100" + "78");
   });
 
-  it("has RETAIN where it was published so and asked for so", () => {
+  it("sets RETAIN only for a retained message with Retain As Published", () => {
     const flags = (published: boolean, retainAsPublished: boolean): string =>
       hexOf({ retain: published }, filters(["a", 0, { retainAsPublished }])).slice(0, 2);
     expect([flags(true, true), flags(true, false), flags(false, true)]).toEqual(["31", "30", "30"]);
   });
 
-  it("says what is left of an expiry in whole seconds, begun ones included, and is stale after one", () => {
+  it("rounds the remaining expiry up to seconds, and becomes stale after one second", () => {
     const encoded = encoders[5].encode(
       messages([{ qos: 0, expiresAtMs: NOW_MS + 1_001 }]),
       filters(["a", 1]),
@@ -110,7 +110,7 @@ describe("a batch of 5.0", () => {
   });
 });
 
-describe("remaining length at its borders (2.2.3)", () => {
+describe("the Remaining Length at its size boundaries (2.2.3)", () => {
   it.each([
     [127, "7f"],
     [128, "8001"],
@@ -118,7 +118,7 @@ describe("remaining length at its borders (2.2.3)", () => {
     [16_384, "808001"],
     [2_097_151, "ffff7f"],
     [2_097_152, "80808001"],
-  ])("%i", (length, wanted) => {
+  ])("is encoded correctly for %i bytes", (length, wanted) => {
     const part = { payload: Buffer.alloc(length - 3) };
     const encoded = encoders[4].encode(messages([part]), filters(["a", 0]));
     expect(encoded.bytes.toString("hex", 1, 1 + wanted.length / 2)).toBe(wanted);
@@ -140,7 +140,7 @@ const level = fc.constantFrom<4 | 5>(4, 5);
 const qos = fc.constantFrom<0 | 1 | 2>(0, 1, 2);
 const subscriptionId = fc.constantFrom(0, 1, 127, 128, 16_384, 268_435_455);
 
-it("is what another codec reads", () => {
+it("mqtt-packet decodes any encoded batch to the original messages", () => {
   fc.assert(
     fc.property(
       fc.array(part, { maxLength: 30 }),
@@ -183,7 +183,7 @@ function wantedOf(message: StoredMessage, version: 4 | 5, granted: 0 | 1 | 2, id
   return wanted;
 }
 
-it("a slice is what encoding the part would have given", () => {
+it("a slice of an encoded batch equals the encoding of that part", () => {
   fc.assert(
     fc.property(
       fc.array(part, { maxLength: 20 }),
@@ -202,7 +202,7 @@ it("a slice is what encoding the part would have given", () => {
         );
         const direct = encoders[version].encode(all.slice(from, to), set);
         expect(direct).toMatchObject(slice);
-        // Of the whole: what holds for it holds for the part.
+        // A slice inherits these two bounds from the whole batch, so they may be conservative.
         expect(packetBytesMax).toBeGreaterThanOrEqual(direct.packetBytesMax);
         expect(staleAtMs).toBeLessThanOrEqual(direct.staleAtMs);
       },
@@ -210,7 +210,7 @@ it("a slice is what encoding the part would have given", () => {
   );
 });
 
-it("one message by itself is its packet in a batch, but for an alias", () => {
+it("a message encoded alone equals its packet in a batch, apart from a topic alias", () => {
   const [message] = messages([{ topic: "long/name", properties: Buffer.from("0101", "hex") }]);
   const match = { qos: 1, retainAsPublished: false, subscriptionIds: [] } as const;
   const hex = (alias: { alias: number; isKnown: boolean } | null): string =>

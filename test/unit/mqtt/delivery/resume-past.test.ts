@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { options } from "./support/session.js";
 import { Succession } from "./support/succession.js";
 
-it("a node that stores more of the past does not send it after a live message that the client has got", () => {
+it("after a failover to a node with more history, older messages do not follow a live one", () => {
   const nodes = new Succession();
   const { node, state } = nodes;
   node.publish("a", { qos: 2 });

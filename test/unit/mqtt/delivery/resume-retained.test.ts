@@ -1,4 +1,4 @@
-/** Retained messages that a kept session asked for, when its client comes back before it has them all. */
+/** Delivery of retained messages when a persistent session reconnects midway. A pass sends those of one subscription. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import type { Peer } from "./support/peer.js";
@@ -11,8 +11,8 @@ beforeEach(() => {
   nodes = new Succession();
 });
 
-describe("retained messages of a kept session", () => {
-  test("a pass goes on where it stood, its QoS 0 left out", () => {
+describe("retained messages for a persistent session", () => {
+  test("after a failover, delivery resumes where it stopped, and skips QoS 0 messages", () => {
     for (const topic of ["r/1", "r/2", "r/3"]) nodes.node.publish(topic, { retain: true });
     nodes.node.publish("r/0", { retain: true, qos: 0 });
     const before = nodes.connect({ receiveMax: 2 });
@@ -33,7 +33,7 @@ describe("retained messages of a kept session", () => {
     expect(after.state).toMatchObject({ passes: [], live: { through: 5 } });
   });
 
-  test("PUBRELs of a pass are sent again too", () => {
+  test("after a failover, pending PUBRELs are resent", () => {
     nodes.node.publish("r/1", { retain: true, qos: 2 });
     nodes.node.publish("r/2", { retain: true, qos: 2 });
     const before = nodes.connect();
@@ -46,7 +46,7 @@ describe("retained messages of a kept session", () => {
     expect(after.receive()).toEqual(["PUBREL 2", "PUBLISH r/1 m1 q2 id=1 dup retain"]);
   });
 
-  describe("of QoS 2 that the client may have, and that is no more when it comes back", () => {
+  describe("an in-flight QoS 2 message that no longer exists at reconnect", () => {
     const ways: readonly (readonly [string, () => void])[] = [
       ["replaced", () => nodes.node.publish("r/1", { retain: true, qos: 0 })],
       ["deleted", () => nodes.node.publish("r/1", { retain: true, qos: 0, payload: Buffer.alloc(0) })],
@@ -55,7 +55,7 @@ describe("retained messages of a kept session", () => {
     ];
     const expiresAtMs = (): number => nodes.node.nowMs() + 50_000;
 
-    /** A client that has r/1 and r/2, and acknowledged neither. */
+    /** Sets up a client that has received r/1 and r/2, and acknowledged neither. */
     function begin(): void {
       nodes.node.publish("r/1", { retain: true, qos: 2, expiresAtMs: expiresAtMs() });
       nodes.node.publish("r/2", { retain: true, qos: 2 });
@@ -64,24 +64,27 @@ describe("retained messages of a kept session", () => {
       expect(before.receive()).toHaveLength(2);
     }
 
-    test.each(ways)("%s while it is away: PUBREL comes, and then the others", (_, end) => {
-      begin();
-      nodes.die();
-      end();
-      const after = nodes.connect();
-      after.delivery.exchanges.pubrec(2, 0);
-      nodes.commitProgress();
-      expect(after.receive().filter((words) => !words.startsWith("PUBLISH r/1"))).toEqual([
-        "PUBLISH r/2 m2 q2 id=2 dup retain",
-        "PUBREL 1",
-        "PUBREL 2",
-      ]);
-      after.pubcomp(1, 2);
-      nodes.commitProgress();
-      expect(after.state.passes).toEqual([]);
-    });
+    test.each(ways)(
+      "if %s while the client is offline, gets a PUBREL, and the other messages complete",
+      (_, end) => {
+        begin();
+        nodes.die();
+        end();
+        const after = nodes.connect();
+        after.delivery.exchanges.pubrec(2, 0);
+        nodes.commitProgress();
+        expect(after.receive().filter((words) => !words.startsWith("PUBLISH r/1"))).toEqual([
+          "PUBLISH r/2 m2 q2 id=2 dup retain",
+          "PUBREL 1",
+          "PUBREL 2",
+        ]);
+        after.pubcomp(1, 2);
+        nodes.commitProgress();
+        expect(after.state.passes).toEqual([]);
+      },
+    );
 
-    test.each(ways)("%s while it is connected: PUBREL comes at the next connection", (_, end) => {
+    test.each(ways)("if %s while the client is connected, gets a PUBREL on the next connection", (_, end) => {
       begin();
       end();
       nodes.die();
@@ -90,7 +93,7 @@ describe("retained messages of a kept session", () => {
       expect(after.receive()).toContain("PUBREL 1");
     });
 
-    test.each(ways)("%s before its turn at the next connection", (_, end) => {
+    test.each(ways)("if %s while it waits to be resent, gets a PUBREL instead", (_, end) => {
       nodes.node.publish("r/0", { retain: true, qos: 2 });
       nodes.node.publish("r/1", { retain: true, qos: 2, expiresAtMs: expiresAtMs() });
       const before = nodes.connect();
@@ -109,7 +112,7 @@ describe("retained messages of a kept session", () => {
       expect(after.state.passes).toEqual([]);
     });
 
-    test("all of those that it may have", () => {
+    test("gets a PUBREL, also if all in-flight messages were replaced", () => {
       begin();
       for (const topic of ["r/2", "r/1"]) nodes.node.publish(topic, { retain: true, qos: 0 });
       nodes.die();
@@ -118,7 +121,7 @@ describe("retained messages of a kept session", () => {
       expect(after.receive()).toEqual(["PUBREL 1", "PUBREL 2"]);
     });
 
-    test("once PUBREL is owed it is owed at every connection until PUBCOMP", () => {
+    test("still gets its PUBREL after a second failover without a PUBCOMP", () => {
       begin();
       nodes.node.publish("r/1", { retain: true, qos: 0 });
       nodes.die();
@@ -131,28 +134,31 @@ describe("retained messages of a kept session", () => {
 
   test.each([
     ["live", {}],
-    ["by a share", { share: "g" }],
-  ])("what comes %s as well is not given up before that copy is over: PUBREL would end that", (_, more) => {
-    const before = nodes.connect();
-    before.subscribe(options("r/+", 2, more));
-    nodes.node.publish("r/1", { retain: true, qos: 2 });
-    expect(before.receive()).toEqual(["PUBLISH r/1 m1 q2 id=1"]);
-    before.subscribe(options("r/+", 2));
-    nodes.node.publish("r/1", { retain: true, qos: 0 });
-    nodes.die();
-    const after = nodes.connect();
-    nodes.commitProgress();
-    expect(after.receive()).toEqual(["PUBLISH r/1 m1 q2 id=1 dup"]);
-    after.pubrec(1);
-    expect(after.receive()).toEqual(["PUBREL 1"]);
-    after.pubcomp(1);
-    nodes.commitProgress();
-    // The retained copy cannot have been sent under an identifier that was taken.
-    expect(after.receive()).toEqual([]);
-    expect(after.state.passes).toEqual([]);
-  });
+    ["by a shared subscription", { share: "g" }],
+  ])(
+    "a replaced message that is also delivered %s gets no PUBREL until that copy has its PUBREC",
+    (_, more) => {
+      const before = nodes.connect();
+      before.subscribe(options("r/+", 2, more));
+      nodes.node.publish("r/1", { retain: true, qos: 2 });
+      expect(before.receive()).toEqual(["PUBLISH r/1 m1 q2 id=1"]);
+      before.subscribe(options("r/+", 2));
+      nodes.node.publish("r/1", { retain: true, qos: 0 });
+      nodes.die();
+      const after = nodes.connect();
+      nodes.commitProgress();
+      expect(after.receive()).toEqual(["PUBLISH r/1 m1 q2 id=1 dup"]);
+      after.pubrec(1);
+      expect(after.receive()).toEqual(["PUBREL 1"]);
+      after.pubcomp(1);
+      nodes.commitProgress();
+      // The retained copy cannot have been sent, because its packet id was in use.
+      expect(after.receive()).toEqual([]);
+      expect(after.state.passes).toEqual([]);
+    },
+  );
 
-  test("retained messages do not wait for live ones that have nothing to do with them", () => {
+  test("they do not wait behind a backlog of unrelated live messages", () => {
     const peer = nodes.connect({ receiveMax: 1 });
     peer.subscribe(options("a", 1));
     nodes.node.publish("r/1", { retain: true });
@@ -163,8 +169,8 @@ describe("retained messages of a kept session", () => {
     expect(peer.receive()).toEqual(["PUBLISH r/1 m1 q1 id=1 retain"]);
   });
 
-  describe("where one acknowledgement is missing", () => {
-    /** r/1 is sent and not acknowledged; so many are retained. */
+  describe("with one acknowledgement outstanding", () => {
+    /** Retains `count` messages, and returns a client that has received r/1 but not acknowledged it. */
     function begin(count: number): Peer {
       for (let i = 1; i <= count; i += 1) nodes.node.publish(`r/${i}`, { retain: true, qos: 2 });
       const peer = nodes.connect({ receiveMax: 1 });
@@ -173,7 +179,7 @@ describe("retained messages of a kept session", () => {
       return peer;
     }
 
-    test("many that are gone further on do not stop a pass", () => {
+    test("many later messages that were replaced do not stall delivery", () => {
       const count = limits.unsettledMax + 10;
       const peer = begin(count);
       for (let i = 3; i <= count; i += 1) nodes.node.publish(`r/${i}`, { retain: true, qos: 0 });
@@ -184,7 +190,7 @@ describe("retained messages of a kept session", () => {
       expect(peer.receive()[0]).toBe("PUBLISH r/2 m2 q2 id=2 retain");
     });
 
-    test("those that are gone do not make the state grow", () => {
+    test("deleted messages do not grow the session state", () => {
       const count = 2 * limits.unsettledMax;
       const peer = begin(count);
       for (let i = 2; i <= count; i += 1) {
@@ -200,7 +206,7 @@ describe("retained messages of a kept session", () => {
     });
   });
 
-  test("a message that is replaced before its turn is not sent, and a pass does not wait for it", () => {
+  test("a message replaced before it is sent is skipped, and delivery still completes", () => {
     for (const topic of ["r/1", "r/2", "r/3"]) nodes.node.publish(topic, { retain: true, qos: 2 });
     const peer = nodes.connect({ receiveMax: 1 });
     peer.subscribe(options("r/+", 2));
@@ -217,7 +223,7 @@ describe("retained messages of a kept session", () => {
     expect(peer.state.passes).toEqual([]);
   });
 
-  test("a pass with nothing to send is over at once", () => {
+  test("a subscription with no matching retained message leaves no pending state", () => {
     nodes.node.publish("r/1", { retain: true });
     const peer = nodes.connect();
     peer.subscribe(options("other/+", 1));

@@ -1,4 +1,4 @@
-/** What a kept session's client is sent when it comes back, to the same node or to another after the first one's death. */
+/** The packets that a persistent session receives when it reconnects, to the same node or after a failover. */
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
@@ -12,8 +12,8 @@ beforeEach(() => {
   nodes = new Succession();
 });
 
-describe("after an orderly end", () => {
-  test("what was acknowledged does not come again, and what came meanwhile does", () => {
+describe("after a clean disconnect", () => {
+  test("messages published while offline are delivered, and acknowledged ones are not resent", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 1));
     nodes.node.publish("a");
@@ -24,7 +24,7 @@ describe("after an orderly end", () => {
     expect(nodes.connect().receive()).toEqual(["PUBLISH a m2 q1 id=2"]);
   });
 
-  test("DUP is on what was sent and not acknowledged, and on nothing else (MQTT-4.4.0-1)", () => {
+  test("DUP is set only on messages that were sent but not acknowledged (MQTT-4.4.0-1)", () => {
     const before = nodes.connect({ receiveMax: 2 });
     before.subscribe(options("a", 1));
     nodes.node.publish("a", { count: 3 });
@@ -40,7 +40,7 @@ describe("after an orderly end", () => {
     ]);
   });
 
-  test("of QoS 0 what was sent does not come again, and what came meanwhile is counted and left out", () => {
+  test("QoS 0 messages are not resent, and those published while offline are dropped and counted", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 1));
     nodes.node.publish("a", { qos: 0 });
@@ -55,7 +55,7 @@ describe("after an orderly end", () => {
     expect(after.receive()).toEqual(["PUBLISH a m5 q0"]);
   });
 
-  test("of QoS 0 what a slow client had not been sent when it went is counted, and what it was sent is not", () => {
+  test("only the QoS 0 messages that a slow client had not been sent are counted as dropped", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 1));
     nodes.node.publish("a");
@@ -68,7 +68,7 @@ describe("after an orderly end", () => {
     expect(nodes.server.metrics.of("dropped offline")).toBe(3);
   });
 
-  test("a session that is not kept begins with nothing", () => {
+  test("a non-persistent session gets no earlier messages", () => {
     const before = nodes.connect({ isPersistent: false });
     before.subscribe(options("a", 1));
     nodes.node.publish("a");
@@ -79,8 +79,8 @@ describe("after an orderly end", () => {
   });
 });
 
-describe("after the death of its node", () => {
-  test("QoS 1: what was not committed as acknowledged comes again, in its order", () => {
+describe("after a node crash", () => {
+  test("QoS 1: messages whose acknowledgement was not committed are resent in order", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 1));
     nodes.node.publish("a", { count: 3 });
@@ -92,7 +92,7 @@ describe("after the death of its node", () => {
     expect(nodes.connect().receive()).toEqual(["PUBLISH a m1 q1 id=1 dup", "PUBLISH a m3 q1 id=3 dup"]);
   });
 
-  test("QoS 2: PUBREL follows only when PUBREC is committed, and is all that comes again (MQTT-4.3.3)", () => {
+  test("QoS 2: PUBREL waits for the PUBREC's commit, and only the PUBREL is resent (MQTT-4.3.3)", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 2));
     nodes.node.publish("a", { qos: 2, count: 3 });
@@ -113,7 +113,7 @@ describe("after the death of its node", () => {
     expect(after.state.live).toMatchObject({ through: 3, done: [], received: [] });
   });
 
-  test("a PUBREC that was not committed is as none", () => {
+  test("a message whose PUBREC was not committed is resent", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 2));
     nodes.node.publish("a", { qos: 2 });
@@ -125,7 +125,7 @@ describe("after the death of its node", () => {
     expect(nodes.connect().receive()).toEqual(["PUBLISH a m1 q2 id=1 dup"]);
   });
 
-  test("a PUBREC is answered although the commit was refused at first", () => {
+  test("a PUBREC gets its PUBREL even if the first commit attempt is rejected", () => {
     const peer = nodes.connect();
     peer.subscribe(options("a", 2));
     nodes.node.publish("a", { qos: 2 });
@@ -138,7 +138,7 @@ describe("after the death of its node", () => {
     expect(peer.receive()).toEqual(["PUBREL 1"]);
   });
 
-  test("beside nodes that know no in-flight tables, a message waits until it is committed that its identifier is free", () => {
+  test("in cluster version 2, a message waits until the release of its packet id is committed", () => {
     nodes = new Succession(2);
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));
@@ -153,7 +153,7 @@ describe("after the death of its node", () => {
     expect(peer.receive()).toEqual(["PUBLISH a m65536 q1 id=1"]);
   });
 
-  test("a message that may have arrived and has expired counts as received: PUBREL frees its identifier", () => {
+  test("an in-flight QoS 2 message that has expired gets a PUBREL, which frees its packet id", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 2));
     nodes.node.publish("a", { qos: 2, expiresAtMs: nodes.node.nowMs() + 1_000 });
@@ -171,7 +171,7 @@ describe("after the death of its node", () => {
     expect(after.state.live.through).toBe(2);
   });
 
-  test("so is one that the client has become too small for", () => {
+  test("an in-flight QoS 2 message over the new Maximum Packet Size gets a PUBREL instead", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 2));
     nodes.node.publish("a", { qos: 2, payload: Buffer.alloc(50) });
@@ -182,8 +182,8 @@ describe("after the death of its node", () => {
   });
 });
 
-describe("subscriptions along the stream", () => {
-  test("each counts from where it was made to where it was removed", () => {
+describe("subscription changes", () => {
+  test("each subscription covers the messages between its SUBSCRIBE and its UNSUBSCRIBE", () => {
     const before = nodes.connect({ receiveMax: 1 });
     before.subscribe(options("a", 1));
     nodes.node.publish("a");
@@ -204,7 +204,7 @@ describe("subscriptions along the stream", () => {
     ]);
   });
 
-  test("what is published in the log entry of the SUBSCRIBE, after it, belongs to it", () => {
+  test("a message that follows the SUBSCRIBE in the same log entry is delivered", () => {
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));
     nodes.node.isPrompt = false;
@@ -225,8 +225,8 @@ describe("subscriptions along the stream", () => {
   });
 });
 
-describe("progress", () => {
-  test("is gathered: one command for what many clients acknowledged in a while", () => {
+describe("delivery progress", () => {
+  test("of many clients within one period is committed in one command", () => {
     const peers = Array.from({ length: 20 }, (_, index) => nodes.connect({ clientId: `c${index}` }));
     for (const peer of peers) peer.subscribe(options("a", 1));
     nodes.node.publish("a", { count: 10 });
@@ -238,7 +238,7 @@ describe("progress", () => {
     for (const peer of peers) expect(peer.state.live).toMatchObject({ through: 10, done: [] });
   });
 
-  test("of an idle session is told seldom, and only if the stream went on", () => {
+  test("of an idle session is committed rarely, and only if new messages were published", () => {
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));
     nodes.node.publish("other", { count: 5 });
@@ -251,7 +251,7 @@ describe("progress", () => {
     expect(nodes.node.submitted.length - before).toBe(1);
   });
 
-  test("is told soon while the state has subscriptions of the past: it forgets them then", () => {
+  test("is committed promptly after UNSUBSCRIBE, so that the state drops the ended subscriptions", () => {
     const peer = nodes.connect();
     for (const topic of ["reply/1", "reply/2"]) {
       peer.subscribe(options(topic, 0));
@@ -264,7 +264,7 @@ describe("progress", () => {
     expect(peer.state.subscriptions).toEqual([]);
   });
 
-  test("beside nodes that know no in-flight tables, one lost acknowledgement holds up the rest after a bounded number", () => {
+  test("in cluster version 2, stalls after a bounded number of messages if one PUBACK is missing", () => {
     nodes = new Succession(2);
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));
@@ -284,7 +284,7 @@ describe("progress", () => {
     expect(peer.receive().length).toBeGreaterThan(0);
   });
 
-  test("of a connection that was displaced frees nothing: no PUBREL comes from it", () => {
+  test("from a connection that was taken over is ignored, and causes no PUBREL", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 2));
     nodes.node.publish("a", { qos: 2 });
@@ -302,7 +302,7 @@ describe("progress", () => {
   });
 });
 
-test("a gap is counted, and the session goes on behind it", () => {
+test("messages removed by retention are counted as dropped, and delivery continues after them", () => {
   const before = nodes.connect();
   before.subscribe(options("a", 1));
   before.disconnect();

@@ -1,4 +1,4 @@
-/** A worker in shares: its sources take turns, it holds what it can take, and it returns what it was not sent. */
+/** Shared subscription workers: fairness between message sources, prefetching, and returning unsent messages. */
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
@@ -71,22 +71,25 @@ const KINDS = [true, false].flatMap((isPersistent) =>
   ([1, 2] as const).map((qos) => ({ isPersistent, qos })),
 );
 
-describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) => {
+describe.each(KINDS)("persistent session: $isPersistent, QoS $qos", ({ isPersistent, qos }) => {
   const worker = (id: string, receiveMax: number, ...more: ReturnType<typeof options>[]): Worker =>
     new Worker(id, { isPersistent, receiveMax }, share("jobs", qos), ...more);
 
-  test.each([1, 20])("a command does not wait for the share's backlog; Receive Maximum %i", (receiveMax) => {
-    const one = worker("one", receiveMax, options("cmd/one", qos));
-    node.publish("jobs", { qos, count: 3_000 });
-    one.work(100);
-    node.publish("cmd/one", { qos });
-    one.work(2);
-    expect(one.got("cmd/one")).toEqual(["m3001"]);
-    one.work(300);
-    expect(one.got("jobs")).toEqual(range(1, 401 + receiveMax));
-  });
+  test.each([1, 20])(
+    "a direct message does not wait behind the shared backlog, with Receive Maximum %i",
+    (receiveMax) => {
+      const one = worker("one", receiveMax, options("cmd/one", qos));
+      node.publish("jobs", { qos, count: 3_000 });
+      one.work(100);
+      node.publish("cmd/one", { qos });
+      one.work(2);
+      expect(one.got("cmd/one")).toEqual(["m3001"]);
+      one.work(300);
+      expect(one.got("jobs")).toEqual(range(1, 401 + receiveMax));
+    },
+  );
 
-  test("two shares and the own subscription all move, each in its order", () => {
+  test("two shared subscriptions and an ordinary one all make progress, each in order", () => {
     const one = worker("one", 2, share("mails", qos), options("own", qos));
     for (const topic of ["jobs", "mails", "own"]) node.publish(topic, { qos, count: 300 });
     one.work(90);
@@ -96,7 +99,7 @@ describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) =>
     expect(all).toEqual(range(1, 900));
   });
 
-  test("a share does not wait for retained messages, which still come before live ones", () => {
+  test("shared messages do not wait for retained ones, which still precede live ones", () => {
     for (let nth = 1; nth <= 100; nth += 1) node.publish(`state/${nth}`, { qos, retain: true });
     const one = worker("one", 2, options("state/#", qos));
     node.publish("state/live", { qos });
@@ -115,7 +118,7 @@ describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) =>
     expect([one.payloads, two.payloads]).toEqual([range(1, 20), range(21, 40)]);
   });
 
-  test("a slow worker holds only its Receive Maximum, a quick one more, until it slows down", () => {
+  test("a worker prefetches beyond its Receive Maximum only while it is fast", () => {
     const one = worker("one", 1);
     node.publish("jobs", { qos, count: 1_000 });
     one.work(10, 1_000);
@@ -126,7 +129,7 @@ describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) =>
     expect(one.state.shared).toHaveLength(1);
   });
 
-  /** The first worker has become quick enough to hold the whole backlog, and has been sent two messages of it. */
+  /** Returns two workers. The first is fast enough to be assigned the whole backlog, and has been sent two of its messages. */
   function hoarding(): { one: Worker; two: Worker } {
     const one = worker("one", 2);
     node.publish("jobs", { qos, count: 400 });
@@ -138,7 +141,7 @@ describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) =>
     return { one, two: worker("two", 100) };
   }
 
-  test("UNSUBSCRIBE returns what was not sent", () => {
+  test("UNSUBSCRIBE returns unsent messages to the group", () => {
     const { one, two } = hoarding();
     one.unsubscribe("jobs", "s");
     one.work(100);
@@ -148,14 +151,14 @@ describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) =>
     expect(sharedCounts(state.machine)).toMatchObject({ held: 0, waiting: 0, lost: 0, ended: 0 });
   });
 
-  test("DISCONNECT returns what was not sent, and of QoS 2 nothing else", () => {
+  test("DISCONNECT returns unsent messages, and unacknowledged ones only at QoS 1", () => {
     const { one, two } = hoarding();
     one.disconnect();
     two.work(100);
     expect(two.payloads).toEqual(range(qos === 2 ? 403 : 401, 450));
   });
 
-  test("a return that is repeated after the client has subscribed again doubles and loses nothing", () => {
+  test("retrying a return of messages after a resubscribe neither duplicates nor loses any", () => {
     const { one, two } = hoarding();
     two.unsubscribe("jobs", "s");
     node.isPrompt = false;
@@ -171,7 +174,7 @@ describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) =>
     expect(one.payloads).toEqual(range(1, 450));
   });
 
-  test("the last member is still sent what it holds", () => {
+  test("the last member to unsubscribe still gets its assigned messages", () => {
     const { one, two } = hoarding();
     two.unsubscribe("jobs", "s");
     one.unsubscribe("jobs", "s");
@@ -201,7 +204,7 @@ test.each([
   expect(run(500)).toBe(500);
 });
 
-test("what an earlier connection may have sent at QoS 2 is not returned", () => {
+test("QoS 2 messages that an earlier connection may have sent are not returned to the group", () => {
   const before = new Worker("one", { receiveMax: 3 }, share("jobs", 2));
   node.publish("jobs", { qos: 2, count: 3 });
   before.read();
@@ -215,13 +218,13 @@ test("what an earlier connection may have sent at QoS 2 is not returned", () => 
   expect([two.payloads, after.state.shared.map(({ position }) => position)]).toEqual([[], [2, 3]]);
 });
 
-test("a new connection gets the window of its own Receive Maximum", () => {
+test("a new connection is assigned as many messages as its own Receive Maximum", () => {
   new Worker("one", {}, share("jobs", 1)).disconnect();
   node.publish("jobs", { count: 100 });
   expect(new Worker("one", { receiveMax: 5 }).state.shared).toHaveLength(5);
 });
 
-test("messages of QoS 0 pass a full window", () => {
+test("QoS 0 messages bypass a full window", () => {
   const one = new Worker("one", { receiveMax: 1 }, share("jobs", 1));
   node.publish("jobs", { count: 3 });
   node.publish("jobs", { qos: 0 });
@@ -229,26 +232,29 @@ test("messages of QoS 0 pass a full window", () => {
   expect(one.payloads).toEqual(["m1", "m4"]);
 });
 
-test.each([0, 1] as const)("3.1.1 on a slow line: a command passes the share's messages of QoS %i", (qos) => {
-  const one = new Worker("one", { level: 4 }, share("jobs", qos), options("cmd", qos));
-  // Each write fills the socket.
-  const send = one.wire.send.bind(one.wire);
-  one.wire.send = (bytes) => {
-    send(bytes);
-    one.wire.backlogBytes = limits.subscriberBufferBytesMax;
-  };
-  node.publish("jobs", { qos, count: 100, payload: Buffer.alloc(70_000, "x") });
-  one.read();
-  node.publish("cmd", { qos });
-  for (let drains = 0; drains < 3; drains += 1) {
-    one.wire.backlogBytes = 0;
-    one.delivery.pump();
-    one.work(1);
-  }
-  expect(one.got("cmd")).toEqual(["m101"]);
-});
+test.each([0, 1] as const)(
+  "on a slow MQTT 3.1.1 connection, a direct message overtakes the shared backlog at QoS %i",
+  (qos) => {
+    const one = new Worker("one", { level: 4 }, share("jobs", qos), options("cmd", qos));
+    // Each write fills the socket.
+    const send = one.wire.send.bind(one.wire);
+    one.wire.send = (bytes) => {
+      send(bytes);
+      one.wire.backlogBytes = limits.subscriberBufferBytesMax;
+    };
+    node.publish("jobs", { qos, count: 100, payload: Buffer.alloc(70_000, "x") });
+    one.read();
+    node.publish("cmd", { qos });
+    for (let drains = 0; drains < 3; drains += 1) {
+      one.wire.backlogBytes = 0;
+      one.delivery.pump();
+      one.work(1);
+    }
+    expect(one.got("cmd")).toEqual(["m101"]);
+  },
+);
 
-test("shares whose messages are on the disk take turns too", async () => {
+test("shared subscriptions also alternate when their messages are read from disk", async () => {
   const one = new Worker("one", {}, share("jobs", 1), share("mails", 1));
   state.store.recentAbove = 100;
   for (const topic of ["jobs", "mails"]) node.publish(topic, { count: 5 });
@@ -260,7 +266,7 @@ test("shares whose messages are on the disk take turns too", async () => {
   expect(one.payloads).toEqual(["m1", "m6", "m2", "m7"]);
 });
 
-test("before behaviour 6 sources take turns, but no window is reported and a member keeps what it was given", () => {
+test("before cluster version 6, sources alternate, but no window is reported and nothing is returned", () => {
   begin(5);
   const one = new Worker("one", { receiveMax: 1 }, share("jobs", 1), options("cmd", 1));
   node.publish("jobs", { count: 300 });

@@ -1,4 +1,4 @@
-/** Shares, from a member's side: the state machine decides who is given what, and this is what the members are sent. */
+/** The packets that members of a shared subscription receive, once the state machine has assigned them messages. */
 import { beforeEach, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./support/node.js";
@@ -25,7 +25,7 @@ function commitProgress(): void {
 }
 
 test.each([{ isPersistent: true }, { isPersistent: false }])(
-  "members take turns; kept: $isPersistent",
+  "messages are split evenly between members (persistent session: $isPersistent)",
   ({ isPersistent }) => {
     const [one, two] = [member("one", { isPersistent }), member("two", { isPersistent })];
     for (const peer of [one, two]) peer.subscribe(share("a", 1));
@@ -36,7 +36,7 @@ test.each([{ isPersistent: true }, { isPersistent: false }])(
   },
 );
 
-test("options of the member's subscription: QoS, identifier, Retain As Published", () => {
+test("the member's QoS, subscription identifier and Retain As Published apply", () => {
   const peer = member("one");
   peer.subscribe(share("a", 1, { subscriptionId: 7, retainAsPublished: true }));
   node.publish("a", { qos: 2, retain: true });
@@ -47,7 +47,7 @@ test("options of the member's subscription: QoS, identifier, Retain As Published
   ]);
 });
 
-test("what is acknowledged makes room for more, in the member's window and in the share", () => {
+test("acknowledgements free capacity in both the member's window and the shared subscription", () => {
   const peer = member("one", { receiveMax: 2 });
   peer.subscribe(share("a", 1));
   node.publish("a", { count: limits.sharedOutstandingMax + 1 });
@@ -63,7 +63,7 @@ test("what is acknowledged makes room for more, in the member's window and in th
   expect(peer.state.shared).toEqual([]);
 });
 
-test("QoS 2: PUBREL when PUBREC is committed; it goes on at another node", () => {
+test("QoS 2: a committed PUBREC gets a PUBREL, and the exchange resumes after a failover", () => {
   const before = member("one");
   before.subscribe(share("a", 2));
   node.publish("a", { qos: 2, count: 2 });
@@ -83,7 +83,7 @@ test("QoS 2: PUBREL when PUBREC is committed; it goes on at another node", () =>
   expect(after.state.shared).toEqual([]);
 });
 
-test("QoS 2 of a session that is not kept waits for no commit", () => {
+test("QoS 2: a non-persistent session gets its PUBREL without waiting for a commit", () => {
   const peer = member("one", { isPersistent: false });
   peer.subscribe(share("a", 2));
   node.publish("a", { qos: 2 });
@@ -93,7 +93,7 @@ test("QoS 2 of a session that is not kept waits for no commit", () => {
   expect(peer.receive()).toEqual(["PUBREL 1"]);
 });
 
-test("what a member did not acknowledge goes to another when it leaves", () => {
+test("a member's unacknowledged messages go to another member when it leaves", () => {
   const [one, two] = [member("one", { isPersistent: false }), member("two")];
   one.subscribe(share("a", 1));
   node.publish("a", { count: 2 });
@@ -104,7 +104,7 @@ test("what a member did not acknowledge goes to another when it leaves", () => {
   expect(two.receive()).toEqual(["PUBLISH a m2 q1 id=2"]);
 });
 
-test("what it was given before it unsubscribed still comes (MQTT-3.10.4-3)", () => {
+test("messages assigned before the last member unsubscribed are still sent (MQTT-3.10.4-3)", () => {
   const peer = member("one", { receiveMax: 1 });
   peer.subscribe(share("a", 1));
   node.publish("a", { count: 2 });
@@ -115,7 +115,7 @@ test("what it was given before it unsubscribed still comes (MQTT-3.10.4-3)", () 
   expect(peer.receive()).toEqual(["PUBLISH a m2 q1 id=2"]);
 });
 
-test("what expired or is gone is done; what may have arrived at QoS 2 gets its PUBREL", () => {
+test("expired messages are not resent, but an in-flight QoS 2 one gets its PUBREL", () => {
   const before = member("one");
   before.subscribe(share("a", 2));
   node.publish("a", { qos: 2, expiresAtMs: node.nowMs() + 1_000 });
@@ -130,7 +130,7 @@ test("what expired or is gone is done; what may have arrived at QoS 2 gets its P
   expect(after.state.shared).toEqual([]);
 });
 
-test("messages that have to be read are waited for, one by one, in order", async () => {
+test("messages read from disk are sent one at a time, in order", async () => {
   const before = member("one");
   before.subscribe(share("a", 2));
   node.publish("a", { qos: 2, count: 2 });
@@ -145,7 +145,7 @@ test("messages that have to be read are waited for, one by one, in order", async
   expect(after.receive()).toEqual(["PUBLISH a m2 q2 id=2 dup"]);
 });
 
-test("of QoS 0 only so many wait for a slow member, and what is dropped is counted", () => {
+test("a slow member's QoS 0 queue is bounded, and dropped messages are counted", () => {
   const peer = member("one");
   peer.subscribe(share("a", 0));
   peer.wire.backlogBytes = 1_000_000;
@@ -156,14 +156,14 @@ test("of QoS 0 only so many wait for a slow member, and what is dropped is count
   expect(server.metrics.of("dropped slow_member")).toBe(3);
 });
 
-test("a message that comes by a share and by a subscription of its own comes twice, under two identifiers", () => {
+test("a message matching a shared and an ordinary subscription is sent twice, with two packet ids", () => {
   const peer = member("one");
   peer.subscribe(share("a", 1), options("a", 1));
   node.publish("a");
   expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1", "PUBLISH a m1 q1 id=65535"]);
 });
 
-test("a slow member that unsubscribes is not sent the messages of QoS 0 that waited", () => {
+test("a slow member that unsubscribes is not sent its queued QoS 0 messages", () => {
   const peer = member("one");
   peer.subscribe(share("a", 0));
   peer.wire.backlogBytes = 1_000_000;

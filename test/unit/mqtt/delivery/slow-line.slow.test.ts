@@ -1,4 +1,4 @@
-/** How much is under way to a client, by how quickly it takes it: an answer waits behind all of that. */
+/** The bytes in flight to a client adapt to its speed, because any response to it queues behind them. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { Line, type LineOptions } from "./support/line.js";
@@ -21,7 +21,7 @@ function publish(count: number, bytes = PAYLOAD_BYTES): void {
   nodes.node.publish("a", { count, payload: Buffer.alloc(bytes, "x") });
 }
 
-/** A client comes back to so many messages. */
+/** Reconnects a client that has a backlog of `count` messages. */
 function comesBack(count: number, bytes = PAYLOAD_BYTES): Peer {
   const first = nodes.connect({ level: 4 });
   first.subscribe(options("a", 1));
@@ -33,31 +33,31 @@ function comesBack(count: number, bytes = PAYLOAD_BYTES): Peer {
 const lineTo = (peer: Peer, more: Partial<LineOptions> = {}): Line =>
   new Line(peer, { bytesPerSecond: SLOW, ...more });
 
-describe("a slow line", () => {
-  test("has a few seconds of messages under way, and is never idle", () => {
+describe("a slow connection", () => {
+  test("has only a few seconds of messages in flight, and stays fully used", () => {
     const line = lineTo(comesBack(1_500));
     expect(line.run(10_000)).toBeLessThan(limits.lineBytesStart + 2 * PACKET_BYTES);
     expect(line.run(30_000)).toBeLessThanOrEqual((SLOW * limits.lineWaitMs) / 1_000 + 2 * PACKET_BYTES);
     expect(line.done).toBeGreaterThan((0.95 * 40 * SLOW) / PACKET_BYTES);
   });
 
-  test("that was quick before has as little after a while", () => {
+  test("that used to be fast soon has only a few seconds of messages in flight", () => {
     const line = lineTo(comesBack(20_000), { bytesPerSecond: 1_000 * KIB });
     line.run(3_000);
     line.turnInto(SLOW);
-    // What was under way at the old pace has to get through.
+    // Let the messages that were sent at the old speed drain.
     line.run(120_000);
     expect(line.run(30_000)).toBeLessThanOrEqual(2 * SLOW * (limits.lineWaitMs / 1_000));
   });
 
-  test("takes a message that is larger than all that", () => {
+  test("still gets messages that are larger than its in-flight byte limit", () => {
     const line = lineTo(comesBack(3, 100 * KIB));
     line.run(70_000);
     expect(line.done).toBe(3);
   });
 });
 
-test("a quick client gets as many as its window of messages takes, after a moment", () => {
+test("a fast client soon gets its full window of messages", () => {
   const peer = comesBack(20_000);
   const line = lineTo(peer, { bytesPerSecond: 100_000 * KIB });
   line.run(1_000);
@@ -66,7 +66,7 @@ test("a quick client gets as many as its window of messages takes, after a momen
   expect(line.done - before).toBeGreaterThan(5 * limits.inflightMax);
 });
 
-test("at QoS 0 little waits in the stream of a client until it has drained quickly, and again when it drains slowly", () => {
+test("at QoS 0, the socket backlog limit grows after a fast drain, and shrinks after a slow one", () => {
   const peer = nodes.connect({ level: 4 });
   const { wire } = peer;
   const send = wire.send.bind(wire);
@@ -74,7 +74,7 @@ test("at QoS 0 little waits in the stream of a client until it has drained quick
     wire.backlogBytes += bytes.length;
     send(bytes);
   };
-  /** Gives the bytes that the stream is filled with after it has drained for so long. */
+  /** Drains the socket after `ms`, and returns the number of bytes with which it is refilled. */
   const drain = (ms: number): number => {
     nodes.state.clock.advance(ms);
     wire.backlogBytes = 0;
@@ -91,7 +91,7 @@ test("at QoS 0 little waits in the stream of a client until it has drained quick
   expect(drain(10_000)).toBe(little);
 });
 
-test("a client that never lets its stream fill gets a batch of 100 KiB in one write", () => {
+test("a client whose socket never fills gets a 100 KiB batch in one write", () => {
   const peer = nodes.connect({ level: 4 });
   peer.subscribe(options("a", 0));
   const send = vi.spyOn(peer.wire, "send");
@@ -100,17 +100,17 @@ test("a client that never lets its stream fill gets a batch of 100 KiB in one wr
   expect(send.mock.calls.map(([bytes]) => bytes.length > 100 * KIB)).toEqual([true]);
 });
 
-describe("a client that takes its time, and not its line,", () => {
+describe("a slow client on a fast connection", () => {
   const QUICK = 1_000 * KIB;
 
-  test("acknowledges when it has a thousand, and is given them", () => {
+  test("that acknowledges only in batches of a thousand is sent that many", () => {
     const line = lineTo(comesBack(5_000), { bytesPerSecond: QUICK, atOnce: 1_000 });
     line.run(60_000);
     expect(line.done).toBeGreaterThan(4_000);
   });
 
-  test("works at many messages at a time, some of which take long", () => {
-    // Each ends at another time, so that acknowledgements come one by one as over a slow line.
+  test("that processes many slow messages concurrently gets nearly its full window", () => {
+    // Each takes a different time, so acknowledgements arrive one by one, as they would on a slow connection.
     let at = 0;
     const workMs = (): number => {
       at += 1;

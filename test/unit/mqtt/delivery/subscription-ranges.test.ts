@@ -1,4 +1,4 @@
-/** The filters of a session along the stream, by table. */
+/** The sequence of a session's active filters over message positions. */
 import { expect, test } from "vitest";
 import { filterSequenceOf } from "../../../../src/protocols/mqtt/delivery/subscription-ranges.js";
 import type { SessionSubscription } from "../../../../src/state-machine/sessions/session-view.js";
@@ -8,11 +8,11 @@ const span = (filter: string, since: number, until = Number.POSITIVE_INFINITY): 
   standing(filter, 1, { since, until });
 
 test.each([
-  ["nothing", [], 3, [[3, ""]]],
-  ["one that stands", [span("a", 0)], 3, [[3, "a"]]],
-  ["one that is still to come", [span("a", 5)], 3, [[5, "a"]]],
+  ["no subscriptions", [], 3, [[3, ""]]],
+  ["an active subscription", [span("a", 0)], 3, [[3, "a"]]],
+  ["a subscription that starts after the cursor", [span("a", 5)], 3, [[5, "a"]]],
   [
-    "one that ended",
+    "a subscription that ends after the cursor",
     [span("a", 0, 5)],
     3,
     [
@@ -20,9 +20,9 @@ test.each([
       [5, ""],
     ],
   ],
-  ["one that ended where it stands", [span("a", 0, 3)], 3, [[3, ""]]],
+  ["a subscription that ends at the cursor", [span("a", 0, 3)], 3, [[3, ""]]],
   [
-    "one after the other",
+    "two consecutive subscriptions",
     [span("a", 0, 5), span("b", 5)],
     3,
     [
@@ -31,7 +31,7 @@ test.each([
     ],
   ],
   [
-    "one that came and went",
+    "a second subscription that starts and ends",
     [span("a", 0), span("b", 4, 6)],
     3,
     [
@@ -41,7 +41,7 @@ test.each([
     ],
   ],
   [
-    "a pause at the beginning",
+    "gaps before and between subscriptions",
     [span("a", 5, 7), span("b", 9)],
     3,
     [
@@ -50,8 +50,13 @@ test.each([
       [9, "b"],
     ],
   ],
-  ["shares have no part in it", [span("a", 0), standing("b", 1, { share: "s", since: 4 })], 3, [[3, "a"]]],
-] as const)("%s", (_, subscriptions, after, expected) => {
+  [
+    "a shared subscription, which is ignored",
+    [span("a", 0), standing("b", 1, { share: "s", since: 4 })],
+    3,
+    [[3, "a"]],
+  ],
+] as const)("the filter sequence is correct with %s", (_, subscriptions, after, expected) => {
   const { changes, ...first } = filterSequenceOf(() => subscriptions, after, 7);
   const way = [{ at: first.after, filters: first.filters }, ...changes];
   expect(way.map(({ at, filters }) => [at, filters.filters.map(({ filter }) => filter).join(" ")])).toEqual(

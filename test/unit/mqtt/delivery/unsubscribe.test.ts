@@ -1,6 +1,6 @@
 /**
- * A client that is behind unsubscribes: messages that had not begun stay away (MQTT 5.0, 3.10.4), and its other subscriptions are served. A client that
- * subscribes again misses nothing (MQTT-3.8.4-4).
+ * When a lagging client unsubscribes, messages not yet in flight are dropped (MQTT 5.0, 3.10.4), and its other subscriptions
+ * continue. A client that repeats a SUBSCRIBE misses nothing (MQTT-3.8.4-4).
  */
 import { beforeEach, describe, expect, test } from "vitest";
 import type { Peer } from "./support/peer.js";
@@ -13,7 +13,7 @@ beforeEach(() => {
   nodes = new Succession();
 });
 
-/** Everything in words, to a client that acknowledges at QoS 1, with as much time as the group needs. */
+/** Receives and acknowledges everything at QoS 1, committing progress as it goes. Returns the packets as text. */
 function takeAll(peer: Peer): string[] {
   const all: string[] = [];
   for (let came = peer.receive(); came.length > 0; came = peer.receive()) {
@@ -24,7 +24,7 @@ function takeAll(peer: Peer): string[] {
   return all;
 }
 
-/** It has one message of `#` and has not acknowledged it; there are three more. */
+/** Returns a subscriber to `#` with one unacknowledged message and three more waiting. */
 function behind(isPersistent: boolean, qos: 1 | 2 = 1): Peer {
   const peer = nodes.connect({ isPersistent, receiveMax: 1 });
   peer.subscribe(options("#", qos));
@@ -35,9 +35,9 @@ function behind(isPersistent: boolean, qos: 1 | 2 = 1): Peer {
 }
 
 describe.each([{ isPersistent: true }, { isPersistent: false }])(
-  "a session that is kept: $isPersistent",
+  "a lagging client (persistent session: $isPersistent)",
   ({ isPersistent }) => {
-    test("gets nothing more by a filter that it took out, and everything by a new one", () => {
+    test("gets no more messages for an unsubscribed filter, and all messages for a new one", () => {
       const peer = behind(isPersistent);
       peer.subscribe(options("new", 1));
       nodes.node.publish("a");
@@ -68,7 +68,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(takeAll(peer).map((words) => words.split(" ")[2])).toEqual(["m2", "m3", "m4", "m5"]);
     });
 
-    test("gets messages that come after it has subscribed once more, and none that it had given up", () => {
+    test("after unsubscribing and resubscribing, gets only messages published after the new SUBSCRIBE", () => {
       const peer = behind(isPersistent);
       peer.subscribe(options("new", 1));
       peer.unsubscribe("#");
@@ -82,18 +82,18 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
   },
 );
 
-test("messages that it gave up do not come back on another node", () => {
+test("messages dropped by UNSUBSCRIBE are not delivered after a failover", () => {
   const peer = behind(true);
   peer.subscribe(options("new", 1));
   peer.unsubscribe("#");
   nodes.node.publish("new");
   peer.disconnect();
   nodes.die();
-  // Begun before UNSUBSCRIBE, and so completed.
+  // The first message was in flight before the UNSUBSCRIBE, so it is resent.
   expect(takeAll(nodes.connect())).toEqual(["PUBLISH a m1 q1 id=1 dup", "PUBLISH new m5 q1 id=5"]);
 });
 
-test("nor after messages that came later: those wait until the state has what was given up", () => {
+test("messages dropped by UNSUBSCRIBE stay dropped after a resubscribe and a failover", () => {
   const peer = behind(true);
   peer.subscribe(options("a", 1, { retainHandling: 2 }));
   peer.unsubscribe("#");
@@ -108,7 +108,7 @@ test("nor after messages that came later: those wait until the state has what wa
   expect(takeAll(next).map((words) => words.split(" ")[2])).toEqual(["m1", "m5"]);
 });
 
-test("new messages do not wait for the acknowledgement of old ones, and the node's death brings none back that was given up", () => {
+test("after UNSUBSCRIBE, new messages do not wait for old PUBACKs, and a failover revives no dropped one", () => {
   const peer = nodes.connect();
   peer.subscribe(options("#", 1));
   nodes.node.publish("a");
@@ -125,7 +125,7 @@ test("new messages do not wait for the acknowledgement of old ones, and the node
   expect(takeAll(nodes.connect())).toEqual(["PUBLISH a m1 q1 id=1 dup", "PUBLISH new m4 q1 id=4 dup"]);
 });
 
-test("an exchange of QoS 2 that had begun is completed at the next connection", () => {
+test("a QoS 2 exchange in flight at UNSUBSCRIBE is completed on the next connection", () => {
   const peer = behind(true, 2);
   peer.unsubscribe("#");
   peer.disconnect();

@@ -1,4 +1,4 @@
-/** CONNACK (MQTT 3.1.1 and 5.0, 3.2), values to bytes. */
+/** Encoding CONNACK (MQTT 3.1.1 and 5.0, 3.2). */
 import { describe, expect, it } from "vitest";
 import {
   type Connack,
@@ -10,76 +10,80 @@ import { bytes } from "../../../integration/mqtt/support/raw-client.js";
 
 const ACCEPTED: Connack = { sessionPresent: false, reason: Reason.Success };
 
-describe("3.1.1", () => {
+describe("CONNACK in 3.1.1", () => {
   it.each([
-    ["accepts", ACCEPTED, "20 02 00 00"],
-    ["tells of a session (MQTT-3.2.2-2)", { ...ACCEPTED, sessionPresent: true }, "20 02 01 00"],
+    ["success", ACCEPTED, "20 02 00 00"],
+    ["Session Present (MQTT-3.2.2-2)", { ...ACCEPTED, sessionPresent: true }, "20 02 01 00"],
     [
-      "tells of none with a refusal (MQTT-3.2.2-4)",
+      "a refusal without Session Present (MQTT-3.2.2-4)",
       { sessionPresent: true, reason: Reason.ServerBusy },
       "20 02 00 03",
     ],
-    ["refuses the client id", { ...ACCEPTED, reason: Reason.ClientIdentifierNotValid }, "20 02 00 02"],
-    ["refuses the password", { ...ACCEPTED, reason: Reason.BadUserNameOrPassword }, "20 02 00 04"],
-    ["refuses who may not", { ...ACCEPTED, reason: Reason.NotAuthorized }, "20 02 00 05"],
-    ["has no room", { ...ACCEPTED, reason: Reason.QuotaExceeded }, "20 02 00 03"],
-  ])("%s", (_what, connack, wanted) => {
+    ["a rejected client id", { ...ACCEPTED, reason: Reason.ClientIdentifierNotValid }, "20 02 00 02"],
+    ["a bad user name or password", { ...ACCEPTED, reason: Reason.BadUserNameOrPassword }, "20 02 00 04"],
+    ["Not Authorized", { ...ACCEPTED, reason: Reason.NotAuthorized }, "20 02 00 05"],
+    ["Quota Exceeded as Server Unavailable", { ...ACCEPTED, reason: Reason.QuotaExceeded }, "20 02 00 03"],
+  ])("encodes %s", (_what, connack, wanted) => {
     expect(encodeConnack(4, connack)).toEqual(bytes(wanted));
   });
 
   it.each([
-    ["what is malformed (MQTT-3.1.4-1)", Reason.MalformedPacket],
-    ["a group without a leader: who hears one may not come back", Reason.ServerUnavailable],
-  ])("has no word for %s", (_what, reason) => {
+    ["a malformed packet (MQTT-3.1.4-1)", Reason.MalformedPacket],
+    ["a cluster without a leader, because a refused client might not retry", Reason.ServerUnavailable],
+  ])("is not sent for %s", (_what, reason) => {
     expect(encodeConnack(4, { ...ACCEPTED, reason })).toBeNull();
   });
 });
 
-describe("5.0", () => {
+describe("CONNACK in 5.0", () => {
   it.each([
-    ["accepts", ACCEPTED, "20 03 00 00 00"],
-    ["tells of a session", { ...ACCEPTED, sessionPresent: true }, "20 03 01 00 00"],
+    ["success", ACCEPTED, "20 03 00 00 00"],
+    ["Session Present", { ...ACCEPTED, sessionPresent: true }, "20 03 01 00 00"],
     [
-      "tells of none with a refusal (MQTT-3.2.2-6)",
+      "a refusal without Session Present (MQTT-3.2.2-6)",
       { sessionPresent: true, reason: Reason.MalformedPacket },
       "20 03 00 81 00",
     ],
     [
-      "says what it may when it may not say the reason (MQTT-3.2.2-8)",
+      "a generic reason code in place of a disallowed one (MQTT-3.2.2-8)",
       { ...ACCEPTED, reason: Reason.TopicAliasInvalid },
       "20 03 00 83 00",
     ],
     [
-      "limits",
+      "the server's limits",
       { ...ACCEPTED, receiveMax: 9, packetBytesMax: 65_536, topicAliasMax: 7 },
       "20 0e 00 00 0b 21 00 09 27 00 01 00 00 22 00 07",
     ],
     [
-      "changes expiry and keep-alive",
+      "the server's session expiry and keep-alive",
       { ...ACCEPTED, expirySeconds: 0xffff_ffff, keepAliveSeconds: 60 },
       "20 0b 00 00 08 11 ff ff ff ff 13 00 3c",
     ],
-    ["assigns an id (3.2.2.3.7)", { ...ACCEPTED, assignedClientId: "id" }, "20 08 00 00 05 12 00 02 'id'"],
     [
-      "sends elsewhere (3.2.2.3.16)",
+      "an assigned client id (3.2.2.3.7)",
+      { ...ACCEPTED, assignedClientId: "id" },
+      "20 08 00 00 05 12 00 02 'id'",
+    ],
+    [
+      "a server reference (3.2.2.3.16)",
       { ...ACCEPTED, reason: Reason.UseAnotherServer, serverReference: "h:1" },
       "20 09 00 9c 06 1c 00 03 'h:1'",
     ],
     [
-      "gives response information (3.2.2.3.15)",
+      "response information (3.2.2.3.15)",
       { ...ACCEPTED, responseInformation: "r" },
       "20 07 00 00 04 1a 00 01 'r'",
     ],
     [
-      "has words and properties",
+      "a reason string and user properties",
       { ...ACCEPTED, reasonString: "ok", userProperties: [["a", "b"] as const] },
       "20 0f 00 00 0c 1f 00 02 'ok' 26 00 01 'a' 00 01 'b'",
     ],
-  ])("%s", (_what, connack, wanted) => {
+  ])("encodes %s", (_what, connack, wanted) => {
     expect(encodeConnack(5, connack)).toEqual(bytes(wanted));
   });
 
-  it("leaves words out for who takes no such packet (MQTT-3.2.2-19, 3.2.2-20)", () => {
+  it("omits the reason string and user properties to fit the packet size (MQTT-3.2.2-19, 3.2.2-20)", () => {
     const connack = { ...ACCEPTED, receiveMax: 9, reasonString: "ok", userProperties: [["a", "b"] as const] };
     expect(encodeConnack(5, connack, 20)).toHaveLength(20);
     expect(encodeConnack(5, connack, 19)).toEqual(bytes("20 06 00 00 03 21 00 09"));
@@ -88,7 +92,7 @@ describe("5.0", () => {
   });
 });
 
-it("answers other versions in the form that they understand (MQTT-3.1.2-2)", () => {
+it("an unsupported version gets a CONNACK in a format that it can parse (MQTT-3.1.2-2)", () => {
   expect(unsupportedVersionConnack("older")).toEqual(bytes("20 02 00 01"));
   expect(unsupportedVersionConnack("unknown")).toEqual(bytes("20 03 00 84 00"));
 });

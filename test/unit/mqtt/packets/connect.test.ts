@@ -1,4 +1,4 @@
-/** CONNECT (MQTT 3.1.1 and 5.0, 3.1), bytes to values. What a running server answers is in test/integration/mqtt/. */
+/** Decoding CONNECT (MQTT 3.1.1 and 5.0, 3.1). test/integration/mqtt/ tests the responses of a running server. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.js";
@@ -9,7 +9,7 @@ import { MALFORMED, outcome, type Refusal } from "./outcome.js";
 const connect = (level: 4 | 5, script: string | Buffer) =>
   outcome(script, (...range) => decodeConnect(level, ...range));
 
-/** What a client gets that says as little as it can. */
+/** The decoded form of a minimal CONNECT. */
 const PLAIN = {
   isMqtt31: false,
   isBridge: false,
@@ -41,17 +41,21 @@ const WILL = {
 
 const REJECTED: Refusal = { code: "identifier_rejected", reason: 0x85 };
 
-describe("the protocol and its level (3.1.2.1, 3.1.2.2)", () => {
+describe("the protocol name and level (3.1.2.1, 3.1.2.2)", () => {
   it.each([
-    ["3.1.1", "00 04 'MQTT' 04", 4],
-    ["5.0", "00 04 'MQTT' 05", 5],
-    ["3.1, which has the packets of 3.1.1", "00 06 'MQIsdp' 03", 4],
-    ["3.1.1 under the name of 3.1", "00 06 'MQIsdp' 04", "older"],
-    ["3 under the name of 3.1.1", "00 04 'MQTT' 03", "older"],
-    ["3.1.1 as some bridges have it", "00 04 'MQTT' 84", 4],
-    ["3 as some bridges have it", "00 04 'MQTT' 83", "older"],
-    ["6", "00 04 'MQTT' 06", "unknown"],
-    ["5.0 as no bridge has it", "00 04 'MQTT' 85", "unknown"],
+    ["3.1.1 is accepted", "00 04 'MQTT' 04", 4],
+    ["5.0 is accepted", "00 04 'MQTT' 05", 5],
+    ["3.1 is treated as 3.1.1", "00 06 'MQIsdp' 03", 4],
+    ["level 4 with the name MQIsdp is an unsupported older version", "00 06 'MQIsdp' 04", "older"],
+    ["level 3 with the name MQTT is an unsupported older version", "00 04 'MQTT' 03", "older"],
+    ["level 4 with the bridge bit is accepted", "00 04 'MQTT' 84", 4],
+    [
+      "level 3 with the bridge bit and the name MQTT is an unsupported older version",
+      "00 04 'MQTT' 83",
+      "older",
+    ],
+    ["level 6 is an unknown version", "00 04 'MQTT' 06", "unknown"],
+    ["level 5 with the bridge bit is an unknown version", "00 04 'MQTT' 85", "unknown"],
   ])("%s", (_what, script, level) => {
     expect(outcome(script, readLevel)).toBe(level);
   });
@@ -63,18 +67,18 @@ describe("the protocol and its level (3.1.2.1, 3.1.2.2)", () => {
     ["no name", "00 00 04", "protocol_violation"],
     ["no level", "00 04 'MQTT'", "malformed_packet"],
     ["a name beyond the end", "00 09 'MQTT' 04", "malformed_packet"],
-    ["one byte", "00", "malformed_packet"],
-    ["nothing", "", "malformed_packet"],
-  ])("%s is closed without a word", (_what, script, code) => {
+    ["a one-byte body", "00", "malformed_packet"],
+    ["an empty body", "", "malformed_packet"],
+  ])("a CONNECT with %s is rejected without a CONNACK", (_what, script, code) => {
     expect(outcome(script, readLevel)).toEqual({ code, reason: null });
   });
 });
 
-describe("3.1.1", () => {
+describe("CONNECT in 3.1.1", () => {
   it.each([
     ["a clean session", "02 00 3c 00 02 'ab'", {}],
     [
-      "a session for ever (3.1.2.4)",
+      "a persistent session, which never expires (3.1.2.4)",
       "00 00 3c 00 02 'ab'",
       { cleanStart: false, expirySeconds: SESSION_NEVER_EXPIRES },
     ],
@@ -99,7 +103,7 @@ describe("3.1.1", () => {
       "8e 00 3c 00 02 'ab' 00 01 't' 00 01 'w' 00 01 'u'",
       { userName: "u", will: { ...WILL, qos: 1 } },
     ],
-  ])("takes %s", (_what, script, wanted) => {
+  ])("accepts %s", (_what, script, wanted) => {
     expect(connect(4, `00 04 'MQTT' 04 ${script}`)).toEqual({ level: 4, ...PLAIN, ...wanted });
     expect(connect(4, `00 04 'MQTT' 84 ${script}`)).toEqual({
       level: 4,
@@ -115,7 +119,7 @@ describe("3.1.1", () => {
     ["a client id with a non-character", "02 00 3c 00 04 'a' ef bf bf", REJECTED],
     ["a client id with NUL (MQTT-1.5.3-2)", "02 00 3c 00 02 'a' 00", MALFORMED],
     ["a client id that is not UTF-8 (MQTT-1.5.3-1)", "02 00 3c 00 02 c3 28", MALFORMED],
-    ["its reserved flag (MQTT-3.1.2-3)", "03 00 3c 00 02 'ab'", MALFORMED],
+    ["the reserved flag set (MQTT-3.1.2-3)", "03 00 3c 00 02 'ab'", MALFORMED],
     ["will QoS without a will (MQTT-3.1.2-13)", "0a 00 3c 00 02 'ab'", MALFORMED],
     ["will retain without a will (MQTT-3.1.2-15)", "22 00 3c 00 02 'ab'", MALFORMED],
     ["will QoS 3 (MQTT-3.1.2-14)", "1e 00 3c 00 02 'ab' 00 01 't' 00 01 'w'", MALFORMED],
@@ -128,18 +132,18 @@ describe("3.1.1", () => {
     ],
     ["a will topic with a control character", "06 00 3c 00 02 'ab' 00 02 't' 07 00 01 'w'", MALFORMED],
     ["a user name that is missing (MQTT-3.1.2-19)", "82 00 3c 00 02 'ab'", MALFORMED],
-    ["a user name that is not announced (MQTT-3.1.2-18)", "02 00 3c 00 02 'ab' 00 01 'u'", MALFORMED],
+    ["a user name without its flag (MQTT-3.1.2-18)", "02 00 3c 00 02 'ab' 00 01 'u'", MALFORMED],
     ["a user name that is not UTF-8 (MQTT-3.1.3-11)", "82 00 3c 00 02 'ab' 00 01 ff", MALFORMED],
     ["a password without a user name (MQTT-3.1.2-22)", "42 00 3c 00 02 'ab' 00 01 'p'", MALFORMED],
     ["a password that is missing (MQTT-3.1.2-21)", "c2 00 3c 00 02 'ab' 00 01 'u'", MALFORMED],
     ["no client id field", "02 00 3c", MALFORMED],
-    ["half a keep-alive", "02 00", MALFORMED],
+    ["a truncated keep-alive", "02 00", MALFORMED],
     ["no flags", "", MALFORMED],
   ])("refuses %s", (_what, script, refusal) => {
     expect(connect(4, `00 04 'MQTT' 04 ${script}`)).toEqual(refusal);
   });
 
-  it("takes client ids up to the ceiling", () => {
+  it("accepts client ids up to the length limit, and rejects longer ones", () => {
     const head = bytes("00 04 'MQTT' 04 02 00 3c");
     const longest = "é".repeat(limits.clientIdBytesMax / 2);
     expect(connect(4, Buffer.concat([head, text(longest)]))).toMatchObject({ clientId: longest });
@@ -147,9 +151,9 @@ describe("3.1.1", () => {
   });
 });
 
-describe("5.0", () => {
+describe("CONNECT in 5.0", () => {
   it.each([
-    ["nothing that it need not say", "02 00 3c 00 00 02 'ab'", {}],
+    ["a minimal packet", "02 00 3c 00 00 02 'ab'", {}],
     ["a session that ends with the connection", "00 00 3c 00 00 02 'ab'", { cleanStart: false }],
     [
       "a session that never ends",
@@ -157,12 +161,12 @@ describe("5.0", () => {
       { cleanStart: false, expirySeconds: SESSION_NEVER_EXPIRES },
     ],
     [
-      "limits",
+      "the client's limits",
       "02 00 3c 0b 21 00 09 22 00 07 27 ff ff ff ff 00 02 'ab'",
       { receiveMax: 9, topicAliasMax: 7, packetBytesMax: 0xffff_ffff },
     ],
     [
-      "wishes",
+      "the Request Problem and Response Information flags",
       "02 00 3c 04 17 00 19 01 00 02 'ab'",
       { wantsProblemInformation: false, wantsResponseInformation: true },
     ],
@@ -188,11 +192,11 @@ describe("5.0", () => {
       },
     ],
     [
-      "a will that expires at once, which lives as short as a will can",
+      "a will expiry of 0, as 1 second",
       "06 00 3c 00 00 02 'ab' 05 02 00 00 00 00 00 01 't' 00 01 'w'",
       { will: { ...WILL, expirySeconds: 1 } },
     ],
-  ])("takes %s", (_what, script, wanted) => {
+  ])("accepts %s", (_what, script, wanted) => {
     expect(connect(5, `00 04 'MQTT' 05 ${script}`)).toEqual({ level: 5, ...PLAIN, ...wanted });
   });
 
@@ -204,18 +208,18 @@ describe("5.0", () => {
     ],
     ["a client id with a control character", "02 00 3c 00 00 02 'a' 07", REJECTED],
     [
-      "a payload of the will that is said to be UTF-8 and is not (3.1.3.2.3)",
+      "a will payload that is wrongly declared as UTF-8 (3.1.3.2.3)",
       "06 00 3c 00 00 02 'ab' 02 01 01 00 01 't' 00 01 ff",
       { code: "payload_format_invalid", reason: 0x99 },
     ],
-    ["no properties of the will", "06 00 3c 00 00 02 'ab' 00 01 't' 00 01 'w'", MALFORMED],
+    ["a will without a property length", "06 00 3c 00 00 02 'ab' 00 01 't' 00 01 'w'", MALFORMED],
     ["no property length", "02 00 3c", MALFORMED],
-    ["bytes left over", "02 00 3c 00 00 02 'ab' 00", MALFORMED],
+    ["trailing bytes", "02 00 3c 00 00 02 'ab' 00", MALFORMED],
   ])("refuses %s", (_what, script, refusal) => {
     expect(connect(5, `00 04 'MQTT' 05 ${script}`)).toEqual(refusal);
   });
 
-  it("keeps nothing of the packet's bytes", () => {
+  it("copies the password and the will out of the packet's buffer", () => {
     const packet = bytes(
       "00 04 'MQTT' 05 c6 00 3c 08 15 00 01 'm' 16 00 01 'd' 00 02 'ab' 04 09 00 01 'c' 00 01 't' 00 01 'w' 00 01 'u' 00 01 'p'",
     );
@@ -228,7 +232,7 @@ describe("5.0", () => {
     });
   });
 
-  it("holds the ceilings of a will's properties", () => {
+  it("rejects a will whose content type exceeds the length limit", () => {
     const head = bytes("00 04 'MQTT' 05 06 00 3c 00 00 02 'ab'");
     const type = text("t".repeat(limits.contentTypeBytesMax + 1));
     const body = Buffer.concat([head, Buffer.from([0x84, 0x02, 0x03]), type, bytes("00 01 't' 00 01 'w'")]);

@@ -26,33 +26,41 @@ const PLAIN = {
   subscriptionId: 0,
 };
 
-/** Filters that may stand in SUBSCRIBE and UNSUBSCRIBE, and what they are taken apart into; `null` for what is not accepted. */
+/** Well-formed filters for SUBSCRIBE and UNSUBSCRIBE, with their parsed form, or `null` if the filter is rejected. */
 const FILTERS: readonly (readonly [string, string, { filter: string; share: string } | null])[] = [
-  ["everything", "#", { filter: "#", share: "" }],
-  ["empty levels", "/+//#", { filter: "/+//#", share: "" }],
-  ["the broker's own topics", "$SYS/#", { filter: "$SYS/#", share: "" }],
-  ["a share (4.8.2)", "$share/g/a/+/#", { filter: "a/+/#", share: "g" }],
-  ["a share of a filter that begins with /", "$share/g//a", { filter: "/a", share: "g" }],
+  ["# is accepted", "#", { filter: "#", share: "" }],
+  ["empty levels are accepted", "/+//#", { filter: "/+//#", share: "" }],
+  ["the broker's own topics are accepted", "$SYS/#", { filter: "$SYS/#", share: "" }],
   [
-    "a share of a share, which is a filter like others",
+    "a shared subscription is split into share name and filter (4.8.2)",
+    "$share/g/a/+/#",
+    { filter: "a/+/#", share: "g" },
+  ],
+  ["a shared filter may start with /", "$share/g//a", { filter: "/a", share: "g" }],
+  [
+    "a second share prefix is part of the filter",
     "$share/g/$share/h/a",
     { filter: "$share/h/a", share: "g" },
   ],
-  ["what only begins like a share", "$shares/g/a", { filter: "$shares/g/a", share: "" }],
-  ["the word alone", "$share", { filter: "$share", share: "" }],
-  ["a share without a name (MQTT-4.8.2-1)", "$share//a", null],
-  ["a share whose name has + (MQTT-4.8.2-2)", "$share/g+/a", null],
-  ["a share whose name has # (MQTT-4.8.2-2)", "$share/#/a", null],
-  ["a share without a filter (MQTT-4.8.2-2)", "$share/g", null],
-  ["a share of an empty filter (MQTT-4.8.2-2)", "$share/g/", null],
-  ["what is too deep", "/".repeat(limits.topicLevelsMax), null],
-  ["what is too long", "a".repeat(limits.topicBytesMax + 1), null],
-  ["a share whose name is too long", `$share/${"g".repeat(limits.topicBytesMax + 1)}/a`, null],
+  [
+    "a first level that only resembles the share prefix is an ordinary filter",
+    "$shares/g/a",
+    { filter: "$shares/g/a", share: "" },
+  ],
+  ["the share prefix alone is an ordinary filter", "$share", { filter: "$share", share: "" }],
+  ["an empty share name is rejected (MQTT-4.8.2-1)", "$share//a", null],
+  ["a share name with + is rejected (MQTT-4.8.2-2)", "$share/g+/a", null],
+  ["a share name with # is rejected (MQTT-4.8.2-2)", "$share/#/a", null],
+  ["a shared subscription without a filter is rejected (MQTT-4.8.2-2)", "$share/g", null],
+  ["a shared subscription with an empty filter is rejected (MQTT-4.8.2-2)", "$share/g/", null],
+  ["a filter with too many levels is rejected", "/".repeat(limits.topicLevelsMax), null],
+  ["a filter that is too long is rejected", "a".repeat(limits.topicBytesMax + 1), null],
+  ["a share name that is too long is rejected", `$share/${"g".repeat(limits.topicBytesMax + 1)}/a`, null],
 ];
 
-/** Filters that are no filters. */
+/** Filters that make the whole packet malformed. */
 const ILL_FORMED: readonly (readonly [string, string | Buffer])[] = [
-  ["empty (MQTT-4.7.3-1)", ""],
+  ["that is empty (MQTT-4.7.3-1)", ""],
   ["with # before its last level (MQTT-4.7.1-1)", "a/#/b"],
   ["with # beside another character (MQTT-4.7.1-1)", "a#"],
   ["with another character beside #", "#a"],
@@ -60,8 +68,8 @@ const ILL_FORMED: readonly (readonly [string, string | Buffer])[] = [
   ["with another character beside +", "+a"],
   ["with two +", "a/++"],
   ["with two #", "##"],
-  ["with / behind #", "#/"],
-  ["that is a share of what is none", "$share/g/a+"],
+  ["with / after #", "#/"],
+  ["that is invalid inside a shared subscription", "$share/g/a+"],
   ["with NUL (MQTT-1.5.4-2)", "a\0"],
   ["with a control character (1.5.4)", "a\u001f"],
   ["with another control character (1.5.4)", "a\u0080"],
@@ -90,7 +98,7 @@ describe("filters", () => {
     expect(unsubscribe(5, Buffer.concat([good, field(filter)]))).toEqual(MALFORMED);
   });
 
-  it("more than any client may have are refused", () => {
+  it("a packet with more filters than the limit is rejected", () => {
     const filters = new Array<Buffer>(limits.packetFiltersMax + 1).fill(bytes("00 01 'a' 00"));
     const refusal = { code: "too_many_subscriptions", reason: 0x97 };
     expect(subscribe(4, Buffer.concat([bytes("00 01"), ...filters]))).toEqual(refusal);
@@ -107,17 +115,17 @@ describe("SUBSCRIBE", () => {
     ["QoS 2", "02", { qos: 2 }],
     ["no local", "04", { noLocal: true }],
     ["retain as published", "08", { retainAsPublished: true }],
-    ["retained messages if it is new", "10", { retainHandling: 1 }],
-    ["no retained messages", "20", { retainHandling: 2 }],
-    ["all of it", "2e", { qos: 2, noLocal: true, retainAsPublished: true, retainHandling: 2 }],
-  ])("asks for %s (3.8.3.1)", (_what, options, wanted) => {
+    ["Retain Handling 1", "10", { retainHandling: 1 }],
+    ["Retain Handling 2", "20", { retainHandling: 2 }],
+    ["all options together", "2e", { qos: 2, noLocal: true, retainAsPublished: true, retainHandling: 2 }],
+  ])("decodes %s (3.8.3.1)", (_what, options, wanted) => {
     expect(subscribe(5, `00 01 00 00 03 'a/+' ${options}`)).toEqual({
       packetId: 1,
       subscriptions: [{ ...PLAIN, ...wanted }],
     });
   });
 
-  it("has one identifier for all its filters (3.8.2.1.2)", () => {
+  it("applies one subscription identifier to all its filters (3.8.2.1.2)", () => {
     expect(subscribe(5, "12 34 03 0b ff 7f 00 01 'a' 00 00 01 'b' 01")).toEqual({
       packetId: 0x1234,
       subscriptions: [
@@ -135,20 +143,20 @@ describe("SUBSCRIBE", () => {
     ["retain handling 3 (3.8.3.1)", 5, "00 01 00 00 01 'a' 30", MALFORMED],
     ["reserved option bits (MQTT-3.8.3-5)", 5, "00 01 00 00 01 'a' 40", MALFORMED],
     ["the other reserved option bit (MQTT-3.8.3-5)", 5, "00 01 00 00 01 'a' 80", MALFORMED],
-    ["no local on a share (MQTT-3.8.3-4)", 5, "00 01 00 00 0a '$share/g/a' 04", PROTOCOL_ERROR],
+    ["No Local on a shared subscription (MQTT-3.8.3-4)", 5, "00 01 00 00 0a '$share/g/a' 04", PROTOCOL_ERROR],
     ["a filter without options", 5, "00 01 00 00 01 'a'", MALFORMED],
     ["a filter beyond the end", 5, "00 01 00 00 09 'a' 00", MALFORMED],
-    ["half a packet id", 5, "00", MALFORMED],
+    ["a truncated packet id", 5, "00", MALFORMED],
     ["packet id 0 (MQTT-2.3.1-1)", 4, "00 00 00 01 'a' 00", MALFORMED],
     ["no filter (MQTT-3.8.3-3)", 4, "00 01", MALFORMED],
     ["QoS 3 (MQTT-3-8.3-4)", 4, "00 01 00 01 'a' 03", MALFORMED],
     ["an option of 5.0 (MQTT-3-8.3-4)", 4, "00 01 00 01 'a' 04", MALFORMED],
     ["retain handling of 5.0 (MQTT-3-8.3-4)", 4, "00 01 00 01 'a' 10", MALFORMED],
-  ] as const)("may not have %s in level %i", (_what, level, script, refusal) => {
+  ] as const)("is rejected with %s at protocol level %i", (_what, level, script, refusal) => {
     expect(subscribe(level, script)).toEqual(refusal);
   });
 
-  it("has shares in 3.1.1 too, as other brokers have", () => {
+  it("accepts shared subscriptions in 3.1.1 too, as other brokers do", () => {
     expect(subscribe(4, "00 01 00 0a '$share/g/a' 01")).toMatchObject({
       subscriptions: [{ filter: "a", share: "g", qos: 1 }],
     });
@@ -162,29 +170,29 @@ describe("UNSUBSCRIBE", () => {
     ["no property length", 5, "00 01"],
     ["no filter (MQTT-3.10.3-2)", 4, "00 01"],
     ["a filter beyond the end", 4, "00 01 00 09 'a'"],
-  ] as const)("may not have %s in level %i", (_what, level, script) => {
+  ] as const)("is rejected with %s at protocol level %i", (_what, level, script) => {
     expect(unsubscribe(level, script)).toEqual(MALFORMED);
   });
 });
 
-describe("answers", () => {
+describe("SUBACK and UNSUBACK", () => {
   const codes = [Reason.GrantedQos2, Reason.Success, Reason.TopicFilterInvalid, Reason.QuotaExceeded];
 
-  it("SUBACK has one code a filter, in order (MQTT-3.8.4-6)", () => {
+  it("SUBACK has one code per filter, in order (MQTT-3.8.4-6)", () => {
     expect(encodeSuback(5, 0x1234, codes)).toEqual(bytes("90 07 12 34 00 02 00 8f 97"));
   });
 
-  it("SUBACK of 3.1.1 has one failure (3.9.3)", () => {
+  it("SUBACK in 3.1.1 maps every failure to 0x80 (3.9.3)", () => {
     expect(encodeSuback(4, 0x1234, codes)).toEqual(bytes("90 06 12 34 02 00 80 80"));
   });
 
-  it("UNSUBACK has codes in 5.0 alone (MQTT-3.11.3-1)", () => {
+  it("UNSUBACK has reason codes only in 5.0 (MQTT-3.11.3-1)", () => {
     const answers = [Reason.Success, Reason.NoSubscriptionExisted];
     expect(encodeUnsuback(5, 0x1234, answers)).toEqual(bytes("b0 05 12 34 00 00 11"));
     expect(encodeUnsuback(4, 0x1234, answers)).toEqual(bytes("b0 02 12 34"));
   });
 
-  it("are as long as they need to be", () => {
+  it("a SUBACK with 200 codes has a two-byte Remaining Length", () => {
     const many = Array.from({ length: 200 }, () => Reason.GrantedQos1);
     expect(encodeSuback(4, 1, many).subarray(0, 5)).toEqual(bytes("90 ca 01 00 01"));
   });

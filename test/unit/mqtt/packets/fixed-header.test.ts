@@ -1,4 +1,4 @@
-/** Fixed headers (MQTT 3.1.1, 2.2; 5.0, 2.1): every first byte, and lengths. */
+/** Validation of fixed headers (MQTT 3.1.1, 2.2; 5.0, 2.1): every possible first byte, and the Remaining Length. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import {
@@ -16,7 +16,7 @@ const check = (level: 4 | 5, first: number, length: number) =>
     return "good";
   });
 
-/** What a client may send, with a length that the type may have in both levels. */
+/** The first bytes that a client may send, each with a length that is valid in both protocol versions. */
 const GOOD: ReadonlyMap<number, number> = new Map([
   [0x10, 20],
   [0x30, 20],
@@ -38,11 +38,11 @@ const GOOD: ReadonlyMap<number, number> = new Map([
   [0xc0, 0],
   [0xe0, 0],
 ]);
-/** Sent by servers alone. */
+/** The first bytes that only servers send. */
 const FROM_SERVERS = [0x20, 0x90, 0xb0, 0xd0];
 
-describe.each([4, 5] as const)("level %i", (level) => {
-  it("judges every first byte", () => {
+describe.each([4, 5] as const)("protocol level %i", (level) => {
+  it("each of the 256 first bytes is accepted or rejected as the standard requires", () => {
     for (let first = 0; first < 256; first += 1) {
       const type = first >> 4;
       const isReserved = type === 0 || (type === 15 && level === 4);
@@ -59,7 +59,7 @@ describe.each([4, 5] as const)("level %i", (level) => {
   });
 });
 
-describe("lengths", () => {
+describe("the Remaining Length", () => {
   it.each([
     [0, 1, true],
     [127, 1, true],
@@ -71,7 +71,7 @@ describe("lengths", () => {
     [2_097_152, 4, true],
     [268_435_455, 4, true],
   ])(
-    "%i in %i bytes of its own, in 5.0: %s (MQTT-1.5.5-1); 3.1.1 does not mind",
+    "%i encoded in %i bytes is valid in 5.0: %s (MQTT-1.5.5-1), and always valid in 3.1.1",
     (length, lengthBytes, isGood) => {
       const say = (level: 4 | 5) => refusalOr(() => checkLength(level, length, lengthBytes));
       expect([say(4), say(5)]).toEqual([undefined, isGood ? undefined : MALFORMED]);
@@ -83,25 +83,25 @@ describe("lengths", () => {
     ["PUBREC", 0x50],
     ["PUBREL", 0x62],
     ["PUBCOMP", 0x70],
-  ])("%s of 3.1.1 has two bytes", (_name, first) => {
+  ])("of %s must be 2 in 3.1.1, but may be larger in 5.0", (_name, first) => {
     expect([1, 3].map((length) => check(4, first, length))).toEqual([MALFORMED, MALFORMED]);
     expect(check(5, first, 3)).toBe("good");
   });
 
-  it("PINGREQ has none (3.12), DISCONNECT of 3.1.1 neither (3.14)", () => {
+  it("must be 0 for PINGREQ (3.12), and for DISCONNECT in 3.1.1 (3.14)", () => {
     expect([4, 5].map((level) => check(level === 4 ? 4 : 5, 0xc0, 1))).toEqual([MALFORMED, MALFORMED]);
     expect(check(4, 0xe0, 1)).toEqual(MALFORMED);
     expect(check(5, 0xe0, 1)).toBe("good");
   });
 
-  it("PUBLISH may be as long as it can be (2.1.4): a message that is too large is refused, and not its packet", () => {
+  it("of PUBLISH may be the protocol maximum (2.1.4), because the message's size is checked later", () => {
     expect([check(4, 0x30, 0xfff_ffff), check(5, 0x30, 0xfff_ffff)]).toEqual(["good", "good"]);
     expect(PACKET_BYTES_MAX).toBe(0xfff_ffff);
   });
 
-  it("a message that is taken has room for topic, packet id, all properties and payload", () => {
+  it("limit for an accepted message covers the topic, packet id, all properties and payload", () => {
     const longest = PAYLOAD_MAX + 2 + limits.topicBytesMax + 2;
-    // A content type, an expiry and an alias stand beside what goes on; four bytes say how long all of them are.
+    // The content type, expiry and alias come on top of the forwarded properties. The property length takes four bytes.
     const own = 3 + limits.contentTypeBytesMax + 5 + 3;
     expect(publishBytesMax(4, PAYLOAD_MAX)).toBe(longest);
     expect(publishBytesMax(5, PAYLOAD_MAX)).toBe(longest + 4 + own + limits.messagePropertiesBytesMax);
@@ -115,14 +115,14 @@ describe("lengths", () => {
     ["SUBSCRIBE", 0x82, limits.subscribePacketBytesMax],
     ["UNSUBSCRIBE", 0xa2, limits.subscribePacketBytesMax],
   ])(
-    "%s has a ceiling of its own below Maximum Packet Size: that is a quota, and not the size",
+    "of %s has its own limit, and exceeding it gives Quota Exceeded, not Packet Too Large",
     (_name, first, ceiling) => {
       expect(check(5, first, ceiling)).toBe("good");
       expect(check(5, first, ceiling + 1)).toEqual({ code: "packet_too_large", reason: 0x97 });
     },
   );
 
-  it("filters may take as much as a message", () => {
+  it("of SUBSCRIBE may be as large as the payload limit", () => {
     const payloadMax = 2 * limits.subscribePacketBytesMax;
     const judge = (length: number) => refusalOr(() => checkHeader(5, 0x82, length, payloadMax));
     expect([judge(payloadMax), judge(payloadMax + 1)]).toEqual([

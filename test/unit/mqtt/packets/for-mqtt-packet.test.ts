@@ -1,4 +1,4 @@
-/** What we write, a codec of another hand reads. */
+/** The independent mqtt-packet codec decodes the packets that we encode. */
 import { type Packet, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { encodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
@@ -7,7 +7,7 @@ import { encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconn
 import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import { encodeSuback, encodeUnsuback } from "../../../../src/protocols/mqtt/packets/subscribe.js";
 
-/** A packet that we wrote, in the hands of the other codec. */
+/** Decodes one of our packets with mqtt-packet. */
 function theirs(written: Buffer | null, protocolVersion: 4 | 5): Packet {
   const read: Packet[] = [];
   const other = parser({ protocolVersion });
@@ -20,7 +20,7 @@ function theirs(written: Buffer | null, protocolVersion: 4 | 5): Packet {
   return read[0] as Packet;
 }
 
-it("CONNACK", () => {
+it("mqtt-packet decodes our CONNACK", () => {
   const connack = {
     sessionPresent: true,
     reason: Reason.Success,
@@ -54,7 +54,7 @@ it("CONNACK", () => {
   });
 });
 
-it("SUBACK and UNSUBACK", () => {
+it("mqtt-packet decodes our SUBACK and UNSUBACK", () => {
   const granted = [Reason.GrantedQos2, Reason.QuotaExceeded];
   expect(theirs(encodeSuback(5, 258, granted), 5)).toMatchObject({
     cmd: "suback",
@@ -75,7 +75,7 @@ it("SUBACK and UNSUBACK", () => {
   expect(theirs(encodeUnsuback(4, 258, answers), 4)).toMatchObject({ cmd: "unsuback", messageId: 258 });
 });
 
-it("acknowledgements", () => {
+it("mqtt-packet decodes our PUBACK, PUBREC, PUBREL and PUBCOMP", () => {
   for (const [cmd, type] of [
     ["puback", 4],
     ["pubrec", 5],
@@ -93,7 +93,7 @@ it("acknowledgements", () => {
   }
 });
 
-it("DISCONNECT", () => {
+it("mqtt-packet decodes our DISCONNECT", () => {
   const details = { reasonString: "praça", serverReference: "h:1" };
   expect(theirs(encodeDisconnect(Reason.UseAnotherServer, details), 5)).toMatchObject({
     cmd: "disconnect",

@@ -1,4 +1,4 @@
-/** What a codec of another hand writes, we read. */
+/** We decode the packets that the independent mqtt-packet codec encodes. */
 import fc from "fast-check";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it } from "vitest";
@@ -18,17 +18,17 @@ const topic = fc.stringMatching(/^[a-zé☕]{1,4}(\/[a-z⛵]{0,3}){0,3}$/u);
 const filter = fc.oneof(topic, fc.constantFrom("#", "+/a", "a/+/#", "$SYS/#"));
 const text = fc.string({ unit: "grapheme-composite", maxLength: 6 }).filter((one) => !one.includes("\0"));
 const payload = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
-/** The other codec keeps them in an object, so that names differ and integers come first: letters alone. */
+/** mqtt-packet stores these in an object, which merges equal names and reorders integers, so names are unique and alphabetic. */
 const userProperties = fc.dictionary(fc.stringMatching(/^[a-z]{1,4}$/), text, { minKeys: 1, maxKeys: 3 });
 
-/** What is there in 5.0, with fields that may be missing. */
+/** Generates MQTT 5.0 properties, each of which may be absent. */
 function maybe<Shape>(
   shape: { [Key in keyof Shape]: fc.Arbitrary<Shape[Key]> },
 ): fc.Arbitrary<Partial<Shape>> {
   return fc.record(shape, { requiredKeys: [] }) as fc.Arbitrary<Partial<Shape>>;
 }
 
-/** The body of a packet that the other codec wrote, in our hands. */
+/** Encodes a packet with mqtt-packet, and decodes its body with our codec. */
 function ours<Value>(
   packet: Packet,
   protocolVersion: 4 | 5,
@@ -69,7 +69,7 @@ function expectProperties(read: { properties: Uint8Array; contentType: string },
   });
 }
 
-it("PUBLISH", () => {
+it("any PUBLISH from mqtt-packet is decoded correctly", () => {
   const packet = fc.record({
     level,
     topic,
@@ -118,7 +118,7 @@ it("PUBLISH", () => {
   );
 });
 
-it("CONNECT", () => {
+it("any CONNECT from mqtt-packet is decoded correctly", () => {
   const properties = maybe({
     sessionExpiryInterval: uint32,
     receiveMaximum: packetId,
@@ -146,7 +146,7 @@ it("CONNECT", () => {
       const { level, clientId, clean, keepalive, properties, username, will, found, willDelayInterval } =
         given;
       const isNewer = level === 5;
-      // A password by itself, which 5.0 allows, is not for the other codec.
+      // mqtt-packet cannot encode a password without a user name, although 5.0 allows it.
       const password = username === null ? null : given.password;
       const lastWill =
         will &&
@@ -197,7 +197,7 @@ it("CONNECT", () => {
   );
 });
 
-it("SUBSCRIBE and UNSUBSCRIBE", () => {
+it("any SUBSCRIBE or UNSUBSCRIBE from mqtt-packet is decoded correctly", () => {
   const one = fc.record({ topic: filter, qos, nl: fc.boolean(), rap: fc.boolean(), rh: qos });
   const packet = fc.record({
     level,
@@ -244,7 +244,7 @@ it("SUBSCRIBE and UNSUBSCRIBE", () => {
   );
 });
 
-it("acknowledgements", () => {
+it("any PUBACK, PUBREC, PUBREL or PUBCOMP from mqtt-packet is decoded correctly", () => {
   const acks = [
     ["puback", 4, [0, 0x10, 0x80, 0x97]],
     ["pubrec", 5, [0, 0x10, 0x80, 0x97]],
@@ -272,7 +272,7 @@ it("acknowledgements", () => {
   );
 });
 
-it("DISCONNECT", () => {
+it("a DISCONNECT from mqtt-packet is decoded correctly", () => {
   fc.assert(
     fc.property(uint32, text, (sessionExpiryInterval, words) => {
       const goodbye = ours(

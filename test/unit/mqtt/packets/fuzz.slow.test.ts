@@ -1,4 +1,4 @@
-/** Any bytes at all give a value or a refusal: nothing else is thrown, nothing is read beyond a packet's end, no packet costs more than its length. */
+/** Fuzzing of the packet decoders. Any input is either decoded or rejected with `PacketRefused`, and bytes after a packet do not affect it. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
@@ -15,7 +15,7 @@ import { refusalOr } from "./outcome.js";
 
 type Level = 4 | 5;
 
-/** What the connection does with a packet, without what comes of it. */
+/** Decodes a packet as a connection does, without acting on it. */
 function decode(level: Level, first: number, chunk: Buffer, start: number, end: number): unknown {
   const type = first >> 4;
   switch (type) {
@@ -34,7 +34,7 @@ function decode(level: Level, first: number, chunk: Buffer, start: number, end: 
   }
 }
 
-/** All packets of a chunk, up to the first that is refused. */
+/** Decodes the packets of a chunk, up to the first one that is rejected. */
 function read(level: Level, chunk: Buffer): unknown[] {
   const found: unknown[] = [];
   const framer = new Framer({
@@ -54,19 +54,19 @@ const level = fc.constantFrom<Level>(4, 5);
 const good = level.chain((one) =>
   fc.record({ level: fc.constant(one), packet: fc.constantFrom(...GOOD_PACKETS[one]) }),
 );
-/** Where, and what comes there. */
+/** Mutations, each an offset and the byte to write there. */
 const changes = fc.array(fc.record({ at: fc.nat(200), byte: fc.integer({ min: 0, max: 255 }) }), {
   minLength: 1,
   maxLength: 4,
 });
 
-it("the good packets are good", () => {
+it("the valid sample packets are accepted", () => {
   for (const one of [4, 5] as const) {
     for (const whole of GOOD_PACKETS[one]) expect(read(one, whole)).toEqual([expect.anything(), undefined]);
   }
 });
 
-it("random bytes", () => {
+it("random bytes cause no unexpected error", () => {
   fc.assert(
     fc.property(level, fc.uint8Array({ maxLength: 64 }), (one, chunk) => {
       read(one, Buffer.from(chunk));
@@ -75,7 +75,7 @@ it("random bytes", () => {
   );
 });
 
-it("random bytes under every good header", () => {
+it("a random body after a valid header causes no unexpected error", () => {
   const first = fc.constantFrom(0x10, 0x30, 0x32, 0x40, 0x62, 0x82, 0xa2, 0xe0, 0xf0);
   fc.assert(
     fc.property(level, first, fc.uint8Array({ maxLength: 64 }), (one, header, body) => {
@@ -85,7 +85,7 @@ it("random bytes under every good header", () => {
   );
 });
 
-it("good packets with a few bytes changed", () => {
+it("a valid packet with a few bytes changed causes no unexpected error", () => {
   fc.assert(
     fc.property(good, changes, (given, edits) => {
       const changed = Buffer.from(given.packet);
@@ -96,7 +96,7 @@ it("good packets with a few bytes changed", () => {
   );
 });
 
-it("good packets cut short or with bytes put in, under a header that fits", () => {
+it("a truncated or padded body with a matching length causes no unexpected error", () => {
   fc.assert(
     fc.property(
       good,
@@ -115,7 +115,7 @@ it("good packets cut short or with bytes put in, under a header that fits", () =
   );
 });
 
-it("what comes behind a packet never changes what it says", () => {
+it("bytes after a packet never change how it is decoded", () => {
   fc.assert(
     fc.property(good, fc.uint8Array({ maxLength: 8 }), (given, more) => {
       const [alone] = read(given.level, given.packet);
@@ -125,7 +125,7 @@ it("what comes behind a packet never changes what it says", () => {
   );
 });
 
-it("the longest packets there may be, made of the smallest pieces", () => {
+it("maximum-size packets made of the smallest properties or filters are handled", () => {
   const times = (piece: string, room: number): Buffer => {
     const one = bytes(piece);
     return Buffer.concat(Array.from({ length: Math.floor(room / one.length) }, () => one));

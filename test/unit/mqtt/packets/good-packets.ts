@@ -1,7 +1,7 @@
-/** Packets with all that they may have, for tests that spoil them. */
+/** Valid packets with many optional fields, for tests that mutate them. */
 import { bytes, packet } from "../../../integration/mqtt/support/raw-client.js";
 
-/** One good packet of each kind, by level. */
+/** Valid packets of each type, by protocol level. */
 export const GOOD_PACKETS: Readonly<Record<4 | 5, readonly Buffer[]>> = {
   4: [
     packet(0x10, bytes("00 04 'MQTT' 04 ee 00 3c 00 02 'ab' 00 01 't' 00 01 'w' 00 01 'u' 00 01 'p'")),

@@ -1,4 +1,4 @@
-/** Properties (MQTT 5.0, 2.2.2): every identifier in every packet that a client sends, and everything that can be wrong with one. */
+/** Properties (MQTT 5.0, 2.2.2): every identifier in every packet that a client sends, and the ways that one can be invalid. */
 import { describe, expect, it } from "vitest";
 import { decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
 import { checkAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
@@ -9,12 +9,12 @@ import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mq
 import { bytes } from "../../../integration/mqtt/support/raw-client.js";
 import { type Decode, MALFORMED, outcome, PROTOCOL_ERROR, section } from "./outcome.js";
 
-/** A packet that is complete but for its properties. */
+/** A packet that is complete except for its properties. */
 interface Carrier {
   readonly before: string;
   readonly after: string;
   readonly decode: Decode<unknown>;
-  /** Identifiers that it may have (table 2-4), User Property aside, which all have. */
+  /** The property identifiers that the packet allows (table 2-4), apart from User Property, which every packet allows. */
   readonly may: readonly number[];
 }
 
@@ -73,7 +73,7 @@ const carriers: Readonly<Record<string, Carrier>> = {
   },
 };
 
-/** One of each identifier with a value that it may have (table 2-4). */
+/** A valid sample for each property identifier (table 2-4). */
 const SAMPLES: ReadonlyMap<number, string> = new Map([
   [0x01, "01 00"],
   [0x02, "02 00 00 00 01"],
@@ -109,41 +109,44 @@ function read(carrier: Carrier, properties: string | Buffer): unknown {
   return outcome(Buffer.concat([bytes(carrier.before), written, bytes(carrier.after)]), carrier.decode);
 }
 
-/** With what else the packet needs to be complete: authentication data does not come without a method. */
+/** Adds the properties that a sample depends on: authentication data requires an authentication method. */
 function alone(name: string, id: number, sample: string): string {
   const needsMethod = name === "AUTH" || (name === "CONNECT" && id === 0x16);
   return needsMethod && id !== 0x15 ? `15 00 01 'm' ${sample}` : sample;
 }
 
 describe.each(Object.entries(carriers))("%s", (name, carrier) => {
-  it.each([...SAMPLES])("0x%s, whether it may have it", (id, sample) => {
+  it.each([...SAMPLES])("accepts property %s only if the standard allows it here", (id, sample) => {
     const got = read(carrier, alone(name, id, sample));
     if (carrier.may.includes(id)) expect(got).not.toHaveProperty("code");
     // A subscription identifier is valid in PUBLISH, and only servers send it (MQTT-3.3.4-6).
     else expect(got).toEqual(name === "PUBLISH" && id === 0x0b ? PROTOCOL_ERROR : MALFORMED);
   });
 
-  it.each([...SAMPLES])("0x%s cut short is malformed, whether it may have it or not", (_id, sample) => {
-    const whole = bytes(sample);
-    const short = whole.subarray(0, whole.length - 1);
-    expect(read(carrier, Buffer.concat([Buffer.from([short.length]), short]))).toEqual(MALFORMED);
-  });
+  it.each([...SAMPLES])(
+    "rejects a truncated property %s as malformed, whether it is allowed here or not",
+    (_id, sample) => {
+      const whole = bytes(sample);
+      const short = whole.subarray(0, whole.length - 1);
+      expect(read(carrier, Buffer.concat([Buffer.from([short.length]), short]))).toEqual(MALFORMED);
+    },
+  );
 
   it.each(carrier.may.map((id) => [id, SAMPLES.get(id) ?? ""] as const))(
-    "0x%s twice is a protocol error",
+    "rejects a duplicate property %s as a protocol error",
     (id, sample) => {
       expect(read(carrier, `${alone(name, id, sample)} ${sample}`)).toEqual(PROTOCOL_ERROR);
     },
   );
 
-  it("has user properties, as many as it likes, and the same twice (2.2.2.2)", () => {
+  it("accepts repeated and empty user properties (2.2.2.2)", () => {
     expect(read(carrier, alone(name, 0x26, `${USER_PROPERTY} ${USER_PROPERTY}`))).not.toHaveProperty("code");
     expect(read(carrier, alone(name, 0x26, "26 00 00 00 00"))).not.toHaveProperty("code");
   });
 
   it.each([
     ["without a value", "26 00 01 'a'"],
-    ["without anything", "26"],
+    ["without a name or value", "26"],
     ["with a name beyond the properties", "26 00 09 'a'"],
     ["with a name that is not UTF-8 (MQTT-1.5.4-1)", "26 00 02 c3 28 00 00"],
     ["with an encoded surrogate (MQTT-1.5.4-1)", "26 00 03 ed a0 80 00 00"],
@@ -155,12 +158,12 @@ describe.each(Object.entries(carriers))("%s", (name, carrier) => {
   it.each([
     0x00, 0x04, 0x05, 0x06, 0x07, 0x0a, 0x0c, 0x0d, 0x0e, 0x0f, 0x10, 0x14, 0x1b, 0x1d, 0x1e, 0x20, 0x2b,
     0x7f,
-  ])("refuses 0x%s, which there is not (2.2.2.2)", (id) => {
+  ])("rejects the unknown property %s (2.2.2.2)", (id) => {
     expect(read(carrier, Buffer.from([2, id, 1]))).toEqual(MALFORMED);
   });
 
   it.each([
-    ["an identifier of several bytes, which there is not", "80 01 01"],
+    ["an unknown multi-byte identifier", "80 01 01"],
     ["an identifier of five bytes (1.5.5)", "80 80 80 80 01 01"],
     ["an identifier in more bytes than it needs (MQTT-1.5.5-1)", "a6 00 00 01 'a' 00 01 'b'"],
   ])("refuses %s", (_what, script) => {
@@ -177,7 +180,7 @@ describe.each(Object.entries(carriers))("%s", (name, carrier) => {
   });
 });
 
-describe("values that a property may not have", () => {
+describe("property value validation", () => {
   it.each([
     ["a payload format of 2 (3.3.2.3.2)", "PUBLISH", "01 02", PROTOCOL_ERROR],
     ["a will's payload format of 2 (3.1.3.2.3)", "the will", "01 02", PROTOCOL_ERROR],
@@ -200,7 +203,7 @@ describe("values that a property may not have", () => {
     ["request problem information of 2 (3.1.2.11.7)", "CONNECT", "17 02", PROTOCOL_ERROR],
     ["authentication data without a method (3.1.2.11.10)", "CONNECT", "16 00 01 'x'", PROTOCOL_ERROR],
     ["a content type that is not UTF-8 (MQTT-3.3.2-19)", "PUBLISH", "03 00 02 c3 28", MALFORMED],
-  ] as const)("%s", (_what, name, script, refusal) => {
+  ] as const)("rejects %s", (_what, name, script, refusal) => {
     const carrier = carriers[name];
     expect(carrier && read(carrier, script)).toEqual(refusal);
   });
@@ -209,10 +212,10 @@ describe("values that a property may not have", () => {
     ["a topic alias maximum of 0 (3.1.2.11.5)", "CONNECT", "22 00 00"],
     ["an empty content type", "PUBLISH", "03 00 00"],
     ["empty correlation data", "PUBLISH", "09 00 00"],
-    ["a response topic of the broker's own", "PUBLISH", "08 00 04 '$SYS'"],
+    ["a response topic in the broker's own namespace", "PUBLISH", "08 00 04 '$SYS'"],
     ["the largest subscription identifier (3.8.2.1.2)", "SUBSCRIBE", "0b ff ff ff 7f"],
-    ["a text with a control character, where it names nothing", "PUBLISH", "26 00 01 0a 00 01 09"],
-  ] as const)("but they may have %s", (_what, name, script) => {
+    ["a control character in a user property", "PUBLISH", "26 00 01 0a 00 01 09"],
+  ] as const)("accepts %s", (_what, name, script) => {
     const carrier = carriers[name];
     expect(carrier && read(carrier, script)).not.toHaveProperty("code");
   });

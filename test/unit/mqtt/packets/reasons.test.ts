@@ -1,4 +1,4 @@
-/** Reason codes (MQTT 5.0, 2.4) and how our errors are said in them. */
+/** Reason codes (MQTT 5.0, 2.4), and the mapping from our error codes to them. */
 import { describe, expect, it } from "vitest";
 import { ERROR_CODES, type ErrorCode } from "../../../../src/base/errors.js";
 import { ALLOWED_REASONS, Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
@@ -14,7 +14,7 @@ const ANSWERS = ["connack", "puback", "pubrec", "suback", "unsuback", "disconnec
 const isErrorCode = (code: string): code is ErrorCode => code in ERROR_CODES;
 const errorCodes = Object.keys(ERROR_CODES).filter(isErrorCode);
 
-it("are the ones that the standard lists, once each", () => {
+it("reason codes are unique, and include every code that some packet allows", () => {
   const values = Object.values(Reason);
   expect(new Set(values).size).toBe(values.length);
   const named = new Set<number>(values);
@@ -23,7 +23,7 @@ it("are the ones that the standard lists, once each", () => {
   }
 });
 
-it.each(ANSWERS)("%s says every error with a code that it may carry, and never with success", (packet) => {
+it.each(ANSWERS)("%s maps every error to a failure code that this packet allows", (packet) => {
   for (const code of errorCodes) {
     const reason = reasonFor(packet, code);
     expect([code, ALLOWED_REASONS[packet].has(reason)]).toEqual([code, true]);
@@ -31,7 +31,7 @@ it.each(ANSWERS)("%s says every error with a code that it may carry, and never w
   }
 });
 
-describe("what a client is told", () => {
+describe("the reason code for an error", () => {
   const rows: readonly (readonly [MqttRefusalCode, (typeof ANSWERS)[number], Reason])[] = [
     ["malformed_packet", "disconnect", Reason.MalformedPacket],
     ["malformed_packet", "connack", Reason.MalformedPacket],
@@ -58,12 +58,12 @@ describe("what a client is told", () => {
     ["payload_format_invalid", "pubrec", Reason.PayloadFormatInvalid],
     ["idempotency_conflict", "puback", Reason.ImplementationSpecificError],
   ];
-  it.each(rows)("%s in %s", (code, packet, reason) => {
+  it.each(rows)("%s in %s is %i", (code, packet, reason) => {
     expect(reasonFor(packet, code)).toBe(reason);
   });
 });
 
-it("a refused packet has the reason of its code unless it is given another, or none", () => {
+it("a PacketRefused has its error code's default reason, unless another or null is given", () => {
   expect(new PacketRefused("protocol_violation", "").reason).toBe(Reason.ProtocolError);
   expect(new PacketRefused("protocol_violation", "", Reason.MalformedPacket).reason).toBe(0x81);
   expect(new PacketRefused("protocol_violation", "", null).reason).toBeNull();
@@ -82,6 +82,6 @@ it.each([
   [Reason.MalformedPacket, null],
   [Reason.ProtocolError, null],
   [Reason.TopicNameInvalid, null],
-])("0x%s is CONNACK %s of 3.1.1 (3.2.2.3)", (reason, code) => {
+])("reason code %s maps to the 3.1.1 CONNACK return code %s (3.2.2.3)", (reason, code) => {
   expect(returnCodeOf(reason)).toBe(code);
 });

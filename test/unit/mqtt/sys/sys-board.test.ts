@@ -1,4 +1,4 @@
-/** Who is told what of `$SYS`, and when. */
+/** Which `$SYS` values are sent to which subscribers, and when. */
 import { beforeEach, describe, expect, it, test } from "vitest";
 import { isSysFilter, SysBoard, type SysWatcher } from "../../../../src/protocols/mqtt/sys/sys-board.js";
 import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";
@@ -63,7 +63,7 @@ class Watcher implements SysWatcher {
 }
 
 describe("a client that subscribes", () => {
-  it("gets all that match at once, and then what changes", () => {
+  it("gets all matching values immediately, and then only changes", () => {
     const watcher = new Watcher();
     const all = [filter("$SYS/#")];
     board.watch(watcher, all, all);
@@ -75,7 +75,7 @@ describe("a client that subscribes", () => {
     expect(watcher.take()).toEqual([]);
   });
 
-  it("gets of what it wants only", () => {
+  it("gets retained values only for the filters that request them", () => {
     const watcher = new Watcher();
     board.watch(watcher, [filter("$SYS/#"), filter("$SYS/broker/uptime")], [filter("$SYS/broker/uptime")]);
     expect(watcher.take()).toEqual(["uptime=0 seconds qos0 retained"]);
@@ -83,7 +83,7 @@ describe("a client that subscribes", () => {
     expect(watcher.take()).toEqual([]);
   });
 
-  it("later gets what there is then, as of the last interval", () => {
+  it("after another one gets the values sampled at the last interval", () => {
     const first = new Watcher();
     board.watch(first, [filter("$SYS/#")], []);
     texts["$SYS/broker/clients/connected"] = "2";
@@ -97,7 +97,7 @@ describe("a client that subscribes", () => {
     ]);
   });
 
-  it("and unsubscribes, or leaves, is told nothing more", () => {
+  it("gets nothing more after it unsubscribes or disconnects", () => {
     const watchers = [new Watcher(), new Watcher()] as const;
     for (const watcher of watchers) board.watch(watcher, [filter("$SYS/#")], []);
     expect(board.isWatching(watchers[0])).toBe(true);
@@ -112,8 +112,8 @@ describe("a client that subscribes", () => {
   });
 });
 
-describe("what it costs", () => {
-  it("nothing is looked at while nobody watches, but the averages go on", () => {
+describe("sampling", () => {
+  it("without subscribers, topics are not computed, but the averages are still sampled", () => {
     clock.advance(5 * INTERVAL_MS);
     expect([looks, samples]).toEqual([0, 5]);
     const watcher = new Watcher();
@@ -123,13 +123,13 @@ describe("what it costs", () => {
     expect(looks).toBe(1);
   });
 
-  it("subscribing again and again looks once an interval", () => {
+  it("repeated subscribes compute the topics only once per interval", () => {
     const watcher = new Watcher();
     for (let i = 0; i < 10; i += 1) board.watch(watcher, [filter("$SYS/#")], [filter("$SYS/#")]);
     expect(looks).toBe(1);
   });
 
-  it("stopped, it says nothing", () => {
+  it("a stopped board neither samples nor sends", () => {
     const watcher = new Watcher();
     board.watch(watcher, [filter("$SYS/#")], []);
     board.stop();
@@ -138,7 +138,7 @@ describe("what it costs", () => {
     expect([watcher.take(), samples]).toEqual([[], 0]);
   });
 
-  it("an interval of 0 is never: there are no such topics", () => {
+  it("an interval of 0 disables the $SYS topics", () => {
     board = boardOf(0);
     const watcher = new Watcher();
     board.watch(watcher, [filter("$SYS/#")], [filter("$SYS/#")]);
@@ -157,6 +157,6 @@ test.each<[boolean, string, string]>([
   [false, "$SYS", ""],
   [false, "$SYSTEM/#", ""],
   [false, "$sys/#", ""],
-])("%s: %s of the share %j may match", (expected, name, share) => {
+])("isSysFilter is %s for the filter %s with the share name %j", (expected, name, share) => {
   expect(isSysFilter({ filter: name, share })).toBe(expected);
 });

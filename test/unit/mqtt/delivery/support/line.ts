@@ -1,17 +1,17 @@
-/** The way to one client, at so many bytes a second by the clock in hand, with all the room of a router in between; and a client that acknowledges. */
+/** A simulated network link with limited bandwidth and unlimited buffering, and a client that acknowledges messages. */
 import type { Peer } from "./peer.js";
 
 const STEP_MS = 10;
-/** What a PUBLISH at QoS 1 has beside payload and the name of a topic of one letter, in 3.1.1 and with a length of two bytes. */
+/** The non-payload bytes of an MQTT 3.1.1 PUBLISH at QoS 1, with a one-letter topic and a two-byte Remaining Length. */
 const OVERHEAD_BYTES = 8;
 
 export interface LineOptions {
   readonly bytesPerSecond: number;
-  /** There and back. */
+  /** The round-trip time. */
   readonly roundTripMs?: number;
-  /** How long the client works at a message, at all that it has at the same time. */
+  /** How long the client takes to process a message. It processes all its messages concurrently. */
   readonly workMs?: (payload: string) => number;
-  /** It acknowledges when it has so many. */
+  /** The client acknowledges only when this many messages are done. */
   readonly atOnce?: number;
 }
 
@@ -31,12 +31,12 @@ export class Line {
     this.#bytesPerSecond = options.bytesPerSecond;
   }
 
-  /** What an answer would wait behind now. */
+  /** The bytes queued on the link, behind which a response would wait. */
   get waitingBytes(): number {
     return this.#peer.wire.packets.reduce((sum, packet) => sum + bytesOf(packet), 0);
   }
 
-  /** Messages that the client has and works at. */
+  /** The number of messages that the client is processing. */
   get working(): number {
     return this.#working.length;
   }
@@ -45,7 +45,7 @@ export class Line {
     this.#bytesPerSecond = bytesPerSecond;
   }
 
-  /** Lets time pass; gives the most that waited at any moment. */
+  /** Advances the time, and returns the peak number of queued bytes. */
   run(ms: number): number {
     let most = 0;
     for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) {
@@ -69,7 +69,7 @@ export class Line {
       const doneMs = this.#nowMs + this.#options.roundTripMs + workMs;
       this.#working.push({ id: next.messageId ?? 0, doneMs });
     }
-    // An idle line saves nothing up.
+    // An idle link does not accumulate bandwidth.
     if (packets.length === 0) this.#credit = 0;
   }
 

@@ -1,6 +1,6 @@
 /**
- * Clients and their node, for lives from seeds: clients keep their QoS 2 identifiers and check every packet as it comes; what is on its way in either
- * direction is lost with a connection, what is not committed with a node.
+ * Clients and their node for seeded random runs. Clients remember their QoS 2 packet ids and check every packet on arrival. A lost
+ * connection drops the packets in transit in both directions, and a node crash drops uncommitted commands.
  */
 import type { Packet } from "mqtt-packet";
 import { expect } from "vitest";
@@ -16,16 +16,16 @@ import { REAL, scale } from "./scale.js";
 import { options } from "./session.js";
 
 const RETAINED = ["r/1", "r/2", "r/3", "r/4"];
-/** Their retained messages are replaced and deleted, and expire: the first few, or all where little may be unsettled. */
+/** Topics whose retained messages are replaced, deleted or expire. A run uses the first three, or all with `isNarrow`. */
 export const REPLACED = Array.from({ length: 20 }, (_, index) => `q/${index + 1}`);
-/** Subscription identifiers. They tell the copies of a message apart, so filters that overlap have different ones. */
+/** Subscription identifiers. They distinguish the copies of a message, so overlapping filters have different ones. */
 export const OWN = [1, 2, 3];
 export const identifierOf = (filter: string): number => ({ "#": 2, "+/2": 3, "q/1": 3 })[filter] ?? 1;
 const SHARED = 9;
-/** Payloads that some connections do not take. */
+/** The payload size that exceeds some connections' Maximum Packet Size. */
 const LARGE = 100;
 
-/** Few, and no more in flight than there is room for. */
+/** Low limits. The in-flight limit must not exceed the limit on unsettled messages. */
 const NARROW = { inflightMax: 4, unsettledMax: 8 };
 
 const NOTHING = { contentType: "", expiresAtMs: 0, properties: new Uint8Array(0) };
@@ -34,7 +34,7 @@ interface Published {
   readonly topic: string;
   readonly qos: 0 | 1 | 2;
   readonly retain: boolean;
-  /** It expires, or is larger than some connections take. */
+  /** The message need not arrive, because it expires or is too large for some connections. */
   readonly isExcused: boolean;
 }
 
@@ -47,12 +47,12 @@ export class World {
   server: TestServer;
   isCalm = false;
   deaths = 0;
-  /** By position: what was published, and with what QoS. */
+  /** The published messages, in order of position. */
   readonly published: Published[] = [];
-  /** Those of `REPLACED` that are used. */
+  /** The topics of `REPLACED` that this run uses. */
   readonly replaced: readonly string[];
 
-  /** With `isNarrow` few messages may be unsettled at a time, and there are more to be replaced than that. */
+  /** `isNarrow` lowers the limit on unsettled messages below the number of retained messages that get replaced. */
   constructor(seed: number, isNarrow: boolean) {
     this.unit = seededRandom(seed).unit;
     Object.assign(scale, REAL, isNarrow ? NARROW : {});
@@ -80,7 +80,7 @@ export class World {
     this.#publish(topic, retain, this.pick([0, 1, 2, 2] as const));
   }
 
-  /** An empty payload deletes what is retained. */
+  /** Deletes a retained message by publishing an empty payload. */
   deleteRetained(topic: string): void {
     const message = { ...NOTHING, payload: Buffer.alloc(0), qos: 0 as const, retain: true };
     const rest = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
@@ -91,7 +91,7 @@ export class World {
     const isLarge = !retain && this.below(8) === 0;
     const expiresAtMs =
       !RETAINED.includes(topic) && this.below(8) === 0 ? this.node.nowMs() + 1 + this.below(400) : 0;
-    // The payload tells the client which message it is; the position is not known before.
+    // The payload identifies the message, because its position is not known until the commit.
     const messages = Array.from({ length: 1 + this.below(retain ? 1 : 3) }, (_, index) => ({
       ...NOTHING,
       payload: Buffer.from(`${topic}:${this.#publishes}:${index}${isLarge ? " ".repeat(LARGE) : ""}`),
@@ -106,7 +106,7 @@ export class World {
 
   #publishes = 0;
 
-  /** The node dies; a part of what it submitted is committed after all. */
+  /** Crashes the node. A random prefix of its pending commands still commits. */
   die(): void {
     this.deaths += 1;
     for (const client of this.clients) client.lost();
@@ -149,13 +149,13 @@ export class World {
     return node;
   }
 
-  /** By payload. */
+  /** Each message's position, by payload. */
   readonly positions = new Map<string, number>();
 }
 
 type Ack = readonly ["puback" | "pubrec" | "pubcomp", number];
 
-/** What a client did with one copy of a message. */
+/** One copy of a message that a client received. */
 export interface Seen {
   readonly position: number;
   readonly kind: "live" | "retained" | "shared";
@@ -163,13 +163,13 @@ export interface Seen {
   readonly subscriptionId: number;
 }
 
-/** A subscription that began in the past, until its UNSUBSCRIBE. */
+/** A subscription with history replay, from its SUBSCRIBE to its UNSUBSCRIBE. */
 export interface PastRun {
   readonly filter: string;
   readonly after: number;
-  /** The head at its SUBSCRIBE. */
+  /** The newest position at the time of its SUBSCRIBE. */
   readonly asOf: number;
-  /** Each SUBSCRIBE that repeats it has a subscription identifier of its own. */
+  /** The subscription identifiers, one for each repeated SUBSCRIBE. */
   readonly ids: number[];
   until: number;
 }
@@ -178,26 +178,26 @@ export class Client {
   readonly runs: PastRun[] = [];
   readonly id: string;
   readonly world: World;
-  /** What the application was given, in order. */
+  /** The messages delivered to the application, in order. */
   readonly seen: Seen[] = [];
-  /** Filters with the part of the stream that they are about. */
+  /** Each filter with the range of positions during which it was subscribed. */
   readonly spans: { filter: string; subscriptionId: number; since: number; until: number }[] = [];
-  /** Positions that had not come when it unsubscribed from a filter that matches them: these may stay away. */
+  /** Positions that had not arrived when the client unsubscribed from a matching filter. They need not be delivered. */
   readonly forgone = new Set<number>();
-  /** By position: how often it was retained as it was asked for. */
+  /** By position, how many SUBSCRIBEs matched the message while it was retained. */
   readonly asked = new Map<number, number>();
-  /** How often those that stay were asked for. */
+  /** The number of SUBSCRIBEs to the retained messages that are never replaced. */
   retainedWanted = 0;
   session = 0;
-  /** QoS 2 identifiers between PUBLISH and PUBREL, with the message: kept across connections (method B). */
+  /** The positions of QoS 2 messages between PUBLISH and PUBREL, by packet id. They survive reconnects (method B). */
   readonly #held = new Map<number, number>();
-  /** Copies of QoS 1 and 2 that arrived at some connection. */
+  /** The QoS 1 and 2 copies that have arrived on any connection. */
   readonly #arrived = new Set<string>();
   #peer: Peer | null = null;
   #receiveMax = 0;
-  /** Unfinished at this connection. */
+  /** The unfinished exchanges of the current connection. */
   #open = new Map<number, number>();
-  /** On their way to the server. */
+  /** Acknowledgements in transit to the server. */
   #acks: Ack[] = [];
   #hasRepeated = false;
   #lastPastId = 100;
@@ -280,7 +280,7 @@ export class Client {
     this.spans.push({ filter, subscriptionId, since: head, until: Number.POSITIVE_INFINITY });
   }
 
-  /** As of a head: what was retained since comes live. */
+  /** The retained messages up to position `head`. Later ones are delivered live. */
   #retainedNow(filter: string, head: number): readonly StoredMessage[] {
     const { machine } = this.world.state;
     const all = machine.retained.matching([filter], 0);
@@ -304,12 +304,12 @@ export class Client {
     if (index >= 0) this.spans[index] = { ...this.spans[index]!, until: head };
   }
 
-  /** Handles the next packets that came. */
+  /** Handles up to `count` received packets. */
   read(count: number): void {
     for (const packet of this.#peer?.wire.packets.splice(0, count) ?? []) this.#handle(packet);
   }
 
-  /** The server gets the next acknowledgements. */
+  /** Delivers up to `count` acknowledgements to the server. */
   answer(count: number): void {
     const peer = this.#peer;
     if (peer === null) return;
@@ -320,7 +320,7 @@ export class Client {
     peer.delivery.pump();
   }
 
-  /** PUBREC for what an earlier connection began, before the server sends it again: as some clients do. */
+  /** Sends a PUBREC for an earlier connection's message before the server resends it, as some clients do. */
   repeatPubrec(): void {
     const peer = this.#peer;
     const id = [...this.#held.keys()].find((it) => !this.#open.has(it));
@@ -330,8 +330,8 @@ export class Client {
   }
 
   /**
-   * Two PUBRECs get two PUBRELs, and the second PUBCOMP may come when the identifier, of which there are so few, stands for another message: the
-   * server may end the connection of whoever does such things (MQTT 5.0, 4.13).
+   * Runs an acknowledgement, and returns false if the server rejects it. A duplicate PUBREC gets a second PUBREL, whose PUBCOMP
+   * may arrive after the packet id has been reused. The server may then close the connection (MQTT 5.0, 4.13).
    */
   #isHeard(acknowledge: () => void): boolean {
     try {
@@ -344,9 +344,9 @@ export class Client {
     }
   }
 
-  /** The client acknowledges as it likes, not in order. */
+  /** Reorders the pending acknowledgements. */
   shuffle(): void {
-    // PUBREC before PUBCOMP of one identifier; the others in any order.
+    // The PUBREC of a packet id must stay before its PUBCOMP. Any other order is allowed.
     const [first] = this.#acks;
     if (first !== undefined && this.#acks.every(([, id], at) => at === 0 || id !== first[1])) {
       this.#acks = [...this.#acks.slice(1), first];
@@ -360,13 +360,13 @@ export class Client {
     if (!isFull) peer.delivery.pump();
   }
 
-  /** DISCONNECT, or the connection is cut and the server sees it. */
+  /** Simulates a DISCONNECT, or a broken connection that the server notices. */
   disconnect(): void {
     this.#peer?.disconnect();
     this.lost();
   }
 
-  /** Nothing more arrives, either way. */
+  /** Simulates a silent connection loss: no more packets arrive in either direction. */
   lost(): void {
     if (this.#peer !== null) this.#peer.wire.isOpen = false;
     this.#peer = null;
@@ -401,7 +401,7 @@ export class Client {
     expect(this.#open.has(id), `${inWords(packet)}: the identifier is in use`).toBe(false);
     this.#open.set(id, position);
     expect(this.#open.size).toBeLessThanOrEqual(this.#receiveMax);
-    // A retained message is asked for again and again; one of a share may have been with another member.
+    // Only live copies must have DUP. A retained one can be requested again, and a shared one may come from another member.
     if (kind === "live" && this.#arrived.has(copy)) expect(dup, inWords(packet)).toBe(true);
     this.#arrived.add(copy);
     if (qos === 1) {

@@ -9,7 +9,7 @@ import { ArrayMessageStore } from "../../../../support/array-message-store.js";
 import { ManualClock } from "../../../../support/manual-clock.js";
 import { ROOMY } from "../../../topics/fan-out-bench.js";
 
-/** What outlives a node: the replicated state and the messages, as every node has them. */
+/** The replicated state and messages, which survive a node crash. */
 export class Replicated {
   readonly clock = new ManualClock();
   readonly machine = new Machine();
@@ -32,18 +32,18 @@ interface Pending {
 
 export class TestNode extends ArrayBroker {
   readonly replicated: Replicated;
-  /** What was submitted and is not committed, oldest first. */
+  /** The submitted commands that are not committed yet, oldest first. */
   pending: Pending[] = [];
-  /** What every command is refused with. */
+  /** If set, every command is rejected with this error code. */
   refusal: ErrorCode | null = null;
-  /** Everything is committed at the end of the turn in which it was submitted. */
+  /** If set, each command is committed at the end of the turn in which it was submitted. */
   isPrompt = true;
   readonly submitted: Command[] = [];
-  /** Sees every command that was applied here, with the head of the stream before it. */
+  /** Called for every command that this node applies, with the newest position before the command. */
   onApplied: (command: Command, result: CommandResult, head: number) => void = () => undefined;
-  /** The connection of this session and epoch counts no longer. */
+  /** Called when the connection with this session and epoch has lost its session. */
   onDisplaced: (session: number, epoch: number) => void = () => undefined;
-  /** Who is connected here, by session. */
+  /** The shared subscription listeners of the connected clients, by session number. */
   readonly members = new Map<number, (items: readonly SharedItem[]) => void>();
   readonly #name: string;
   #sequence = 0;
@@ -71,7 +71,7 @@ export class TestNode extends ArrayBroker {
     });
   }
 
-  /** The oldest that were submitted are one log entry, which is applied here. */
+  /** Commits the oldest `count` pending commands as one log entry, and applies it. */
   commit(count = this.pending.length): void {
     const batch = this.pending.splice(0, count);
     if (batch.length === 0) return;
@@ -79,7 +79,7 @@ export class TestNode extends ArrayBroker {
     for (const [index, { done }] of batch.entries()) done(results[index]!);
   }
 
-  /** The node dies: of what it submitted, so many commands are committed after all. */
+  /** Crashes the node. The first `committed` pending commands still commit. */
   die(committed = 0): void {
     this.isPrompt = false;
     const batch = this.pending.splice(0, committed);
@@ -88,7 +88,7 @@ export class TestNode extends ArrayBroker {
     this.brokers.stop();
   }
 
-  /** Commits a command of its own, and what was submitted before. */
+  /** Submits a command, commits it along with all pending ones, and returns its result. */
   perform(command: Command): CommandResult {
     let given: CommandResult | null = null;
     this.submit(command, (result) => {

@@ -1,4 +1,4 @@
-/** A client at the far end of a delivery: what it is sent in words, read by a codec that nobody here wrote. */
+/** A fake client of `MqttDelivery`. It decodes packets with mqtt-packet, and formats them as text for assertions. */
 
 import { type Packet, parser } from "mqtt-packet";
 import { ALL_PERMISSIONS } from "../../../../../src/base/access/permissions.js";
@@ -14,7 +14,7 @@ import type { Session } from "../../../../../src/state-machine/sessions/session-
 import { CountingMetrics } from "../../../../integration/mqtt/support/server.js";
 import type { TestNode } from "./node.js";
 
-/** A packet in a line: `PUBLISH a m1 q1 id=1`, with `dup`, `retain` and properties where it has them; `PUBREL 1`. */
+/** Formats a packet as one line, such as `PUBLISH a m1 q1 id=1` or `PUBREL 1`, with any flags and properties appended. */
 export function inWords(packet: Packet): string {
   if (packet.cmd !== "publish") {
     const reason = "reasonCode" in packet && packet.reasonCode ? ` 0x${packet.reasonCode.toString(16)}` : "";
@@ -51,17 +51,17 @@ export class Wire {
 
   send(bytes: Uint8Array): void {
     this.writes += 1;
-    // A copy: the parser cuts its packets out of what it is given, and others get the same bytes.
+    // Copy the bytes, because the parser keeps slices of its input, and other clients share the same buffer.
     this.#parser.parse(Buffer.from(bytes));
   }
 
-  /** What came since it was asked last. */
+  /** Returns the packets received since the last call, as text. */
   take(): string[] {
     return this.packets.splice(0).map(inWords);
   }
 }
 
-/** The server of a node, as far as delivery needs it. */
+/** The parts of a node's MQTT server that delivery needs. */
 export class TestServer {
   readonly node: TestNode;
   readonly metrics = new CountingMetrics();
@@ -88,7 +88,7 @@ export interface ConnectOptions
   readonly cleanStart?: boolean;
 }
 
-/** One connection of a client: the session is opened, and resumed. */
+/** One client connection. The constructor opens or resumes its session. */
 export class Peer {
   readonly node: TestNode;
   readonly wire: Wire;
@@ -127,7 +127,7 @@ export class Peer {
     this.delivery.resume(session);
   }
 
-  /** As commands name it. */
+  /** The fields that identify this connection in commands. */
   get speaker(): { readonly session: number; readonly epoch: number } {
     return { session: this.session.number, epoch: this.session.epoch };
   }
@@ -138,7 +138,7 @@ export class Peer {
     return session;
   }
 
-  /** As the server does it for either kind of session. */
+  /** Subscribes as the server does, for both persistent and non-persistent sessions. */
   subscribe(...subscriptions: SubscriptionOptions[]): void {
     const own = subscriptions.filter(({ share }) => share === "");
     if (this.state.isPersistent || own.length < subscriptions.length) {
@@ -172,14 +172,14 @@ export class Peer {
     this.delivery.setFilters([...this.#filters.values()], []);
   }
 
-  /** Turns of the event loop, for what was put off to go out; then what came. */
+  /** Runs deferred tasks so that pending packets are sent, and returns the received packets as text. */
   receive(): string[] {
     const { clock } = this.node.replicated;
     for (let turn = 0; turn < 20 && clock.hasSoon; turn += 1) clock.turn();
     return this.wire.take();
   }
 
-  /** A chunk of acknowledgements. */
+  /** Sends several PUBACKs at once. */
   puback(...ids: number[]): void {
     for (const id of ids) this.delivery.exchanges.puback(id);
     this.delivery.pump();
@@ -195,7 +195,7 @@ export class Peer {
     this.delivery.pump();
   }
 
-  /** DISCONNECT. */
+  /** Simulates a DISCONNECT. */
   disconnect(): void {
     const { sentThrough } = this.delivery.close();
     this.wire.isOpen = false;

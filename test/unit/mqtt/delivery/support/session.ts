@@ -1,4 +1,4 @@
-/** Sessions made by hand: what the state machine would show of them. */
+/** Hand-built sessions and subscriptions, in the form that the state machine exposes. */
 import { OPEN_IDENTITY } from "../../../../../src/base/access/model.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { Session, SessionSubscription } from "../../../../../src/state-machine/sessions/session-view.js";
@@ -9,7 +9,7 @@ export function options(filter: string, qos: 0 | 1 | 2, more: Partial<Subscripti
   return { filter, share: "", qos, ...plain, ...more };
 }
 
-/** One that stands since the beginning. */
+/** A subscription that has been active since position 0. */
 export function standing(
   filter: string,
   qos: 0 | 1 | 2,
@@ -18,7 +18,7 @@ export function standing(
   return { ...options(filter, qos, more), source: 0, since: 0, until: Number.POSITIVE_INFINITY, ...more };
 }
 
-/** A kept session that has just been opened on this node. */
+/** A persistent session that has just been opened on this node. */
 export function keptSession(more: Partial<Session> = {}): Session {
   return {
     number: 7,

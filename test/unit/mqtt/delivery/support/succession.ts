@@ -1,4 +1,4 @@
-/** Nodes of one group, one after the other: when one dies, the next goes on with what was committed. */
+/** Simulates failovers: when a node crashes, the next one continues from the committed state. */
 import { limits } from "../../../../../src/base/limits/limits.js";
 import { PIGGYBACK_MS_MAX } from "../../../../../src/protocols/mqtt/delivery/progress-gatherer.js";
 import { Replicated, TestNode } from "./node.js";
@@ -19,14 +19,14 @@ export class Succession {
     return new Peer(this.server, options);
   }
 
-  /** The node dies with what it had not committed; another goes on. */
+  /** Crashes the node, which loses its uncommitted commands, and starts another. */
   die(): void {
     this.node.die();
     this.node = new TestNode(this.state);
     this.server = new TestServer(this.node);
   }
 
-  /** Until what was acknowledged is committed. */
+  /** Advances the clock until the clients' acknowledgements are committed. */
   commitProgress(): void {
     this.state.clock.advance(limits.progressPeriodMs + PIGGYBACK_MS_MAX);
     this.state.clock.advance(0);
