@@ -5,7 +5,7 @@ import { builtModules } from "./test/support/built-modules.js";
 import { SlowestFirst } from "./test/support/slowest-first.js";
 import { PATIENCE_MS } from "./test/support/until.js";
 
-/** Tests make much garbage and run most code briefly, so V8 should collect and optimise later. Node 22 has no interrupt budget. */
+/** Tests allocate a lot and run most code briefly, so V8 should collect and optimise later. Node 22 has no interrupt budget. */
 const V8_FLAGS = [
   "--min-semi-space-size=32",
   "--max-semi-space-size=64",
@@ -15,12 +15,12 @@ const V8_FLAGS = [
 
 type Options = NonNullable<TestProjectInlineConfiguration["test"]>;
 
-/** Of a machine with two cores: many tests wait for timers or browsers. */
+/** Chosen for a machine with two cores. It exceeds the cores because many tests wait for timers or browsers. */
 const WORKERS = 3;
 
 /**
- * These tests dial only servers of their own, and each of the many processes that they start would spend 50 ms on reading authorities. With
- * these options, a node does not start Node a second time to get them. The cache of compiled code saves a quarter of each start.
+ * These tests connect only to their own servers, so their many child processes skip the 50 ms of loading extra CA certificates.
+ * The Node options keep a node from re-executing itself to set them. The compile cache saves a quarter of each startup.
  */
 const OFFLINE = {
   env: {
@@ -29,7 +29,7 @@ const OFFLINE = {
     NODE_OPTIONS: "--max-semi-space-size=16 --v8-pool-size=1",
   },
 };
-/** The time-out is several times `PATIENCE_MS`, so that a wait that fails can name its condition. */
+/** The timeout is several times `PATIENCE_MS`, so that a failed wait can report its condition first. */
 const OWN: Options = { ...OFFLINE, setupFiles: ["test/support/setup.ts"], ...timeouts(180) };
 
 function timeouts(seconds: number, hookSeconds = seconds): Options {
@@ -64,7 +64,7 @@ function project(name: string, options: Options, isBuilt = true): TestProjectInl
   const { maxWorkers = WORKERS } = options;
   return {
     plugins: isBuilt ? [builtModules()] : [],
-    // Examples name the package as its users do.
+    // Examples import the package by name, as its users do.
     resolve: {
       alias: { "@jangada/client": fileURLToPath(new URL("clients/js/src/index.ts", import.meta.url)) },
     },
@@ -114,15 +114,15 @@ export default defineConfig({
         maxWorkers: 2,
         include: ["test/external/recipes/**/*.recipe.ts"],
       }),
-      // With empty caches, Go's generator alone takes over two minutes of a core to compile, beside Cargo and Maven.
+      // With empty caches, compiling Go's generator alone takes over two minutes of CPU, while Cargo and Maven also run.
       project("snippets", {
         ...timeouts(900, 60),
         maxConcurrency: 8,
         include: ["test/external/{snippets,generated}/**/*.snippet.ts"],
       }),
-      // From a git address npm fetches all development tools and builds, which takes minutes beside other tests.
+      // Installing from a git URL makes npm fetch all development tools and build, which takes minutes beside other tests.
       project("install", { ...timeouts(600), maxWorkers: 2, ...inFolders("test/external/install") }, false),
-      // Images are built and programs installed, so these run one after the other, and each takes minutes.
+      // These tests build images and install programs, which takes minutes each, so they run one at a time.
       project("deploy", { ...timeouts(1_200), maxWorkers: 1, ...inFolders("test/external/deploy") }, false),
     ],
   },

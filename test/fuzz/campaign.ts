@@ -1,6 +1,6 @@
 /**
- * One target's campaign, seen from outside: a process fuzzes, this watches it. A process that does not come back from an input, or dies
- * of one, be it by a signal, gives a finding and a successor that goes on with what was reached.
+ * Supervises the child process that fuzzes one target. If the process hangs or crashes on an input, even by a signal, that is
+ * reported as a finding, and a new process continues with the corpus so far.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -14,13 +14,13 @@ import type { Errand, Order, Report } from "./worker.js";
 export interface CampaignOptions {
   readonly place: TargetPlace;
   readonly inputs: number;
-  /** No longer than this; without end when left out. */
+  /** The time limit. There is none by default. */
   readonly seconds?: number;
   readonly seed: number;
   readonly corpus: readonly Uint8Array[];
-  /** An input that takes longer hangs; ten seconds when left out: even at the lowest priority beside others. */
+  /** An input that takes longer counts as a hang. The default of ten seconds is enough even at low priority on a busy machine. */
   readonly hangMs?: number;
-  /** After so many processes that were lost it ends: there is something to mend first; five when left out. */
+  /** The campaign ends after this many crashed or hung processes, five by default. */
   readonly livesMax?: number;
   readonly onFinding: (finding: Finding) => void;
   readonly onProgress: (text: string) => void;
@@ -31,9 +31,9 @@ export interface CampaignResult {
   readonly branches: { readonly reached: number; readonly all: number };
   readonly findings: number;
   readonly seconds: number;
-  /** Too many processes were lost: figures are as far as the last of them told, and what reached most was not chosen. */
+  /** Whether too many processes crashed or hung. If so, the figures are the last ones reported, and no corpus was minimized. */
   readonly isCutShort: boolean;
-  /** As few inputs as reach what all reached; none when it was cut short. */
+  /** The minimized corpus, with the same coverage as all inputs. It is empty if the campaign was cut short. */
   readonly corpus: readonly Uint8Array[];
   readonly modules: readonly { readonly path: string; readonly reached: number; readonly all: number }[];
 }
@@ -41,25 +41,25 @@ export interface CampaignResult {
 const HANG_MS = 10_000;
 const LIVES_MAX = 5;
 const WATCH_MS = 500;
-/** The process's heap: what needs more is a finding. */
+/** The child's heap limit. An input that exceeds it is a finding. */
 const HEAP_MAX_MIB = 512;
-/** Of what it printed before its end, characters. */
+/** How many characters to keep from the end of the child's stderr. */
 const LAST_WORDS_MAX = 4_096;
 const PROGRESS_MS = 30_000;
 
-/** What a process told of itself. */
+/** The results that a child process has reported. */
 type Told = Omit<CampaignResult, "findings" | "seconds" | "isCutShort">;
 
 type Ending =
   | {
       readonly kind: "done";
       readonly result: Told;
-      /** When the last input was tried: what comes after it is no fuzzing. */
+      /** When the last input was tried. Later work does not count as fuzzing time. */
       readonly endedMs: number;
     }
   | {
       readonly kind: "lost";
-      /** As far as it came to tell. */
+      /** The results reported before the process was lost. */
       readonly result: Told;
       readonly input: Buffer;
       readonly tried: number;
@@ -67,7 +67,7 @@ type Ending =
       readonly lastWords: string;
     };
 
-/** Of a process that was lost before its first word. */
+/** The results of a process that was lost before its first report. */
 const NOTHING_TOLD: Told = {
   figures: { inputs: 0, corpus: 0, longestMs: 0, memoryPeak: 0, allocationPeak: 0 },
   branches: { reached: 0, all: 0 },
@@ -77,15 +77,15 @@ const NOTHING_TOLD: Told = {
 
 interface Life {
   readonly inputs: number;
-  /** How many were lost before it. */
+  /** The number of processes that were lost before this one. */
   readonly life: number;
-  /** A directory for everything that the process makes. */
+  /** The directory for the process's temporary files. */
   readonly home: string;
-  /** Inputs that reached something; what it finds is added. */
+  /** The corpus so far. Inputs that add coverage are appended to it. */
   readonly grown: Uint8Array[];
 }
 
-/** Runs until so many inputs are tried, the time is over, or too many processes were lost. */
+/** Runs until all inputs have been tried, the time limit is reached, or too many processes have been lost. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
   const home = mkdtempSync(join(tmpdir(), "jangada-fuzz-"));
   try {
@@ -119,7 +119,7 @@ async function runLives(options: CampaignOptions, home: string): Promise<Campaig
       { ...options, seconds, onFinding: toldOnce },
       { inputs, life, home, grown },
     );
-    // One that died at once has told nothing: what is known is what those before it told.
+    // A process that died immediately reported nothing, so keep the previous results.
     if (ending.result !== NOTHING_TOLD) last = ending.result;
     if (ending.kind === "done") {
       tried += last.figures.inputs;
@@ -127,7 +127,7 @@ async function runLives(options: CampaignOptions, home: string): Promise<Campaig
       return { ...last, figures, findings, seconds: (ending.endedMs - begunMs) / 1_000, isCutShort: false };
     }
     tried += ending.tried;
-    // Each of them: two that die of the same signal need not have died of the same.
+    // Crashes are not deduplicated, because the same signal can have different causes.
     told({ input: ending.input, what: ending.why, stack: ending.lastWords });
     if (life + 1 < livesMax) continue;
     const figures = { ...last.figures, inputs: tried };
@@ -145,7 +145,7 @@ function runProcess(
     serialization: "advanced",
     stdio: ["ignore", "inherit", "pipe", "ipc"],
     execArgv: ["--no-warnings", `--max-old-space-size=${HEAP_MAX_MIB}`],
-    // What it leaves behind goes with the campaign.
+    // The child's temporary files are removed when the campaign ends.
     env: { ...process.env, TMPDIR: home },
   });
   let lastWords = "";
@@ -161,7 +161,7 @@ function runProcess(
     child.kill("SIGKILL");
   });
   return new Promise((resolve) => {
-    // Comes after the last that it said.
+    // "close" fires after the child's last message and output.
     child.on("close", (code, signal) => {
       stopWatching();
       const last = slate.read();
@@ -174,7 +174,7 @@ function runProcess(
   });
 }
 
-/** Takes down what the process tells; gives that, and the ending when it told that it is done. */
+/** Records the child's reports. The returned function gives the results so far, and the ending if the child has finished. */
 function listen(
   child: ChildProcess,
   grown: Uint8Array[],
@@ -208,7 +208,7 @@ function listen(
   return () => ({ ending, result });
 }
 
-/** Calls `hung` when one input is tried for too long. */
+/** Calls `hung` when a single input has run for too long. */
 function watch(slate: Slate, hangMs: number, hung: () => void): () => void {
   let last = -1;
   let sinceMs = performance.now();

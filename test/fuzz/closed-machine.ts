@@ -1,4 +1,4 @@
-/** A state with every kind of access rule and a narrowed session, and commands that change it: where the fuzzers begin. */
+/** Fuzzing seeds: a state with every kind of access rule and a narrowed subscription, and commands that change it. */
 import {
   type AccessChange,
   ANONYMOUS_IDENTITY,
@@ -81,7 +81,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
   change({ op: "remove-user", name: "ann" }, { op: "remove-issuer", name: "idp" }),
 ];
 
-/** Has applied entry 1, the first proposal of node "1". */
+/** Returns the state machine after log entry 1, the first proposal of node "1". */
 export function closedMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [

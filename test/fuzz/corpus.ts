@@ -1,13 +1,13 @@
 /**
- * Inputs that each reached something that no input before them did. Kept in the repository as one text file a target, an input a line,
- * deflated and in base64, as few as reach what all reached.
+ * The fuzzing corpus: inputs that each added coverage. The repository stores a minimized corpus per target as a text file, with
+ * one deflated, base64-encoded input per line.
  */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 
-/** The repository, from the sources and from what they are compiled to. */
+/** The repository's root, whether this runs from the source or from dist/. */
 export function repositoryRoot(): string {
   let directory = dirname(fileURLToPath(import.meta.url));
   while (!existsSync(join(directory, "package.json"))) directory = dirname(directory);
@@ -18,7 +18,7 @@ function fileOf(name: string): string {
   return join(repositoryRoot(), "test", "fuzz", "corpus", `${name}.txt`);
 }
 
-/** The kept inputs of a target, those with which something was found among them: these have a file of their own, which is only added to. */
+/** Reads a target's corpus, including the inputs that caused findings. Those are in a separate, append-only file. */
 export function readCorpus(target: string): Buffer[] {
   return [...inputsIn(fileOf(`${target}.found`)), ...inputsIn(fileOf(target))];
 }
@@ -29,7 +29,7 @@ function inputsIn(file: string): Buffer[] {
   return lines.filter((line) => line !== "").map((line) => inflateRawSync(Buffer.from(line, "base64")));
 }
 
-/** Adds an input with which something was found: it is tried for ever. */
+/** Saves an input that caused a finding, so that every later run tries it. */
 export function appendFound(target: string, input: Uint8Array): string {
   const file = fileOf(`${target}.found`);
   appendFileSync(file, `${lineOf(input)}\n`);
@@ -54,17 +54,17 @@ export function writeCorpus(target: string, inputs: readonly Uint8Array[]): stri
   return file;
 }
 
-/** An input with what it reached. */
+/** An input and its coverage. */
 export interface Reached {
   readonly input: Buffer;
   readonly features: readonly number[];
 }
 
-/** As few and as short inputs as a greedy choice finds that reach together what all reach. */
+/** Greedily chooses a small set of short inputs that has the same coverage as all of them. */
 export function minimised(all: readonly Reached[]): Buffer[] {
   const missing = new Set(all.flatMap(({ features }) => features));
   const chosen: Buffer[] = [];
-  // What an input adds only gets less: one that is still the best after another look is the best.
+  // An input's gain can only decrease, so a candidate that is still the best after rescoring is the best overall.
   const candidates = all.map((one) => ({ ...one, worth: worthOf(one, one.features.length) }));
   candidates.sort((a, b) => a.worth - b.worth);
   for (let best = candidates.pop(); best !== undefined && missing.size > 0; best = candidates.pop()) {
@@ -81,12 +81,12 @@ export function minimised(all: readonly Reached[]): Buffer[] {
   return chosen;
 }
 
-/** What an input adds for its length. */
+/** An input's coverage gain relative to its length. */
 function worthOf({ input }: Reached, gain: number): number {
   return gain / (32 + input.length);
 }
 
-/** Puts a candidate where it belongs in a list that is ordered by worth. */
+/** Inserts a candidate into a list that is sorted by worth. */
 function insert<T extends { readonly worth: number }>(candidates: T[], one: T): void {
   let low = 0;
   let high = candidates.length;

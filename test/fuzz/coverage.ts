@@ -1,24 +1,24 @@
 /**
- * What the last input reached: one byte for every branch and for every degree to which two compared values agreed. Instrumented modules
- * take their part of one array when they are loaded.
+ * The coverage of the current input: one byte for each branch, and for each degree to which two compared values matched. Each
+ * instrumented module takes a slice of one shared array when it is loaded.
  */
 import { GLOBAL } from "./instrument.js";
 
 const FEATURES_MAX = 1 << 18;
-/** Degrees of one comparison: how many bytes or characters agree. */
+/** The counters per comparison, one for each number of matching bytes or characters. */
 const DEGREES = 16;
-/** Values that were compared lately and differed, for the mutator. */
+/** How many recently compared, unequal values are kept for the mutator. */
 const COMPARED_KEPT = 128;
 const COMPARED_TEXT_MAX = 64;
 
-/** Hits of a counter in classes (1, 2, 3, 4.., 8.., 16.., 32.., 128..), as one bit each: a loop that runs more often is news, up to a point. */
+/** Maps a hit count to a one-bit bucket (1, 2, 3, 4+, 8+, 16+, 32+, 128+), so that more loop iterations count as new coverage. */
 const CLASSES = Uint8Array.from({ length: 256 }, (_, hits) => {
   if (hits <= 3) return [0, 1, 2, 4][hits] ?? 0;
   const bounds = [8, 16, 32, 128, 256];
   return 8 << bounds.findIndex((bound) => hits < bound);
 });
 
-/** Bytes of two 32-bit numbers that agree. */
+/** The number of equal bytes in two 32-bit numbers. */
 function agreeingBytes(a: number, b: number): number {
   const difference = a ^ b;
   let agreeing = 0;
@@ -32,7 +32,7 @@ function commonPrefix(a: string, b: string): number {
   return end;
 }
 
-/** What an instrumented module says of itself. */
+/** The metadata that an instrumented module registers. */
 export interface ModuleFacts {
   readonly path: string;
   readonly branches: number;
@@ -52,7 +52,7 @@ export class Coverage {
   #comparedAt = 0;
   #largest = 0;
 
-  /** Makes this the coverage that instrumented modules tell. */
+  /** Makes instrumented modules report to this instance. */
   install(): void {
     Reflect.set(globalThis, GLOBAL, this);
   }
@@ -94,17 +94,17 @@ export class Coverage {
     return [this.#hits.subarray(from, degreesFrom), equals, sized];
   }
 
-  /** Somebody took so much room at once. */
+  /** Records a single allocation of this size. */
   allocated(bytes: number): void {
     if (bytes > this.#largest) this.#largest = bytes;
   }
 
-  /** Most room taken at once since `begin`, bytes. */
+  /** The largest single allocation since `begin`, in bytes. */
   get largestAllocation(): number {
     return this.#largest;
   }
 
-  /** Branches that any input has reached, and all there are. */
+  /** The number of branches that any input has reached, and the total. */
   get branches(): { readonly reached: number; readonly all: number } {
     let reached = 0;
     let all = 0;
@@ -116,7 +116,7 @@ export class Coverage {
     return { reached, all };
   }
 
-  /** Branches that any input has reached, and all there are, by module. */
+  /** The number of branches that any input has reached, and the total, per module. */
   get modules(): readonly { readonly path: string; readonly reached: number; readonly all: number }[] {
     return this.#modules.map(({ path, from, to }) => {
       const reached = this.#seen.subarray(from, to).reduce((sum, bits) => sum + (bits === 0 ? 0 : 1), 0);
@@ -124,7 +124,7 @@ export class Coverage {
     });
   }
 
-  /** Words and numbers of the sources, and values that were compared lately. */
+  /** The string and number literals of the instrumented modules. */
   get literals(): readonly (string | number)[] {
     return [...this.#literals];
   }
@@ -133,13 +133,13 @@ export class Coverage {
     return this.#compared;
   }
 
-  /** Another input begins. */
+  /** Resets the counters for the next input. */
   begin(): void {
     this.#words.fill(0, 0, (this.#used >> 2) + 1);
     this.#largest = 0;
   }
 
-  /** Takes what the input reached into what was seen; whether any of it is new. */
+  /** Merges the input's coverage into the total, and returns whether any of it is new. */
   isNew(): boolean {
     let isNew = false;
     const words = (this.#used >> 2) + 1;
@@ -156,7 +156,7 @@ export class Coverage {
     return isNew;
   }
 
-  /** What the input reached, as numbers of place and class. */
+  /** The input's coverage, as numbers that each encode a counter and its bucket. */
   features(): number[] {
     const found: number[] = [];
     for (let i = 0; i < this.#used; i += 1) {

@@ -1,19 +1,19 @@
-/** Damage to files as an input says it: six bytes a change. What a disk, a crash or somebody with an editor can do to them. */
+/** Corrupts files as a disk, a crash or a manual edit could. Every six bytes of a fuzz input describe one change. */
 
 const CHANGE_BYTES = 6;
 const CHANGES_MAX = 12;
-/** The longest run that one change touches, bytes. */
+/** The maximum length parameter of one change, in bytes. */
 const RUN_BYTES = 64;
 
 export interface Damaged {
   readonly files: ReadonlyMap<string, Buffer>;
-  /** Changes that were made. */
+  /** The number of changes made. */
   readonly changes: number;
-  /** Nothing but one bit of one file is different. */
+  /** Whether the only change is a single flipped bit. */
   readonly isOneBit: boolean;
 }
 
-/** The files with what the script does to them; the originals stay. */
+/** Applies the script's changes to copies of the files. */
 export function damaged(originals: ReadonlyMap<string, Buffer>, script: Buffer): Damaged {
   const files = new Map([...originals].map(([name, bytes]) => [name, Buffer.from(bytes)] as const));
   const names = [...originals.keys()].sort();

@@ -1,6 +1,6 @@
 /**
- * A slice of the fuzzing that is the same each time: every input that was kept, and some changes of them, under the same rules. What was found once stands in
- * corpus/ as well.
+ * A short, deterministic fuzz run: the saved corpus and some mutations of it, with the same checks as a full campaign. The corpus
+ * includes the inputs of past findings.
  */
 
 import { fileURLToPath } from "node:url";
@@ -11,7 +11,7 @@ import { type Finding, Fuzzer } from "./fuzzer.js";
 import type { Target } from "./target.js";
 import { TARGETS } from "./targets.js";
 
-/** Changed inputs a target. Whole edges cost a hundred times what a codec costs. */
+/** The number of mutated inputs per target. An input to a whole server costs a hundred times as much as one to a codec. */
 const CODEC_INPUTS = sample(500, 2_000);
 const FILE_INPUTS = sample(50, 300);
 const EDGE_INPUTS = sample(20, 100);
@@ -25,8 +25,8 @@ const INPUTS: Readonly<Record<string, number>> = {
   "http-server": EDGE_INPUTS,
 };
 
-describe("the kept inputs, and changes of them", () => {
-  it.each(TARGETS)("$name", async ({ name, module }) => {
+describe("the saved corpus and its mutations", () => {
+  it.each(TARGETS)("cause no findings in $name", async ({ name, module }) => {
     const path = fileURLToPath(new URL(`./targets/${module}.ts`, import.meta.url));
     const { target } = (await import(path)) as { target: Target };
     const kept = readCorpus(name);

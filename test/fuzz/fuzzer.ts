@@ -1,6 +1,6 @@
 /**
- * The loop: an input out of those that are worth it, changed, tried; whatever reached something new is worth it from then on. What does
- * not hold is a finding, made short, told once. Without coverage the loop tries changes of the inputs that it was given.
+ * The fuzzing loop: pick an input from the corpus, mutate it, and run it. An input that adds coverage joins the corpus. A failure
+ * is shrunk, and reported once as a finding. Without coverage, the loop only mutates the inputs that it was given.
  */
 import type { Random } from "../../src/base/runtime/random.js";
 import { seededRandom } from "../support/seeded-random.js";
@@ -18,12 +18,12 @@ export interface Finding {
 export interface FuzzerOptions {
   readonly target: Target;
   readonly seed: number;
-  /** `null`: changes at random. */
+  /** `null` turns off coverage guidance. */
   readonly coverage: Coverage | null;
-  /** Told of each input before it is tried: what never comes back was this one. */
+  /** Called before each input runs, so that the input behind a hang or a crash is known. */
   readonly onInput?: (input: Buffer) => void;
   readonly onFinding: (finding: Finding) => void;
-  /** An input that reached something new. */
+  /** Called for each input that adds coverage. */
   readonly onNew?: (input: Buffer) => void;
 }
 
@@ -31,23 +31,23 @@ export interface FuzzFigures {
   readonly inputs: number;
   readonly corpus: number;
   readonly longestMs: number;
-  /** Heap and buffers together, bytes. */
+  /** The peak size of the heap and buffers together, in bytes. */
   readonly memoryPeak: number;
-  /** Most room that one input made the decoder take at once, bytes. */
+  /** The largest single allocation that any input caused, in bytes. */
   readonly allocationPeak: number;
 }
 
-/** An input that takes this long, however often it is tried, is a finding. */
+/** An input that takes this long on every retry is a finding. */
 const SLOW_MS = 300;
-/** Other programs may have had the processor meanwhile: what seems to take longer than this is tried again. */
+/** An input that takes longer than this is retried, because another process may have had the CPU. */
 const DOUBTFUL_MS = 10;
 const SLOW_TRIES = 4;
-/** How often memory is looked at, inputs. */
+/** The number of inputs between memory checks. */
 const LOOK_EVERY = 512;
 const MEMORY_MAX_BYTES = 512 * 1024 * 1024;
-/** Of the whole process: what is kept outside of the heap counts too. */
+/** The limit for the whole process, including memory outside the heap. */
 const RESIDENT_MAX_BYTES = 1024 * 1024 * 1024;
-/** Longer ones cost more than they find. */
+/** The maximum attempts to shrink a failing input. More would cost more than they gain. */
 const SHORTENING_TRIES = 400;
 const EMPTY = Buffer.alloc(0);
 
@@ -66,7 +66,7 @@ export class Fuzzer {
     this.#options = options;
     this.#random = seededRandom(options.seed);
     const { target, coverage } = options;
-    // Asked for at each choice: what was compared changes.
+    // `compared` is a getter, because its values change with each input.
     const words: Words = {
       dictionary: target.dictionary ?? [],
       literals: coverage?.literals ?? [],
@@ -87,17 +87,17 @@ export class Fuzzer {
     };
   }
 
-  /** Tries inputs that are known; those that reach something new are kept. */
+  /** Runs known inputs, and adds those with new coverage to the corpus. */
   async take(inputs: readonly Uint8Array[]): Promise<void> {
     for (const input of inputs) await this.#try(Buffer.from(input), true);
   }
 
-  /** Tries so many new inputs. */
+  /** Runs `count` mutated inputs. */
   async run(count: number): Promise<void> {
     for (let i = 0; i < count; i += 1) await this.#try(this.#next(), false);
   }
 
-  /** As few inputs as reach what all reached. */
+  /** Returns the minimized corpus. */
   smallest(): Buffer[] {
     return this.#options.coverage === null ? this.#corpus.map(({ input }) => input) : minimised(this.#corpus);
   }
@@ -110,7 +110,7 @@ export class Fuzzer {
     return input;
   }
 
-  /** Often one of the newest: where something was found there is more. */
+  /** Picks an input to mutate. It favours the newest, because they are more likely to lead to new coverage. */
   #parent(): Buffer {
     const { length } = this.#corpus;
     const newest = Math.max(1, length >> 3);
@@ -140,10 +140,10 @@ export class Fuzzer {
     else if (tookMs > this.#longestMs) await this.#judgeTime(input, tookMs);
   }
 
-  /** What does not hold of an input, if anything. */
+  /** Runs an input, and returns its failure, if any. */
   async #outcome(input: Buffer): Promise<Error | null> {
     const { target, coverage } = this.#options;
-    // A decoder may keep what it was given, or write to it.
+    // Pass a copy, because a decoder may keep or modify its input.
     const copy = Buffer.from(input);
     if (target.prepare !== undefined) await target.prepare();
     coverage?.begin();
@@ -189,7 +189,7 @@ export class Fuzzer {
     this.#options.onFinding({ input, what: `${error.name}: ${error.message}`, stack: error.stack ?? "" });
   }
 
-  /** The input without what it does not need to break the same. */
+  /** Shrinks an input by removing the parts that are not needed for the same failure. */
   async #shortened(input: Buffer, key: string): Promise<Buffer> {
     let best = input;
     let tries = SHORTENING_TRIES;
@@ -205,13 +205,13 @@ export class Fuzzer {
   }
 }
 
-/** The same for what is most likely the same mistake. */
+/** A key that is equal for errors that probably have the same cause. */
 function keyOf(error: Error): string {
   const frames = (error.stack ?? "").split("\n").filter((line) => /^\s+at /.test(line));
   return `${error.name} ${error.message.replace(/\d+/g, "#").slice(0, 80)} ${frames[0] ?? ""}`;
 }
 
-/** The time in which this process has computed or waited for events. Waiting for a free processor is left out. */
+/** The time that this process has spent computing or waiting for events. It excludes waiting for a free CPU. */
 function ownTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000 + performance.eventLoopUtilization().idle;

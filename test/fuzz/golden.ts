@@ -1,9 +1,9 @@
-/** The golden files of the repository as inputs to begin with. */
+/** Reads the repository's golden files as fuzzing seeds. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "./corpus.js";
 
-/** Name and bytes of each case. */
+/** Returns the name and bytes of each case. */
 export function goldenCases(file: string): [string, Buffer][] {
   const text = readFileSync(join(repositoryRoot(), "test", "unit", "golden", file), "utf8");
   return text

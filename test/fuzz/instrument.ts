@@ -1,6 +1,6 @@
 /**
- * Puts a counter at every branch of a module, and a meter at every comparison, so that the fuzzer sees what an input reached. Text goes in
- * at places that the parser gives; no line moves, so that stack traces still hold.
+ * Instruments every branch and comparison of a module, so that the fuzzer can measure an input's coverage. Code is inserted
+ * without moving any line, so stack traces stay correct.
  */
 import { parseAst } from "vitest/node";
 
@@ -16,14 +16,14 @@ export interface Instrumented {
   readonly code: string;
   readonly branches: number;
   readonly comparisons: number;
-  /** Words and numbers of the source that may be parts of the format. */
+  /** The source's string and number literals, which may be parts of the input format. */
   readonly literals: readonly (string | number)[];
 }
 
-/** Where the counters are found: coverage.ts puts them there. */
+/** The name of the global under which coverage.ts installs the counters. */
 export const GLOBAL = "__fuzzCoverage";
 
-/** Names of what a module's first line makes. */
+/** The variables that are declared on an instrumented module's first line. */
 const COUNTERS = "__fuzzCounters";
 const EQUALS = "__fuzzEquals";
 const SIZED = "__fuzzSized";
@@ -41,7 +41,7 @@ const LOOPS: ReadonlySet<string> = new Set([
   "WhileStatement",
   "DoWhileStatement",
 ]);
-/** Constructors that take room at once. */
+/** Constructors that allocate their whole size at once. */
 const SIZED_TYPES: ReadonlySet<unknown> = new Set([
   "Array",
   "ArrayBuffer",
@@ -60,19 +60,19 @@ function childrenOf(node: SyntaxNode): SyntaxNode[] {
   return Object.values(node).flatMap((value) => (Array.isArray(value) ? value : [value]).filter(isNode));
 }
 
-/** What is put into the text, by position; at one position the inner pieces are nearer to the code that they enclose. */
+/** The text to insert, by position. At the same position, inner insertions are closer to the code that they enclose. */
 class Insertions {
   readonly #before = new Map<number, string>();
   readonly #after = new Map<number, string>();
-  /** Text that goes, by where it begins. */
+  /** The end of each range to remove, by its start. */
   readonly #gone = new Map<number, number>();
 
-  /** Text that opens something at `position`: outer pieces come first, as parents are visited first. */
+  /** Inserts opening text at `position`. Outer insertions come first, because parents are visited first. */
   open(position: number, text: string): void {
     this.#before.set(position, (this.#before.get(position) ?? "") + text);
   }
 
-  /** Text that closes something at `position`: inner pieces come first. */
+  /** Inserts closing text at `position`. Inner insertions come first. */
   close(position: number, text: string): void {
     this.#after.set(position, text + (this.#after.get(position) ?? ""));
   }
@@ -135,7 +135,7 @@ class Instrumenter {
 
   #if(node: SyntaxNode): void {
     const { consequent, alternate } = node;
-    // Before what closes the consequent at the same place: closing texts go to the front.
+    // Add the else branch first: closing text is prepended, so the consequent's brace will end up before it.
     if (isNode(alternate)) this.#statement(alternate);
     else this.insertions.close(node.end, ` else {${this.#counter()};}`);
     this.#statement(consequent);
@@ -194,7 +194,7 @@ class Instrumenter {
   }
 }
 
-/** What any two inputs give alike, or what no input can come near to by degrees. */
+/** Whether a comparison with this operand is not worth measuring, because a partial match means nothing. */
 function isTrivial({ type, value, operator, name }: SyntaxNode): boolean {
   if (type === "Literal") return value === null || typeof value === "boolean" || value === "" || value === 0;
   return (type === "UnaryExpression" && operator === "typeof") || name === "undefined";

@@ -1,4 +1,4 @@
-/** A loader of modules that instruments the decoders on their way in. Runs in a thread of its own, before the decoder is imported. */
+/** A module loader that instruments the decoders as they are imported. It runs in its own thread. */
 import { readFile } from "node:fs/promises";
 import type { InitializeHook, LoadHook } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -14,7 +14,7 @@ export const initialize: InitializeHook<{ readonly root: string; readonly covers
   covers = data.covers;
 };
 
-/** Of a compiled file or a package's, from the repository's root. */
+/** The path of a compiled or package file, relative to the repository's root and without dist/. */
 function pathOf(url: string): string {
   const path = fileURLToPath(url).slice(root.length + 1);
   return path.replace(/^dist\//, "");

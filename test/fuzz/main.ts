@@ -1,6 +1,6 @@
 /**
- * The fuzzer's command line: `npm run fuzz -- [--target NAME] [--inputs N] [--seed S]`. `--save` keeps the inputs that reach most and those
- * with which something was found, `--modules` shows what was reached of each. Ends with 1 when something did not hold.
+ * The fuzzer's command line: `npm run fuzz -- [--target NAME] [--inputs N] [--seed S]`. `--save` writes the minimized corpus and
+ * the inputs that caused findings. `--modules` shows the coverage per module. Exits with 1 if there is a finding.
  */
 import { runCommand } from "../support/command-line.js";
 import { type CampaignResult, runCampaign } from "./campaign.js";
@@ -50,7 +50,7 @@ async function fuzz(place: TargetPlace, { inputs, seconds, seed, save, modules }
     },
     onProgress: (text) => write(`${name}: ${text}`),
   });
-  // One that was cut short has not chosen any: those that there are stay.
+  // A campaign that was cut short has no minimized corpus, so keep the existing one.
   if (save && !result.isCutShort)
     write(`${name}: ${result.corpus.length} inputs kept in ${writeCorpus(name, result.corpus)}`);
   if (modules) {

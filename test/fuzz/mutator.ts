@@ -1,4 +1,4 @@
-/** Makes inputs out of others: bits, bytes, numbers at the edges of their ranges, pieces moved, words of the format. One seed decides all. */
+/** Mutates inputs: flips bits, changes bytes, and inserts boundary numbers, copied pieces and dictionary words. It is seeded. */
 import type { Random } from "../../src/base/runtime/random.js";
 
 const INTERESTING_BYTES = [0, 1, 2, 4, 8, 16, 32, 63, 64, 100, 127, 128, 192, 254, 255];
@@ -35,13 +35,13 @@ const INTERESTING_TEXTS = [
   "\ud83d",
   "null",
 ];
-/** Changes to one input, at most: 2 to the power of this. */
+/** An input gets at most 2 to the power of this many changes. */
 const STACK_POWER = 4;
 const PIECE_MAX = 64;
-/** How far a number in text is looked for, bytes. */
+/** How many bytes to search for a decimal number. */
 const DECIMAL_WINDOW = 256;
 
-/** Where the mutator takes words from. */
+/** The sources of the words that the mutator inserts. */
 export interface Words {
   readonly dictionary: readonly (string | Uint8Array)[];
   readonly literals: readonly (string | number)[];
@@ -69,7 +69,7 @@ export class Mutator {
     return from[this.below(from.length)];
   }
 
-  /** A new input out of `parent`, perhaps with pieces of `other`. */
+  /** Returns a mutation of `parent`, which may include pieces of `other`. */
   mutate(parent: Buffer, other: Buffer): Buffer {
     this.#bytes = Buffer.from(parent);
     this.#other = other;
@@ -100,7 +100,7 @@ export class Mutator {
     else this.#spoil(this.below(bytes.length), kind);
   }
 
-  /** One byte. */
+  /** Changes one byte. */
   #spoil(at: number, kind: number): void {
     const bytes = this.#bytes;
     const value = bytes[at] ?? 0;
@@ -120,7 +120,7 @@ export class Mutator {
     return Buffer.from(from.subarray(start, start + length));
   }
 
-  /** The rest is that of the other. */
+  /** Replaces everything from `at` with a suffix of the other input. */
   #splice(at: number): void {
     const from = this.#other.subarray(this.below(this.#other.length + 1));
     this.#bytes = Buffer.concat([this.#bytes.subarray(0, at), from]);
@@ -136,7 +136,7 @@ export class Mutator {
     this.#bytes.set(piece.subarray(0, Math.max(0, this.#bytes.length - at)), at);
   }
 
-  /** Some number in text becomes another. */
+  /** Replaces a decimal number in the input with a boundary value. */
   #decimal(): void {
     const from = this.below(this.#bytes.length);
     const chosen = /\d+/.exec(this.#bytes.toString("latin1", from, from + DECIMAL_WINDOW));
@@ -156,7 +156,7 @@ export class Mutator {
       : this.#encoded(this.#interesting());
   }
 
-  /** A number in one of the ways that formats have. */
+  /** Encodes a number in a randomly chosen binary format. */
   #encoded(value: number): Buffer {
     const whole = Number.isSafeInteger(value) && value >= 0 ? value : 0;
     switch (this.below(7)) {
@@ -200,7 +200,7 @@ function asDouble(value: number): Buffer {
   return bytes;
 }
 
-/** Seven bits a byte, lowest first: varints, and lengths of MQTT. */
+/** Encodes seven bits per byte, lowest first, as in varints and MQTT lengths. */
 function asVarint(value: number): Buffer {
   const bytes: number[] = [];
   let rest = value;

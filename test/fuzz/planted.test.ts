@@ -1,4 +1,4 @@
-/** The fuzzer finds what was put there to be found, and what it is led by is what finds it. */
+/** Tests of the fuzzer itself: it finds planted bugs, and coverage guidance is what finds them. */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { type Finding, Fuzzer } from "./fuzzer.js";
 import { instrument } from "./instrument.js";
 import type { Target } from "./target.js";
 
-/** Five bytes behind five branches: one input in 2^40 at random. */
+/** A bug that needs five specific bytes, each behind its own branch. A random input hits it once in 2^40 tries. */
 const NESTED = `
 function decode(bytes) {
   if ((bytes[0] ^ 0x35) !== 0x7f) return 0;
@@ -25,7 +25,7 @@ function decode(bytes) {
 }
 return decode;`;
 
-/** A magic number of four bytes that no literal of the source tells. */
+/** A bug behind a four-byte magic number that does not appear as a literal in the source. */
 const MAGIC = `
 const made = [74, 78, 71, 68].reduce((number, byte) => number * 256 + byte, 0);
 function decode(bytes) {
@@ -39,7 +39,7 @@ return decode;`;
 function targetOf(source: string): Target {
   const wrapped = instrument(`(function () {${source}})()`, true).code;
   const at = wrapped.indexOf("(function ()");
-  // The first line makes the counters; the rest is one expression.
+  // The inserted prefix declares the counters, and the rest is one expression.
   const decode = new Function(`${wrapped.slice(0, at)} return ${wrapped.slice(at)}`)() as (
     bytes: Buffer,
   ) => unknown;
@@ -71,11 +71,11 @@ async function findings(source: string, inputs: number, isGuided: boolean): Prom
 
 const INPUTS = 60_000;
 
-describe("led by what inputs reach", () => {
+describe("coverage guidance", () => {
   it.each([
-    ["five bytes behind five branches", NESTED],
+    ["five bytes behind five nested checks", NESTED],
     ["a magic number", MAGIC],
-  ])("%s", async (_name, source) => {
+  ])("finds a bug that requires %s, which unguided fuzzing misses", async (_name, source) => {
     const [finding, ...others] = await findings(source, INPUTS, true);
     expect(finding?.what).toBe("Error: planted");
     expect(others).toEqual([]);
@@ -83,7 +83,7 @@ describe("led by what inputs reach", () => {
   });
 });
 
-it("what is made ready for an input is not the input's doing", async () => {
+it("a large allocation counts as a finding in run, but not in prepare", async () => {
   const coverage = new Coverage();
   const takeMuch = async (): Promise<void> => coverage.allocated(1024 ** 3);
   const found: string[] = [];
@@ -107,13 +107,13 @@ describe("instrumented code", () => {
     ["class A { #p = 1; static { this.q = 2; } m(o) { return #p in o ? o.#p : null; } }", "classes"],
     ["do a(); while (b); while (c) d(); try { e(); } catch { f(); } finally { g(); }", "loops and failures"],
     ["label: for (;;) { if (a === 1) continue label; else break label; }", "labels"],
-  ])("parses as before: %s", (source) => {
+  ])("still parses: %s", (source) => {
     const { code, branches } = instrument(source);
     expect(branches).toBeGreaterThan(0);
     expect(() => instrument(code)).not.toThrow();
   });
 
-  it("does what it did", () => {
+  it("returns the same results as the original", () => {
     new Coverage().install();
     const source =
       "(function (a) { if (a > 2) return a === 3 ? 'three' : 'more'; else return a !== 1 && 'two' || 'one'; })";
@@ -125,7 +125,7 @@ describe("instrumented code", () => {
   });
 });
 
-describe("a process that is watched", () => {
+describe("a supervised fuzzing process", () => {
   const built = join(repositoryRoot(), "dist", "test", "fuzz", "campaign.js");
 
   async function campaign(name: string, inputs: number, livesMax = 1): Promise<[CampaignResult, Finding[]]> {
@@ -139,7 +139,7 @@ describe("a process that is watched", () => {
       inputs,
       seed: 1,
       corpus: [],
-      // The other targets always come back, however long a busy machine holds them up.
+      // Only the "hang" target hangs. The others get a long timeout, so that a busy machine cannot fail them.
       hangMs: name === "hang" ? 1_500 : PATIENCE_MS,
       livesMax,
       onFinding,
@@ -148,21 +148,21 @@ describe("a process that is watched", () => {
     return [result, found];
   }
 
-  it("is ended when it does not come back, and the input is known", async () => {
+  it("is killed if it hangs, and the input is reported", async () => {
     const [result, found] = await campaign("hang", 2_000);
     expect([result.findings, result.isCutShort, found.length]).toEqual([1, true, 1]);
     expect(found[0]?.what).toBe("an input did not come back within 1500 ms");
     expect(found[0]?.input.toString("latin1", 0, 4)).toBe("loop");
   });
 
-  it("may die by a signal: the input is known, and all others were tried", async () => {
+  it("is restarted if a signal kills it, and the input is reported", async () => {
     const [result, found] = await campaign("crash", 20_000, 2);
     expect(found.map(({ what }) => what)).toEqual(["the process died of SIGKILL"]);
     expect(found[0]?.input.toString("latin1", 0, 3)).toBe("die");
     expect([result.figures.inputs, result.findings, result.isCutShort]).toEqual([20_000, 1, false]);
   });
 
-  it("is not begun again for ever: what was tried and found until then is told", async () => {
+  it("is not restarted after too many crashes, and the partial results are reported", async () => {
     const [result, found] = await campaign("fatal", 50_000, 3);
     expect(found.map(({ what }) => what)).toEqual(Array(3).fill("the process died of SIGKILL"));
     expect(found.map(({ input }) => input.toString("latin1", 0, 3))).toEqual(Array(3).fill("die"));
@@ -171,7 +171,7 @@ describe("a process that is watched", () => {
     expect(result.figures.inputs).toBeLessThan(50_000);
   });
 
-  it("tells when a decoder takes more room than it may", async () => {
+  it("reports an allocation that exceeds the target's limit", async () => {
     const [result, found] = await campaign("greedy", 5_000);
     expect(result.findings).toBeGreaterThan(0);
     expect(found[0]?.what).toMatch(/bytes were taken at once for an input of \d+/);

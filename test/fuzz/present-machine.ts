@@ -1,4 +1,4 @@
-/** A state with presences, held and in their grace, and with announced clients, and commands that change it: where the fuzzers begin. */
+/** Fuzzing seeds: a state with announced clients and presences, some in their grace period, and commands that change it. */
 
 import { PRESENCE_SINCE } from "../../src/state-machine/cluster-version.js";
 import type { Command } from "../../src/state-machine/command.js";
@@ -52,7 +52,7 @@ export const PRESENCE_COMMANDS: readonly Command[] = [
   { kind: "delete-topic", topic: "online/ann" },
 ];
 
-/** Has applied entry 1, the first proposal of node "1". */
+/** Returns the state machine after log entry 1, the first proposal of node "1". */
 export function presentMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [

@@ -1,23 +1,23 @@
-/** What is asked of the fuzzer on its command line. */
+/** Parses the fuzzer's command-line options. */
 import { parseArgs } from "node:util";
 import { numberOf } from "../support/command-line.js";
 import type { TargetPlace } from "./target.js";
 import { TARGETS } from "./targets.js";
 
-/** What is wanted of a decoder before a release. */
+/** The default number of inputs, which each decoder should pass before a release. */
 const INPUTS = 2_000_000;
 
 export interface Request {
   readonly places: readonly TargetPlace[];
   readonly inputs: number;
-  /** Of each target; `null` for as long as it takes. */
+  /** The time limit per target, or `null` for none. */
   readonly seconds: number | null;
   readonly seed: number;
   readonly save: boolean;
   readonly modules: boolean;
 }
 
-/** `null` when help is wanted. Where no seed is given it is one out of many: the same inputs again would find nothing more. */
+/** Returns `null` for --help. The default seed is random, because repeating the same inputs would find nothing new. */
 export function requestOf(args?: readonly string[]): Request | null {
   const { values } = parseArgs({
     args: args === undefined ? undefined : [...args],

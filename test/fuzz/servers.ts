@@ -1,6 +1,6 @@
 /**
- * The production edges over the tests' broker (production proposer, state machine and topic brokers), with sockets in memory: what a stranger
- * sends goes in as an input, what he is answered is kept, and when he is gone nothing of him must be left.
+ * The production protocol servers over a `FakeBroker`, with in-memory sockets. A fuzz input is what a client sends. The responses
+ * are recorded, and no connection may remain after the client disconnects.
  */
 import type { Server } from "node:http";
 import { Duplex } from "node:stream";
@@ -14,13 +14,13 @@ import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-ho
 import { seededRandom } from "../support/seeded-random.js";
 import { must } from "./target.js";
 
-/** Inputs that one node serves: what sessions and topics they leave behind must not slow down those that come after. */
+/** The number of inputs per node. A node is then replaced, so that accumulated sessions and topics do not slow later inputs. */
 const INPUTS_PER_NODE = { mqtt: 100, http: 500 } as const;
 const TURNS_MAX = 2_000;
-/** Commit, apply, flush, write. */
+/** The event loop turns that a delivery takes: commit, apply, flush and write. */
 const DELIVERY_TURNS = 4;
 
-/** Short waits are over at the end of the turn; the others are longer than any input takes. */
+/** Timers up to this long fire at the end of the turn. Longer ones outlast any input. */
 const SHORT_MS = 250;
 
 const QUICK_CLOCK: Clock = {
@@ -28,7 +28,7 @@ const QUICK_CLOCK: Clock = {
   after: (delayMs, task) => (delayMs <= SHORT_MS ? systemClock.soon(task) : systemClock.after(delayMs, task)),
 };
 
-/** The server's end of a connection. Has what servers ask of a socket. */
+/** The server's end of an in-memory connection, with the socket methods that the servers use. */
 export class FuzzSocket extends Duplex {
   readonly remoteAddress = "127.0.0.1";
   readonly remotePort = 1;
@@ -38,7 +38,7 @@ export class FuzzSocket extends Duplex {
     super({ emitClose: true, autoDestroy: true, allowHalfOpen: true });
   }
 
-  /** What the stranger was sent. */
+  /** The bytes that the server has sent to the client. */
   get received(): Buffer {
     return Buffer.concat(this.#received);
   }
@@ -84,7 +84,7 @@ export function turnOfLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** The stranger sends all, in pieces, and looks at what comes for some turns. */
+/** Sends the client's bytes in chunks, and then waits some turns for the response. */
 export async function say(
   socket: FuzzSocket,
   bytes: Buffer,
@@ -98,7 +98,7 @@ export async function say(
   for (let turn = 0; turn < turns && !socket.destroyed; turn += 1) await turnOfLoop();
 }
 
-/** Others publish: to a topic at QoS 2, to one below it at QoS 1, retained. */
+/** Publishes as another client: to "a" at QoS 2, and a retained message to "a/b" at QoS 1. */
 export async function publishToAll({ broker }: FuzzNode): Promise<void> {
   const message = (qos: 1 | 2, retain: boolean): OutgoingMessage => ({
     payload: Buffer.from("from others"),
@@ -121,7 +121,7 @@ export async function publishToAll({ broker }: FuzzNode): Promise<void> {
   for (let turn = 0; turn < DELIVERY_TURNS; turn += 1) await turnOfLoop();
 }
 
-/** The stranger is gone: the connection has to be, too. */
+/** Disconnects the client, and waits for the socket to close. */
 export async function leave(socket: FuzzSocket): Promise<void> {
   const closed = new Promise<void>((resolve) => {
     if (socket.closed) resolve();
@@ -134,16 +134,16 @@ export async function leave(socket: FuzzSocket): Promise<void> {
 export interface FuzzNode {
   readonly broker: HttpTestBroker;
   readonly mqtt: MqttServer;
-  /** `null` where only MQTT is asked for. */
+  /** The HTTP server, or `null` if the target needs only MQTT. */
   readonly host: HttpHost | null;
-  /** What was logged as an error: nothing that a stranger does may bring that about. */
+  /** The errors that were logged. No client input may cause one. */
   readonly errors: string[];
-  /** A new connection, to the HTTP port where there is one. */
+  /** Opens a connection to the HTTP server if there is one, and otherwise to the MQTT server. */
   connect(): FuzzSocket;
   close(): Promise<void>;
 }
 
-/** Starts the HTTP edge without a port; gives its server. */
+/** Starts the HTTP server without binding a port, and returns Node's server object with it. */
 async function startedWithoutPort(
   overrides: Partial<HttpServerOptions>,
   broker: HttpTestBroker,
@@ -164,7 +164,7 @@ async function startedWithoutPort(
   }
 }
 
-/** A node whose edges answer whoever connects. The HTTP edge costs as much as a hundred inputs: it is there where it is asked for. */
+/** Starts a node for fuzzing. The HTTP server is optional, because starting it costs as much as a hundred inputs. */
 async function startFuzzNode(hasHttp: boolean): Promise<FuzzNode> {
   const broker = new HttpTestBroker(QUICK_CLOCK);
   const errors: string[] = [];
@@ -192,7 +192,7 @@ async function startFuzzNode(hasHttp: boolean): Promise<FuzzNode> {
   };
 }
 
-/** The node that serves the present inputs; a new one every `INPUTS_PER_NODE`. */
+/** Holds the node that serves the current inputs, and replaces it after `INPUTS_PER_NODE` of them. */
 export class NodeForInputs {
   readonly #hasHttp: boolean;
   #node: FuzzNode | null = null;
@@ -202,7 +202,7 @@ export class NodeForInputs {
     this.#hasHttp = options.hasHttp;
   }
 
-  /** For the next input: the one that there is, or another when it has served many. */
+  /** Prepares a node for the next input, starting a new one if needed. */
   async prepare(): Promise<void> {
     this.#served += 1;
     if (this.#node !== null && this.#served % INPUTS_PER_NODE[this.#hasHttp ? "http" : "mqtt"] !== 0) return;
@@ -215,13 +215,13 @@ export class NodeForInputs {
     return this.#node;
   }
 
-  /** After something did not hold, the next input finds another node. */
+  /** Discards the node after a failure, so that the next input gets a fresh one. */
   forget(): void {
     this.#node = null;
   }
 }
 
-/** Turns until nobody is connected. */
+/** Runs the event loop until no client is connected. */
 export async function untilGone(node: FuzzNode): Promise<void> {
   for (
     let turn = 0;

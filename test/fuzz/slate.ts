@@ -1,12 +1,12 @@
 /**
- * A file on which a process writes down every input before it tries it: whoever finds the process dead, or standing still, reads there
- * of what. It outlives a death by a signal, which nothing within the process does.
+ * A file to which the fuzzing process writes each input before running it. If the process hangs or crashes, even by a signal, its
+ * parent reads the input from there.
  */
 import { closeSync, openSync, readFileSync, readSync, writeSync } from "node:fs";
 
-/** How many were tried, with this one, and its length; then its bytes. */
+/** The header holds the number of inputs tried, including this one, and the input's length. The input follows. */
 const HEAD_BYTES = 8;
-/** The beginning of a longer input has to do. */
+/** A longer input is truncated to this size. */
 const INPUT_MAX_BYTES = 1024 * 1024;
 
 export class Slate {
@@ -15,13 +15,13 @@ export class Slate {
   readonly #record = Buffer.alloc(HEAD_BYTES + INPUT_MAX_BYTES);
   #tried = 0;
 
-  /** Wipes the slate: who writes on it opens the same `path` with `on`. */
+  /** Creates or truncates the file. The writing process opens the same `path` with `on`. */
   constructor(path: string, flags = "w+") {
     this.path = path;
     this.#fd = openSync(path, flags);
   }
 
-  /** The slate that another process reads. */
+  /** Opens an existing file for writing, while another process reads it. */
   static on(path: string): Slate {
     return new Slate(path, "r+");
   }
@@ -35,13 +35,13 @@ export class Slate {
     writeSync(this.#fd, this.#record, 0, HEAD_BYTES + length, 0);
   }
 
-  /** How many were written; 0 for none. */
+  /** The number of inputs written so far. */
   tried(): number {
     const head = Buffer.alloc(HEAD_BYTES);
     return readSync(this.#fd, head, 0, HEAD_BYTES, 0) < HEAD_BYTES ? 0 : head.readUInt32LE(0);
   }
 
-  /** The last one; to be asked when nobody writes any more. */
+  /** Returns the last input. Call it only after the writer has stopped. */
   read(): { readonly input: Buffer; readonly tried: number } {
     const record = readFileSync(this.path);
     if (record.length < HEAD_BYTES) return { input: Buffer.alloc(0), tried: 0 };

@@ -1,33 +1,33 @@
-/** What is fuzzed: a decoder, how to call it, and what must hold of whatever it makes of any bytes. */
+/** A fuzz target: a decoder, how to call it, and the invariants that must hold for any input. */
 
 export interface Target {
   readonly name: string;
-  /** Good inputs to begin with. */
+  /** Valid inputs to start from. */
   readonly seeds: () => readonly Uint8Array[] | Promise<readonly Uint8Array[]>;
-  /** Parts of the format that mutation alone would hardly make. */
+  /** Tokens of the format that mutation alone would rarely produce. */
   readonly dictionary?: readonly (string | Uint8Array)[];
-  /** Inputs are no longer than this, bytes. */
+  /** The maximum input size, in bytes. */
   readonly inputBytesMax: number;
-  /** Most bytes that an input of so many may make the decoder take at once. */
+  /** The largest single allocation that is allowed for an input of this size. */
   readonly allocationMax?: (inputBytes: number) => number;
-  /** Makes checksums in the input right, in place: they keep random changes out, but nobody who writes them himself. */
+  /** Fixes the input's checksums in place. Checksums stop random corruption, but not deliberately forged data. */
   readonly repair?: (input: Buffer) => void;
-  /** Makes ready what an input meets. What that takes is not the input's doing. */
+  /** Sets up the state for the next input. Its allocations are not attributed to the input. */
   readonly prepare?: () => Promise<void>;
-  /** Tries one input. Throws when something does not hold; refusals that the decoder may give are not thrown. */
+  /** Runs one input. Throws if an invariant is violated, but not if the decoder rejects the input in an expected way. */
   readonly run: (input: Buffer) => void | Promise<void>;
-  /** Clears away what was made for it; nothing is tried after. */
+  /** Releases the target's resources after the last input. */
   readonly close?: () => void;
 }
 
-/** Where a target stands, and the sources whose branches are counted for it: beginnings of paths from the repository's root, without extension. */
+/** A target's module, and the sources whose coverage is measured, as path prefixes from the repository's root. */
 export interface TargetPlace {
   readonly name: string;
   readonly module: string;
   readonly covers: readonly string[];
 }
 
-/** Room for a window, a header, a default: no more without having got more. */
+/** Any input may allocate this much, for fixed-size buffers. Larger allocations must be proportional to the input. */
 const ALLOCATION_FREE_BYTES = 1024 * 1024;
 const ALLOCATION_FACTOR = 16;
 
@@ -35,7 +35,7 @@ export function allocationMax(target: Target, inputBytes: number): number {
   return target.allocationMax?.(inputBytes) ?? ALLOCATION_FREE_BYTES + ALLOCATION_FACTOR * inputBytes;
 }
 
-/** Something does not hold. */
+/** The error for a violated invariant. */
 export class Broken extends Error {
   constructor(what: string, options?: ErrorOptions) {
     super(what, options);
@@ -47,7 +47,7 @@ export function must(holds: boolean, what: string): asserts holds {
   if (!holds) throw new Broken(what);
 }
 
-/** What a value says, as text: whether bytes are a view or a copy, or a zero has a sign, says nothing, and JSON keeps neither. */
+/** Serializes a value for comparison, ignoring whether bytes are a view or a copy, and the sign of zero. */
 export function said(value: object): string {
   return JSON.stringify(value, function text(this: Readonly<Record<string, unknown>>, key, plain) {
     const bytes = this[key];

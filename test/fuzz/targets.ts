@@ -1,4 +1,4 @@
-/** The table of what is fuzzed. Knows where the targets are and imports none: they are imported with their decoders instrumented. */
+/** The list of fuzz targets. It imports none of them, because their decoders must be instrumented when they are loaded. */
 import type { TargetPlace } from "./target.js";
 
 export const TARGETS: readonly TargetPlace[] = [

@@ -1,6 +1,6 @@
 /**
- * The process that fuzzes one target: instruments its decoder, tries inputs, tells its parent. What is tried is written down before, so
- * that the parent knows it when this process never answers again.
+ * The child process that fuzzes one target. It instruments the decoder, runs inputs, and reports to its parent. It writes each
+ * input to a file first, so that the parent knows the input after a hang or a crash.
  */
 import { register } from "node:module";
 import { setImmediate as turn } from "node:timers/promises";
@@ -10,25 +10,25 @@ import { Fuzzer, type FuzzFigures } from "./fuzzer.js";
 import { Slate } from "./slate.js";
 import type { Target } from "./target.js";
 
-/** What the process is told. */
+/** The process's options. */
 export interface Order {
   readonly module: string;
   readonly covers: readonly string[];
   readonly inputs: number;
-  /** No longer than this, however many inputs are left. */
+  /** The time limit, which applies even if inputs remain. */
   readonly seconds: number;
   readonly seed: number;
-  /** Path of the slate on which inputs are written down. */
+  /** The path of the `Slate` file to which each input is written. */
   readonly slate: string;
 }
 
-/** All that it is sent. */
+/** The one message that the parent sends. */
 export interface Errand {
   readonly order: Order;
   readonly corpus: readonly Uint8Array[];
 }
 
-/** What the process tells. */
+/** A message to the parent. */
 export type Report =
   | { readonly kind: "new"; readonly input: Uint8Array }
   | { readonly kind: "finding"; readonly input: Uint8Array; readonly what: string; readonly stack: string }
@@ -46,7 +46,7 @@ export type Report =
 const PROGRESS_EVERY = 5_000;
 const STACK_FRAMES = 4;
 
-/** Rooms of unknown size are told to the coverage. */
+/** Reports the size of every Buffer allocation to the coverage. */
 function watchAllocations(coverage: Coverage): void {
   for (const name of ["alloc", "allocUnsafe", "allocUnsafeSlow"] as const) {
     const original = Buffer[name].bind(Buffer) as (size: number, ...rest: never[]) => Buffer<ArrayBuffer>;
@@ -57,7 +57,7 @@ function watchAllocations(coverage: Coverage): void {
   }
 }
 
-/** Resolves when it is on its way: a process that ends takes what waits in it along. */
+/** Resolves once the message is sent, because a process that exits drops its queued messages. */
 function tell(report: Report): Promise<void> {
   return new Promise((resolve) => {
     if (process.send === undefined) resolve();
@@ -75,7 +75,7 @@ async function main({ order, corpus }: Errand): Promise<void> {
     target: Target;
   };
   watchAllocations(coverage);
-  // Refusals are errors, and most inputs are refused: their stacks are the dearest part of them.
+  // Most inputs are rejected with an error, and capturing its stack trace is the most expensive part.
   Error.stackTraceLimit = STACK_FRAMES;
   const slate = Slate.on(order.slate);
   const fuzzer = new Fuzzer({
@@ -90,14 +90,14 @@ async function main({ order, corpus }: Errand): Promise<void> {
   while (fuzzer.figures.inputs < inputs && performance.now() < endMs) {
     await fuzzer.run(Math.min(PROGRESS_EVERY, inputs - fuzzer.figures.inputs));
     void tell({ kind: "progress", figures: fuzzer.figures, branches: coverage.branches });
-    // A decoder that waits for nothing would never let this process hear that its parent is gone.
+    // Yield to the event loop, or a synchronous decoder would keep this process from noticing that its parent is gone.
     await turn();
   }
   await tell({ kind: "smallest", inputs: fuzzer.smallest(), modules: coverage.modules });
   await tell({ kind: "done", figures: fuzzer.figures, branches: coverage.branches });
 }
 
-// Some decoders leave timers and listeners behind: it ends when all is told, or nobody is there to be told.
+// Some decoders leave timers and listeners behind, so exit explicitly after the last report or when the parent is gone.
 process.on("disconnect", () => process.exit(1));
 process.once("message", (errand: Errand) => {
   void main(errand).then(() => process.disconnect());

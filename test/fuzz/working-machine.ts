@@ -1,4 +1,4 @@
-/** A state with consumers, jobs in every state and delayed publishes, and commands that change it: where the fuzzers begin. */
+/** Fuzzing seeds: a state with consumers, jobs in every state and delayed publishes, and commands that change it. */
 
 import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
 import {
@@ -23,7 +23,7 @@ export const WORK_WORDS: readonly string[] = [
   "hall",
 ];
 
-/** A consumer's number and its revision each take the next number. */
+/** The consumer numbers are odd, because a consumer's number and its revision come from the same counter. */
 const JOBS = 1;
 const HOOK = 3;
 const IDLE = 5;
@@ -124,7 +124,7 @@ export const WORK_COMMANDS: readonly Command[] = [
   { kind: "cancel-delay", topic: "a", key: "hall" },
 ];
 
-/** Has applied entry 1, the first proposal of node "1". */
+/** Returns the state machine after log entry 1, the first proposal of node "1". */
 export function workingMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [

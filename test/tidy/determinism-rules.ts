@@ -1,10 +1,10 @@
 /**
- * The deterministic part reads no clock, draws no chance, sets no timer and opens no file by itself: it is handed ports, so that
- * one seed decides everything in a simulation.
+ * Deterministic code must not use clocks, randomness, timers or files directly. These are injected as ports, so that one seed
+ * determines a whole simulation.
  */
 import { at, nameOf, type SourceFile, type SyntaxNode, walk } from "./source.js";
 
-/** Directories under the rule. */
+/** The paths to which this rule applies. */
 export const DETERMINISTIC = [
   "cluster/",
   "common/",
@@ -27,13 +27,13 @@ export const DETERMINISTIC = [
   "src/node/maintenance.ts",
 ];
 
-/** The real disk and the real network, which are the far side of the ports; and nothing else. */
+/** A path that is exempt from the rule. Only the real disk and network implementations of the ports qualify. */
 export interface Exemption {
   readonly path: string;
   readonly reason: string;
 }
 
-/** Global names that are never used, however. */
+/** Globals that must not be used at all. */
 const FORBIDDEN_NAMES: ReadonlySet<string> = new Set([
   "setTimeout",
   "setInterval",
@@ -47,7 +47,7 @@ const FORBIDDEN_NAMES: ReadonlySet<string> = new Set([
   "fetch",
 ]);
 
-/** Members of globals that are otherwise fine. */
+/** Forbidden members of globals that are otherwise allowed. */
 const FORBIDDEN_MEMBERS: ReadonlySet<string> = new Set([
   "Math.random",
   "process.hrtime",
@@ -76,7 +76,7 @@ const FORBIDDEN_MODULES: ReadonlySet<string> = new Set([
   "node:os",
 ]);
 
-/** A name that is a key or a member (`x.Date`, `{ Date: 1 }`) is not the global. */
+/** Whether a name refers to the global. A key or a member (`x.Date`, `{ Date: 1 }`) does not. */
 function isReference(node: SyntaxNode, parent: SyntaxNode | null): boolean {
   if (parent === null) return true;
   const isMember = parent.type === "MemberExpression" && parent["property"] === node;
@@ -91,7 +91,7 @@ function isReference(node: SyntaxNode, parent: SyntaxNode | null): boolean {
   return (!isMember && !isKey) || parent["computed"] === true;
 }
 
-/** Clocks, chance, timers and files in one file. */
+/** Lists a file's direct uses of clocks, randomness, timers and I/O. */
 export function outsideWorld(file: SourceFile): string[] {
   const found = file.imports
     .filter(({ target }) => FORBIDDEN_MODULES.has(target))

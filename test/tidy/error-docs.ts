@@ -1,4 +1,4 @@
-/** Error codes in the sources against the codes in docs/reference/errors.md, both ways. */
+/** Helpers for checking that the error codes in the source match those in docs/reference/errors.md. */
 import { isNode, nameOf, type SourceFile, stringOf, walk } from "./source.js";
 
 /** Codes that the page documents: each has a heading. */
@@ -6,7 +6,7 @@ export function documentedCodes(page: string): string[] {
   return [...page.matchAll(/^### `([a-z0-9_]+)`$/gm)].map(([, code = ""]) => code);
 }
 
-/** The words of a union type of a file: `type Name = "a" | "b"`. */
+/** The string literals of a union type in a file: `type Name = "a" | "b"`. */
 export function wordsOfUnion(file: SourceFile, name: string): string[] {
   const words: string[] = [];
   walk(file.tree, (node) => {
@@ -27,7 +27,7 @@ const ERROR_CLASSES: ReadonlySet<string | undefined> = new Set([
   "BrokerError",
 ]);
 
-/** Codes with which errors are made somewhere: `new FatalError("port_taken", ...)`, also when chosen by a condition. */
+/** The codes passed to error constructors, as in `new FatalError("port_taken", ...)`, including both arms of a conditional. */
 export function thrownCodes(files: readonly SourceFile[]): string[] {
   const codes = new Set<string>();
   for (const { tree } of files) {

@@ -1,16 +1,16 @@
 /**
- * Finds folders that import each other. dependency-cruiser counts a subfolder as part of its parent, so it would miss a circle between
- * the two, and take the two layers of the replicated features for one.
+ * Finds import cycles between folders. dependency-cruiser counts a subfolder as part of its parent, so it would miss a cycle
+ * between the two, and would treat the two layers of a replicated feature as one.
  */
 import { dirname } from "node:path";
 import type { SourceFile } from "./source.js";
 
-/** The files directly in these folders are wiring and leaves, and count one by one. */
+/** Files directly in these folders are wiring or leaf modules, so each counts as a unit of its own. */
 const AREAS = /^src\/(base|cli|protocols\/http|services|state-machine|store)$/;
 
 const groupOf = (path: string): string => (AREAS.test(dirname(path)) ? path : dirname(path));
 
-/** Imports between folders that lie on a circle of any length, types included. */
+/** Lists the imports between folders that are part of a cycle of any length, including type imports. */
 export function folderCircles(files: readonly SourceFile[]): string[] {
   const imported = new Map<string, Set<string>>();
   for (const { path, imports } of files) {

@@ -29,7 +29,7 @@ const TOO_NEW = [
   "new Float16Array(1)",
 ];
 
-// The other configurations that Node's code is built with cover subsets of these files.
+// The other tsconfig files for code that runs on Node cover subsets of these files.
 it.each(["tsconfig.json", "build/tsconfig.json"])("%s rejects JavaScript that is too new", (config) => {
   // Any dependency can add a library with a reference comment, so ask which ones the whole program loads.
   const lib = compile("-p", config, "--listFilesOnly").match(/(?<=[\\/]lib\.)(es|dom)[\w.]*(?=\.d\.ts)/g);

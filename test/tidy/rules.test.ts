@@ -1,4 +1,4 @@
-/** Each tidy rule on a small bad example (it can fail) and on a good one (it does not always). */
+/** Tests each source check on a small bad example, which it must flag, and on a good one, which it must pass. */
 
 import { relative } from "node:path";
 import { describe, expect, it, test } from "vitest";
@@ -9,7 +9,7 @@ import { parseSource, type SourceFile } from "./source.js";
 
 const source = (text: string, path = "src/a.ts"): SourceFile => parseSource(path, text);
 
-describe("the scanner", () => {
+describe("the import scanner", () => {
   test.each([
     ['import { a } from "./b.js";', "src/b.ts"],
     ['import type { a } from "../cluster/b.js";', "cluster/b.ts"],
@@ -27,14 +27,14 @@ describe("the scanner", () => {
     expect(source(text).imports).toEqual([{ target, line: 1 }]);
   });
 
-  it("sees no imports in strings, comments and other URLs", () => {
+  it("ignores imports in strings and comments, and URLs that are not module paths", () => {
     const text =
       '// import "./b.js";\nconst a = \'import "./c.js"\';\nnew URL("./d.js", base);\nnew URL("..", import.meta.url);';
     expect(source(text).imports).toEqual([]);
   });
 });
 
-describe("determinism", () => {
+describe("the determinism check", () => {
   test.each([
     "Date.now();",
     "new Date();",
@@ -72,7 +72,7 @@ describe("determinism", () => {
 });
 
 describe("error codes", () => {
-  it("are read from the page, the unions and the throws", () => {
+  it("are extracted from the reference page, union types and error constructors", () => {
     const page = "# x\n### `a_b`\nIt is `c_d`.\n### Other `e`\n";
     expect(documentedCodes(page)).toEqual(["a_b"]);
     const text =
@@ -86,7 +86,7 @@ it.each([
   ["two folders", ["src/a -> src/b", "src/b -> src/a"]],
   ["three folders", ["src/a -> src/b", "src/b -> src/c", "src/c -> src/a"]],
   ["a folder and its subfolder", ["src/a -> src/a/b", "src/a/b -> src/a"]],
-])("a circle of types between %s is found", (_, circle) => {
+])("a cycle of type imports between %s is detected", (_, circle) => {
   const files = [...circle, "src/a -> src/leaf"].map((step) => {
     const [from = "", to = ""] = step.split(" -> ");
     return parseSource(`${from}/x.ts`, `import type { X } from "./${relative(from, to)}/x.js";`);

@@ -1,4 +1,4 @@
-/** Sources as the tidy rules see them: path, text, syntax tree and what they import. Parsed by the parser that vitest brings. */
+/** Loads source files for the tidy checks: path, text, syntax tree and imports. It uses the parser that comes with vitest. */
 import { readdirSync, readFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { dirname, join, normalize } from "node:path/posix";
@@ -13,7 +13,7 @@ export interface SyntaxNode {
   readonly [field: string]: unknown;
 }
 
-/** Something that a file refers to. */
+/** A module that a file imports. */
 export interface Import {
   /** A path from the repository's root (`src/base/errors.ts`), `node:fs`, or `npm:pkg`. */
   readonly target: string;
@@ -21,7 +21,7 @@ export interface Import {
 }
 
 export interface SourceFile {
-  /** From the repository's root. */
+  /** The path from the repository's root. */
   readonly path: string;
   readonly text: string;
   readonly tree: SyntaxNode;
@@ -34,7 +34,7 @@ export function isNode(value: unknown): value is SyntaxNode {
   return typeof value === "object" && value !== null && "type" in value && "start" in value;
 }
 
-/** Calls `visit` for a node and all below it. */
+/** Calls `visit` for a node and all its descendants. */
 export function walk(node: SyntaxNode, visit: (node: SyntaxNode, parent: SyntaxNode | null) => void): void {
   const step = (at: unknown, parent: SyntaxNode | null): void => {
     if (Array.isArray(at)) for (const item of at) step(item, parent);
@@ -46,12 +46,12 @@ export function walk(node: SyntaxNode, visit: (node: SyntaxNode, parent: SyntaxN
   step(node, null);
 }
 
-/** The name of an identifier, and of nothing else. */
+/** The name of an identifier, or `undefined` for any other node. */
 export function nameOf(node: unknown): string | undefined {
   return isNode(node) && node.type === "Identifier" ? String(node["name"]) : undefined;
 }
 
-/** The value of a string literal, and of nothing else. */
+/** The value of a string literal, or `undefined` for any other node. */
 export function stringOf(node: unknown): string | undefined {
   return isNode(node) && node.type === "Literal" && typeof node["value"] === "string"
     ? node["value"]
@@ -65,7 +65,7 @@ function lineOf(text: string, offset: number): number {
   return line;
 }
 
-/** What a node refers to when it is an import of any kind, or `new URL("./x.js", import.meta.url)`, which starts workers. */
+/** The specifier of any kind of import, or of `new URL("./x.js", import.meta.url)`, which is used to start workers. */
 function specifierOf(node: SyntaxNode): string | undefined {
   switch (node.type) {
     case "ImportDeclaration":
@@ -85,7 +85,7 @@ function specifierOf(node: SyntaxNode): string | undefined {
   }
 }
 
-/** The source of a compiled file: both are named by imports, the second by tests that start the built program. */
+/** Maps a compiled file's path to its source. Tests that start the built program import from dist/. */
 function sourceOf(path: string): string {
   return path.replace(/^dist\//, "").replace(/\.js$/, ".ts");
 }
@@ -119,7 +119,7 @@ export function parseSource(path: string, text: string): SourceFile {
   return { path, text, tree, imports };
 }
 
-/** Every TypeScript file below some directories of the repository; a directory that is not there has none. */
+/** Parses every TypeScript file under these directories of the repository. A missing directory is treated as empty. */
 export function readSources(...directories: readonly string[]): SourceFile[] {
   return directories.flatMap((directory) =>
     entriesOf(join(ROOT, directory))
@@ -144,7 +144,7 @@ export function readText(path: string): string {
   return readFileSync(join(ROOT, path), "utf8");
 }
 
-/** A complaint: `src/a.ts:3: why`. */
+/** Formats a violation as `src/a.ts:3: why`. */
 export function at(file: SourceFile, node: SyntaxNode, why: string): string {
   return `${file.path}:${lineOf(file.text, node.start)}: ${why}`;
 }

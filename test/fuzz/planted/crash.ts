@@ -1,7 +1,4 @@
-/**
- * Planted: an input that begins with "die" brings its process down, as native code does that meets what it does not expect; once a
- * campaign.
- */
+/** A planted bug: an input that starts with "die" kills the process, like a crash in native code, once per campaign. */
 import { existsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

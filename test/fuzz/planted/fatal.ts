@@ -1,4 +1,4 @@
-/** Planted: an input that begins with "die" brings its process down, each time. */
+/** A planted bug: an input that starts with "die" kills the process every time. */
 import type { Target } from "../target.js";
 
 export const target: Target = {

@@ -1,4 +1,4 @@
-/** Planted: a length of four bytes is believed, and that much room taken for it. */
+/** A planted bug: the decoder trusts a four-byte length, and allocates that much. */
 import type { Target } from "../target.js";
 
 const FREE_BYTES = 1024;
@@ -10,7 +10,7 @@ export const target: Target = {
   allocationMax: () => FREE_BYTES,
   run: (input) => {
     if (input.length < 4) return;
-    // Less than it takes to harm whoever runs this.
+    // The size is capped so that the test cannot exhaust the machine's memory.
     const body = Buffer.alloc(input.readUInt32LE(0) % 100_000);
     input.copy(body, 0, 4);
   },

@@ -1,4 +1,4 @@
-/** Planted: an input that begins with "loop" never comes back. */
+/** A planted bug: an input that starts with "loop" causes an infinite loop. */
 import type { Target } from "../target.js";
 
 export const target: Target = {

@@ -1,6 +1,7 @@
 /**
- * Envelopes of commands, as they come out of the log. Only `invalid_command` and `command_version` are thrown; what is decoded gives the same when it is
- * encoded and decoded again; and it can be applied: one that could not would stop every node of the group, at every start.
+ * Fuzzes the command envelopes that are read from the log. Only `invalid_command` and `command_version` may be thrown. A decoded
+ * envelope must survive re-encoding. It must also apply without throwing, because otherwise it would crash every node at every
+ * start.
  */
 
 import { FatalError } from "../../../src/base/errors.js";
@@ -92,7 +93,7 @@ export const target: Target = {
     if (envelope === null) return;
     const again = decodeEnvelope(encoded(envelope));
     must(said(again) === said(envelope), "an envelope changes when it is encoded again");
-    // A node stops on purpose at a behaviour that it does not know, as it does at a newer format.
+    // A node stops on purpose at an unknown cluster version, as it does at a newer format.
     if (
       envelope.commands.some(
         (it) => it.kind === "adopt-behaviour" && it.clusterVersion > NEWEST_CLUSTER_VERSION,

@@ -1,6 +1,6 @@
 /**
- * What the HTTP edge reads out of a request by itself: the target, headers, cursors, lines of a batch. The first line of an input is the target, then come
- * headers, then after an empty line the body. Only coded errors; what is let in is what its type says.
+ * Fuzzes the HTTP server's own request parsers: target, headers, cursors and batch lines. An input is the target on the first
+ * line, then headers, an empty line and the body. Only errors with a code may be thrown, and accepted values must be valid.
  */
 import { isDeepStrictEqual } from "node:util";
 import { JangadaError } from "../../../src/base/errors.js";
@@ -23,7 +23,7 @@ const HEAD = 1_000;
 const LINES_MAX = 20;
 const ids = new EventIds(0, { streamTag: "test", formerTags: [] });
 
-/** What a part gives; `undefined` when it is refused. */
+/** Returns a parser's result, or `undefined` if it rejects the input. */
 function unlessRefused<T>(work: () => T): T | undefined {
   try {
     return work();
@@ -79,7 +79,7 @@ function checkId(id: string): void {
   );
 }
 
-/** What was let in as properties gives the same when it goes out and comes in again. */
+/** Checks that accepted properties survive a round trip through response headers. */
 function checkProperties(headers: Record<string, string>): void {
   const properties = unlessRefused(() => propertiesOf({ headers }));
   if (properties === undefined || properties.length === 0) return;

@@ -1,6 +1,6 @@
 /**
- * The HTTP edge as a stranger sees it: bytes into a connection, in pieces as the first byte says. Every answer is HTTP and none is a 500, nothing is logged as
- * an error, and when he is gone nothing of him is left.
+ * Fuzzes the HTTP server with a client's raw bytes. The first byte sets the chunk size. Every response must be HTTP and not a 500,
+ * no error may be logged, and no connection may remain after the client disconnects.
  */
 import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../servers.js";
 import { must, type Target } from "../target.js";

@@ -1,6 +1,7 @@
 /**
- * Message segments, their indexes and lists of trims. Damage to real ones: everything that was there is read as it was written, or `store_corrupt` says where
- * not; nothing is missing without a word. A segment that somebody made up, checksums and all: coded errors, or messages that can be read.
+ * Fuzzes message segments, their indexes and the trim lists. With corrupted real files, every message must be read as it was
+ * written, or `store_corrupt` must be thrown: nothing may be lost silently. A forged segment with valid checksums must give an
+ * error with a code, or readable messages.
  */
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../../src/base/errors.js";
@@ -26,9 +27,9 @@ const DIR = "/d";
 const SEGMENT = `${DIR}/messages/000000000001.seg`;
 const GROUP_HEADER_BYTES = 32;
 const BLOCK_HEADER_BYTES = 56;
-/** Damage is no newer format: every version has its checksum. */
+/** Corruption must not be mistaken for a newer format, because a checksum covers the version. */
 const CODES: ReadonlySet<string> = new Set(["store_corrupt"]);
-/** Only what has a checksum that somebody made can break a rule of the format itself. */
+/** Only forged data with valid checksums can violate the format's own rules. */
 const FORGED_CODES: ReadonlySet<string> = new Set([...CODES, "store_version", "invariant"]);
 
 function storeOn(disk: SimulatedDisk): SegmentStore {
@@ -38,13 +39,13 @@ function storeOn(disk: SimulatedDisk): SegmentStore {
 interface Original {
   readonly files: ReadonlyMap<string, Buffer>;
   readonly mark: StoreMark;
-  /** As text, by position. */
+  /** Each written message as text, by position. */
   readonly written: ReadonlyMap<number, string>;
   /** Positions that can be read, in order. */
   readonly readable: readonly number[];
 }
 
-/** Several sealed segments, the older ones packed, with their indexes, one that is written, a list of trims. */
+/** Writes the original files: several sealed segments with indexes, the older ones compressed, an active segment and a trim list. */
 async function written(mayPack = true): Promise<Original> {
   const disk = new SimulatedDisk();
   const store = storeOn(disk);
@@ -95,7 +96,7 @@ async function diskOf(files: ReadonlyMap<string, Buffer>): Promise<SimulatedDisk
   return disk;
 }
 
-/** What `work` gives; `null` when it says that something is damaged. */
+/** Returns the result of `work`, or `null` if it reports corruption. */
 async function unlessDamaged<T>(codes: ReadonlySet<string>, work: () => Promise<T>): Promise<T | null> {
   try {
     return await work();
@@ -139,7 +140,7 @@ async function tryDamage(script: Buffer): Promise<void> {
   await store.close();
 }
 
-/** One group after the other as the header of each says; the last position that any of them reaches. */
+/** Walks the groups by their headers, and returns the last group's final position. */
 function lastPositionOf(segment: Buffer): number {
   let last = 0;
   for (let at = SEGMENT_HEADER_BYTES; at + GROUP_HEADER_BYTES <= segment.length; ) {
@@ -172,7 +173,7 @@ function checkMessage({ position, offset, timestampMs, payload }: StoredMessage,
   must(payload.byteLength <= 8_192, "a payload that is longer than its segment");
 }
 
-/** Makes the lengths and checksums of groups and their blocks right. */
+/** Fixes the lengths and checksums of groups and their blocks. */
 function repairGroups(bytes: Buffer): void {
   for (let at = 0; at + GROUP_HEADER_BYTES + BLOCK_HEADER_BYTES <= bytes.length; ) {
     const groupBytes = Math.min(
@@ -215,7 +216,7 @@ async function seeds(): Promise<Buffer[]> {
 export const target: Target = {
   name: "message-segments",
   inputBytesMax: 2_048,
-  // A segment is read whole, in steps of less than 4 MiB.
+  // A whole segment is read, in chunks of less than 4 MiB.
   allocationMax: (inputBytes) => 64 * 1024 + 16 * inputBytes + 4 * 1024 * 1024,
   seeds,
   dictionary: ["JGRP", "text/plain", Buffer.from([0x7f, 0xff]), Buffer.from([0, 0, 0, 0, 0, 0, 240, 63])],

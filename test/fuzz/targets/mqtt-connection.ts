@@ -1,7 +1,7 @@
 /**
- * The MQTT edge as a stranger sees it. The first byte says in which pieces he sends, the second how he is connected already, the third after how much of the
- * rest others publish; `IDS` stands for an identifier of what he was sent then. Nothing is logged as an error, what is answered are packets, and when he is
- * gone nothing of him is left.
+ * Fuzzes the MQTT server with a client's raw bytes. The first byte sets the chunk size, the second selects an initial CONNECT, and
+ * the third sets the point at which other clients publish. After that point, `IDS` is replaced with the packet id of a delivery.
+ * No error may be logged, responses must be valid packets, and no connection may remain after the client disconnects.
  */
 import {
   connectPacket as connect4,
@@ -22,9 +22,9 @@ const PUBLISH = 3;
 /** Types that servers send (MQTT 5.0, 2.1.2). */
 const SENT_TYPES: ReadonlySet<number> = new Set([2, 3, 4, 5, 6, 7, 9, 11, 13, 14, 15]);
 const TURNS = 4;
-/** In the second byte: nobody publishes, which saves half of the time where nobody would get it. */
+/** A flag in the second byte that skips the other clients' publishes. This halves the time of inputs that do not subscribe. */
 const SILENT = 0x80;
-/** Followed by a number: the identifier of that delivery. */
+/** A marker byte. It and the next byte, n, are replaced with the packet id of the nth delivery. */
 const IDS = 0xfa;
 
 const GREETINGS: readonly Buffer[] = [
@@ -40,11 +40,11 @@ const nodes = new NodeForInputs({ hasHttp: false });
 
 interface Answer {
   readonly type: number;
-  /** 0 for none. */
+  /** 0 if the packet is not a PUBLISH with a packet id. */
   readonly packetId: number;
 }
 
-/** The packets that were answered. Throws for bytes that are none. */
+/** Parses the server's packets. Throws if the bytes are not valid packets. */
 function answersOf(bytes: Buffer): Answer[] {
   const found: Answer[] = [];
   for (let at = 0; at < bytes.length; ) {
@@ -105,11 +105,11 @@ async function run(input: Buffer): Promise<void> {
 
 const ack = (first: number, nth: number): Buffer => Buffer.from([first, 2, IDS, nth]);
 
-/** What is said before others publish, an even number of bytes, and what after it. */
+/** Builds an input from the packets to send before other clients publish, and those to send afterwards. */
 function scene(greeting: number, before: readonly Buffer[], after: readonly Buffer[] = []): Buffer {
   const first = Buffer.concat(before);
   const share = Math.floor(first.length / 2);
-  // A last odd byte is said with what comes after.
+  // The split is at an even offset, so an odd last byte is sent with the second part.
   return Buffer.concat([Buffer.from([255, greeting, share]), first, ...after]);
 }
 

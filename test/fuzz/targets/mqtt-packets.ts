@@ -1,6 +1,6 @@
 /**
- * Packets of MQTT 3.1.1 and 5.0 out of a stream: the first byte says the level and how the rest is cut into chunks. Whatever the cuts, the
- * packets are the same; only `PacketRefused` is thrown; properties that are let in can be read by everybody behind.
+ * Fuzzes MQTT 3.1.1 and 5.0 packet decoding. The first byte selects the protocol level and the chunk size. Any chunking must give
+ * the same packets, only `PacketRefused` may be thrown, and accepted properties must be readable by later stages.
  */
 import { isDeepStrictEqual } from "node:util";
 import { decodeConnect, readLevel } from "../../../src/protocols/mqtt/packets/connect.js";
@@ -22,7 +22,7 @@ type Level = 4 | 5;
 
 const PAYLOAD_BYTES_MAX = 100_000;
 
-/** What edges rely on for what they let in: it can be read, and is the same when it was written again. */
+/** Checks that accepted properties can be read and survive re-encoding, which the protocol servers rely on. */
 function checkProperties(properties: Uint8Array): void {
   const read = readMessageProperties(properties);
   const again = readMessageProperties(buildMessageProperties(read));
@@ -34,7 +34,7 @@ function plain(read: MessageProperties): object {
   return { ...read, correlationData: correlationData === null ? null : Buffer.from(correlationData) };
 }
 
-/** What the connection does with a packet, without what comes of it. */
+/** Decodes a packet as a connection does, without acting on it. */
 function decode(level: Level, first: number, chunk: Buffer, start: number, end: number): unknown {
   const type = first >> 4;
   switch (type) {
@@ -63,7 +63,7 @@ function decode(level: Level, first: number, chunk: Buffer, start: number, end: 
   }
 }
 
-/** All packets of some chunks, up to the first that is refused, and then the refusal. */
+/** Decodes the chunks' packets up to the first rejected one, and appends the rejection. */
 function read(level: Level, chunks: readonly Buffer[]): unknown[] {
   const found: unknown[] = [];
   const framer = new Framer({

@@ -1,4 +1,4 @@
-/** node.json: an identity that is whole, or one of two coded errors; what is written is read back as it was. */
+/** Fuzzes node.json. Parsing must give a complete identity or one of two error codes, and an identity must survive re-encoding. */
 import { FatalError } from "../../../src/base/errors.js";
 import { encodeIdentity, newIdentity, parseIdentity } from "../../../src/replica/node-identity.js";
 import { must, type Target } from "../target.js";
@@ -11,7 +11,7 @@ export const target: Target = {
   inputBytesMax: 512,
   seeds: () => [
     Buffer.from('{"version":1,"nodeId":"1"}'),
-    // Of a release that wrote no checksum: what is changed in it is met by the checks behind that.
+    // A file from a release that wrote no checksum, so mutations reach the validation behind the checksum.
     Buffer.from('{"version":2,"nodeId":"1","tag":"00ff","incarnation":5,"ticket":null,"hasRun":true}'),
     Buffer.from(
       encodeIdentity({ ...newIdentity("1"), tag: "00ff", incarnation: 5, ticket: TICKET, hasRun: true }),

@@ -1,6 +1,6 @@
 /**
- * What a peer answers when it is asked: a line of JSON an answer. Whatever it says, the question ends, with something that can be used or in
- * our own codes; a read is never answered by what is no index, and nobody leads who is no node.
+ * Fuzzes a peer's RPC responses, one line of JSON each. Every request must finish, with a usable result or one of our error codes.
+ * A read must never complete at an invalid index, and a reported leader must be a valid node id.
  */
 
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -23,11 +23,11 @@ import { must, type Target } from "../target.js";
 
 const ANSWERS_MAX = 8;
 const TIMERS_MAX = 2_000;
-/** From the last thing that happened to whatever follows from it. */
+/** The microtask turns to wait for the consequences of an event. */
 const TURNS = 12;
 const BODY_BYTES_MAX = 1024 * 1024;
 const APPLIED = 9;
-/** What a peer may say of itself, and what is found out here. */
+/** The error codes that a peer may return, and those raised locally. */
 const CODES: ReadonlySet<string> = new Set([
   ...["no_leader", "call_timeout", "call_failed", "transfer_failed", "change_pending", "quorum_at_risk"],
   ...["member_exists", "member_unknown", "member_removed", "snapshot_corrupt"],
@@ -43,7 +43,7 @@ const STATUS: CoreStatus = {
   isTransferring: false,
 };
 
-/** Time passes when nothing else is left to happen. */
+/** Fake timers. Time advances only when nothing else can make progress. */
 class Timers {
   nowMs = 0;
   #waiting: { readonly dueMs: number; readonly task: () => void }[] = [];
@@ -56,7 +56,7 @@ class Timers {
     };
   }
 
-  /** Runs the one that is due first. */
+  /** Runs the timer that is due first. */
   runNext(): void {
     const first = this.#waiting.toSorted((a, b) => a.dueMs - b.dueMs)[0];
     if (first === undefined) return;
@@ -66,7 +66,7 @@ class Timers {
   }
 }
 
-/** Answers in the order in which they were asked for; behind the last one there is silence. */
+/** Supplies the responses in request order. After the last one, the peer stays silent. */
 class Script {
   readonly given: CallParams[] = [];
   readonly #lines: string[];
@@ -75,7 +75,7 @@ class Script {
     this.#lines = text.split("\n").slice(0, ANSWERS_MAX);
   }
 
-  /** As it comes over the wire; `null` for what does not come. */
+  /** Returns the next response after a trip through the wire codec, or `null` if none arrives. */
   next(call: number): ResponseFrame | null {
     const said = factsOf(this.#lines.shift() ?? "");
     const { params, error } = said;
@@ -105,7 +105,7 @@ function factsOf(line: string): CallParams {
   }
 }
 
-/** A node that asks, and what it was given so far. */
+/** The requesting node, and the responses that it has received so far. */
 interface Asker {
   readonly calls: Calls;
   readonly timers: Timers;
@@ -165,7 +165,7 @@ async function change({ calls, timers, given }: Asker, choice: number): Promise<
   else await changes.remove("3");
 }
 
-/** All that a node asks of peers but snapshots, which have a target of their own. Each throws when something does not hold. */
+/** Every kind of request to peers, except snapshots, which have their own target. Each throws if an invariant is violated. */
 const QUESTIONS: readonly ((asker: Asker) => Promise<void>)[] = [
   read,
   agree,

@@ -1,6 +1,6 @@
 /**
- * Calls of a peer that change the membership, to a leader: a line of JSON each. Every call is answered once and in our own codes; what is proposed
- * names nodes by ids, and everything that was proposed can be applied.
+ * Fuzzes membership RPCs to a leader, one line of JSON each. Every call must get one response, without an internal error. Every
+ * proposed change must have a valid node id, and must be applicable.
  */
 
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -62,7 +62,7 @@ function checkChange(change: MembershipChange, members: RaftMembership): void {
   );
 }
 
-/** As it would come over the wire. */
+/** Passes a frame through the wire codec. */
 function sent(frame: PeerFrame): PeerFrame | null {
   const stream = new FrameDecoder(BODY_BYTES_MAX);
   stream.push(Buffer.concat(encodeFrame(frame).parts));
@@ -131,9 +131,9 @@ async function run(input: Buffer): Promise<void> {
     for (let turn = 0; answers.length < asked && turn < TURNS_MAX; turn += 1) await null;
   }
   must(answers.length === asked, "a call without an answer");
-  // A removal is followed by what confirms it.
+  // A removal is followed by a second proposal that confirms it.
   must(proposed.length <= asked + removals, "more changes than were asked for");
-  // Not where it is proposed: what is thrown there is an answer.
+  // These are checked here, because an error thrown inside `propose` would become an RPC response.
   for (const change of proposed) checkChange(change, members);
   for (const [id, address] of moved) {
     must(isNodeId(id) && typeof address === "string", `a member ${id} has moved to ${address}`);

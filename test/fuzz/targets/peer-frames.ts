@@ -1,6 +1,6 @@
 /**
- * Frames between peers out of a stream: the first byte says how it is cut into chunks. Whatever the cuts, the frames are the same; only
- * `peer_frame` is thrown; what is decoded gives the same when it is encoded and decoded again.
+ * Fuzzes the decoding of peer frames. The first byte sets the chunk size. Any chunking must give the same frames, only
+ * `peer_frame` may be thrown, and a decoded frame must survive re-encoding.
  */
 import { isDeepStrictEqual } from "node:util";
 import { crc32 } from "node:zlib";
@@ -107,7 +107,7 @@ function decoded(stream: FrameDecoder, chunk: Buffer, found: unknown[]): void {
   }
 }
 
-/** What is said of the membership can be read, by whoever applies it. */
+/** Checks that the membership changes in a message can be parsed when they are applied. */
 function checkChanges({ entries }: PeerMessage): void {
   for (const entry of entries) {
     const change = entry.kind === EntryKind.ConfChange ? changeOf(entry) : null;
@@ -119,7 +119,7 @@ function checkChanges({ entries }: PeerMessage): void {
   }
 }
 
-/** What is encoded again is decoded to the same. */
+/** Checks that a frame survives re-encoding. */
 function checkAgain(frame: PeerFrame): void {
   const stream = new FrameDecoder(BODY_BYTES_MAX);
   stream.push(bytesOf(frame));
@@ -128,7 +128,7 @@ function checkAgain(frame: PeerFrame): void {
   must(content !== null && said(content) === said(frame), "a frame changes when it is encoded again");
 }
 
-/** All frames of some chunks, up to the first that is malformed. */
+/** Decodes the chunks' frames, up to the first malformed one. */
 function read(chunks: readonly Buffer[], bodyBytesMax: number): unknown[] {
   const found: unknown[] = [];
   const stream = new FrameDecoder(bodyBytesMax);
@@ -178,7 +178,7 @@ export const target: Target = {
   run: (input) => {
     const [choice = 0] = input;
     const bytes = input.subarray(1);
-    // A decoder keeps views of its chunks.
+    // The input is copied below, because a decoder keeps views of its chunks.
     const bodyBytesMax = (choice & 1) === 0 ? BODY_BYTES_MAX : HANDSHAKE_BODY_BYTES_MAX;
     const whole = read([Buffer.from(bytes)], bodyBytesMax);
     must(

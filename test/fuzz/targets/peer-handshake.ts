@@ -1,6 +1,6 @@
 /**
- * Both sides of the handshake between peers, against somebody who says anything, and who may know the secret. Only `peer_frame` is thrown; nobody
- * is let in, or believed, without the right proof.
+ * Fuzzes both sides of the peer handshake, against a peer that may or may not know the secret. Only `peer_frame` may be thrown,
+ * and no peer may be admitted or trusted without a valid proof.
  */
 import { createHmac } from "node:crypto";
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -18,7 +18,7 @@ const NONCE = Buffer.alloc(32, 7);
 const ACCEPTOR: HandshakeSelf = { id: "1", clusterId: "c", tag: "t1", address: "a:1", secret: SECRET };
 const DIALER: HandshakeSelf = { id: "2", clusterId: "c", tag: "t2", address: "b:2", secret: SECRET };
 
-/** As the handshake has it, written apart. */
+/** An independent implementation of the handshake's MAC. */
 function macOf(role: string, hello: Uint8Array, challenge: Uint8Array): Buffer {
   const lengths = Buffer.alloc(8);
   lengths.writeUInt32LE(hello.byteLength, 0);
@@ -31,7 +31,7 @@ function macOf(role: string, hello: Uint8Array, challenge: Uint8Array): Buffer {
     .digest();
 }
 
-/** A part with its length (u16) in front, and what follows it. */
+/** Splits off a part with a u16 length prefix, and returns it with the remainder. */
 function split(bytes: Buffer): [Buffer, Buffer] {
   if (bytes.length < 2) return [bytes, Buffer.alloc(0)];
   const end = Math.min(bytes.length, 2 + bytes.readUInt16LE(0));
@@ -43,7 +43,7 @@ function joined(choice: number, first: Uint8Array, rest: Uint8Array): Buffer {
   return Buffer.concat([head, first, rest]);
 }
 
-/** Somebody says hello and then proves himself, or not. */
+/** Runs the acceptor against a dialer that sends a hello, and then a valid or an arbitrary proof. */
 function accept(hello: Buffer, said: Buffer, knowsSecret: boolean): void {
   const acceptor = new AcceptorHandshake(ACCEPTOR, NONCE);
   const answer = acceptor.challenge(hello);
@@ -59,7 +59,7 @@ function accept(hello: Buffer, said: Buffer, knowsSecret: boolean): void {
   must(decision.refusal !== null || decision.peer.id !== ACCEPTOR.id, "somebody under the own id was let in");
 }
 
-/** Somebody answers a dialer with a challenge and a verdict. */
+/** Runs the dialer against an acceptor that sends this challenge and verdict. */
 function dial(challenge: Buffer, verdict: Buffer, knowsSecret: boolean): void {
   const dialer = new DialerHandshake(DIALER, "1", "control", NONCE);
   const mac = macOf("acceptor", dialer.hello, challenge);

@@ -1,6 +1,7 @@
 /**
- * A snapshot on its way between two nodes, against a peer that lists, sends and asks anything. The receiver ends, keeps only what is whole by the
- * list's own checksums, and asks for nothing without end; the sender answers every question once, in our own codes.
+ * Fuzzes snapshot transfer against a peer that sends arbitrary listings, data and requests. The receiver must terminate, make a
+ * bounded number of requests, and keep only data that matches the listing's checksums. The sender must respond to every request
+ * once, with well-formed error codes.
  */
 
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -40,7 +41,7 @@ const FILES = [
 ];
 const TURNS_MAX = 2_000;
 
-/** Runs at once what was to be run later, so that no waiting is left behind. */
+/** Runs a delayed task immediately, so that no timer is left behind. */
 function soon(_delayMs: number, task: () => void): () => void {
   let isCancelled = false;
   setImmediate(() => {
@@ -53,7 +54,7 @@ function soon(_delayMs: number, task: () => void): () => void {
 
 const never = (): (() => void) => () => undefined;
 
-/** The list (JSON, u16 length in front), then pieces (u8 length in front), in the order in which they are asked for. */
+/** Parses an input as the file listing (JSON with a u16 length prefix), followed by data pieces (u8 prefix) in request order. */
 class Script {
   readonly listing: CallParams;
   #rest: Buffer;
@@ -119,7 +120,7 @@ async function settled(receiver: SnapshotReceiver): Promise<void> {
 
 const KNOWN_CODES = /^[a-z_]+$/;
 
-/** Questions to the sender: JSON a line. */
+/** Sends requests to the snapshot sender, one line of JSON each. */
 async function send(input: Buffer): Promise<void> {
   const answers: ResponseFrame[] = [];
   const calls = new Calls({
@@ -213,7 +214,7 @@ export const target: Target = {
       if ((choice & 1) === 0) await receive(input.subarray(1));
       else await send(input.subarray(1));
     } catch (error) {
-      // Of the script itself: what is no JSON object is not said.
+      // `peer_frame` comes from parsing the input itself. Input that is not a JSON object is never sent.
       if (!(error instanceof ClusterError) || error.code !== "peer_frame") throw error;
     }
   },

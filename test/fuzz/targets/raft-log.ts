@@ -1,7 +1,7 @@
 /**
- * The Raft log's segments. Damage to a real log: it opens with nothing that was not written, or says so in our own codes and changes nothing; one flipped bit
- * loses no more than the last write. A log that somebody made up, checksums, the mark of its end and all: coded errors, or something that
- * can be read and gone on with.
+ * Fuzzes the Raft log's segments. A corrupted real log must either open with only entries that were written, or fail with one of
+ * our error codes and leave the files unchanged. One flipped bit may lose at most the last write. A forged log with valid
+ * checksums and end mark must give an error with a code, or be readable and appendable.
  */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -21,10 +21,10 @@ import { must, type Target } from "../target.js";
 const DIR = "/log";
 const SEGMENT_BYTES = 4096;
 const FRAME_HEADER_BYTES = 24;
-/** Damage is no newer format: every version has its checksum. */
+/** Corruption must not be mistaken for a newer format, because a checksum covers the version. */
 const DAMAGE_CODES: ReadonlySet<string> = new Set(["log_corrupt"]);
 const FORGED_CODES: ReadonlySet<string> = new Set([...DAMAGE_CODES, "log_version"]);
-/** Of the mark of the log's end: two slots, written in turn. */
+/** The file that marks the log's end. It has two slots, which are written alternately. */
 const MARK = `${DIR}/${END_MARK_NAME}`;
 const SLOT_BYTES = 20;
 const SLOT_STEP = 4096;
@@ -58,13 +58,13 @@ const textOf = ({ index, term, kind, data }: RaftEntry): string =>
 
 interface Original {
   readonly files: ReadonlyMap<string, Buffer>;
-  /** All entries that ever were written, the replaced ones too. */
+  /** Every entry that was ever written, including overwritten ones. */
   readonly written: ReadonlySet<string>;
-  /** Below this no single bit can lose anything: where the last write began. */
+  /** The first index of the last write. A single flipped bit must not lose any entry before it. */
   readonly firstOfLastWrite: number;
 }
 
-/** Several segments, replaced entries, a compaction, markers. */
+/** Writes the original log, with several segments, overwritten entries, a compaction and snapshot markers. */
 async function written(): Promise<Original> {
   const disk = new SimulatedDisk(seededRandom(7));
   const log = logOn(disk);
@@ -105,7 +105,7 @@ async function diskOf(files: ReadonlyMap<string, Buffer>): Promise<SimulatedDisk
   return disk;
 }
 
-/** `null`: the log said that it is damaged. */
+/** Opens the log, or returns `null` if it reports corruption. */
 async function opened(disk: SimulatedDisk, codes: ReadonlySet<string>): Promise<SegmentLog | null> {
   const log = logOn(disk);
   try {
@@ -126,7 +126,7 @@ function entriesOf(log: SegmentLog): readonly RaftEntry[] {
   return last < first ? [] : log.entries(first, last + 1, Number.POSITIVE_INFINITY);
 }
 
-/** What opened can be written to, and opens again with the same and what was added. */
+/** Checks that an opened log accepts an append, and reopens with its old entries plus the new one. */
 async function goOn(log: SegmentLog, disk: SimulatedDisk, codes: ReadonlySet<string>): Promise<void> {
   const before = entriesOf(log).map(textOf);
   const index = log.lastIndex() + 1;
@@ -158,7 +158,7 @@ async function tryDamage(script: Buffer): Promise<void> {
   await goOn(log, disk, DAMAGE_CODES);
 }
 
-/** Whether an input is damage; else whether the slots of a mark come before its segments. */
+/** The first byte selects corruption or a forged log, and for a forged log, whether end mark slots precede the segments. */
 const isDamage = (input: Buffer): boolean => ((input[0] ?? 0) & 1) === 0;
 const hasMark = (input: Buffer): boolean => ((input[0] ?? 0) & 3) === 3;
 const segmentsAt = (input: Buffer): number => 1 + (hasMark(input) ? MARKS_BYTES : 0);
@@ -170,7 +170,7 @@ function markOf(slots: Buffer): Buffer {
   return file;
 }
 
-/** Segments one after the other, each with its length (u16) in front, zeros behind it. */
+/** Builds up to three zero-padded segments from parts of the input that have a u16 length prefix, and opens them. */
 async function tryForged(input: Buffer): Promise<void> {
   const files = new Map<string, Buffer>();
   let rest = input.subarray(segmentsAt(input));
@@ -187,7 +187,7 @@ async function tryForged(input: Buffer): Promise<void> {
   if (log !== null) await goOn(log, disk, FORGED_CODES);
 }
 
-/** Makes the checksums of a segment right: its header's, then those of each frame that has its magic number. */
+/** Fixes a segment's checksums: the header's, and then each frame's, along with its magic number and length. */
 function repairSegment(bytes: Buffer): void {
   if (bytes.length < 80) return;
   const headerBytes = Math.min(bytes.readUInt32LE(12), bytes.length);
@@ -206,7 +206,7 @@ function repairSegment(bytes: Buffer): void {
   }
 }
 
-/** The same of a slot of the mark. */
+/** Fixes the magic number and checksum of an end mark slot. */
 function repairSlot(slot: Buffer): void {
   if (slot.length < SLOT_BYTES) return;
   slot.write("JNGE", 0, "latin1");
@@ -216,7 +216,7 @@ function repairSlot(slot: Buffer): void {
 function withoutZeros(bytes: Buffer): Buffer {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end -= 1;
-  // A body may end in zeros of its own.
+  // Keep a few zeros, because a frame's body may end with some.
   return bytes.subarray(0, Math.min(bytes.length, end + 8));
 }
 
@@ -241,7 +241,7 @@ async function seeds(): Promise<Buffer[]> {
 export const target: Target = {
   name: "raft-log",
   inputBytesMax: 8_192,
-  // Windows, scratch buffers and spare segments are of the log's own size.
+  // The log allocates fixed-size buffers and spare segments, whatever the input's size.
   allocationMax: () => 4 * 1024 * 1024,
   seeds,
   dictionary: [

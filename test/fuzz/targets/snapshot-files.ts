@@ -1,6 +1,6 @@
 /**
- * Snapshots on disk. Damage to a real one: `snapshot_corrupt`, or a snapshot whose files are checked to be what was written. A manifest that somebody made up,
- * checksum and all: coded errors, or names that lead nowhere else and files that can be asked for.
+ * Fuzzes snapshots on disk. A corrupted real snapshot must give `snapshot_corrupt`, or verify only if its files are as written. A
+ * forged manifest with a valid checksum must give an error with a code, or readable files whose names stay in the directory.
  */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -14,7 +14,7 @@ import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";
 
 const DIR = "/snapshots";
-/** Damage is no newer format: every version has its checksum. */
+/** Corruption must not be mistaken for a newer format, because a checksum covers the version. */
 const DAMAGE_CODES: ReadonlySet<string> = new Set(["snapshot_corrupt"]);
 const FORGED_CODES: ReadonlySet<string> = new Set([...DAMAGE_CODES, "log_version"]);
 const META: SnapshotMeta = {
@@ -56,7 +56,7 @@ async function diskOf(files: ReadonlyMap<string, Buffer>): Promise<SimulatedDisk
   return disk;
 }
 
-/** What `work` gives; `null` when it says that something is damaged. */
+/** Returns the result of `work`, or `null` if it reports corruption. */
 async function unlessDamaged<T>(work: () => Promise<T>, codes = DAMAGE_CODES): Promise<T | null> {
   try {
     return await work();
@@ -91,7 +91,7 @@ async function tryDamage(script: Buffer): Promise<void> {
   must(source.meta.index === META.index && source.meta.term === META.term, "a snapshot that was never taken");
 }
 
-/** The contents of a manifest as JSON, put under a checksum that is right. */
+/** Opens a snapshot whose manifest has this JSON as its contents, with a valid checksum. */
 async function tryForged(json: Buffer): Promise<void> {
   const contents = JSON.stringify(parseJson(json.toString("utf8")));
   if (contents === undefined) return;

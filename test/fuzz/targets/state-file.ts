@@ -1,6 +1,6 @@
 /**
- * The small state of a snapshot (state.bin) and the records in it. Only `snapshot_corrupt`, `store_corrupt` and `store_version` are thrown; a state that
- * loads can be hashed, gone on with, and asked.
+ * Fuzzes a snapshot's state file (state.bin) and its records. Only `snapshot_corrupt`, `store_corrupt` and `store_version` may be
+ * thrown. A state that loads must support hashing, further commands and queries.
  */
 
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -18,7 +18,7 @@ import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js
 
 const CODES: ReadonlySet<string> = new Set(["snapshot_corrupt", "store_corrupt", "store_version"]);
 const GOLDEN = ["state-v1.txt", "state-v2.txt", "state-v2-shares.txt", "state-v3.txt", "state-v4-listed.txt"];
-/** So that records straddle pieces. */
+/** A small read size, so that records span reads. */
 const PIECE_BYTES = 97;
 
 function sourceOf(bytes: Buffer, pieceBytes: number): SnapshotSource {
@@ -67,7 +67,7 @@ function use(machine: Machine): void {
     { origin: "fuzz", incarnation, sequence: sequence + 1, timeMs, commands: [{ kind: "tick" }, REVOCATION] },
     appliedIndex + 1,
   );
-  // Leases end and delayed publishes are due before these commands.
+  // Advance the time, so that leases expire and delayed publishes fall due before these commands.
   if (machine.consumers.size + machine.delays.messages > 0) {
     const later = { origin: "fuzz", incarnation, sequence: sequence + 2, timeMs: machine.nextDueMs() };
     machine.apply({ ...later, commands: WORK_COMMANDS }, appliedIndex + 2);

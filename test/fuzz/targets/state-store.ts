@@ -1,7 +1,7 @@
 /**
- * The small state in LMDB, whose file a disk has damaged: it opens as one of the states that were committed, and takes another commit, or
- * `store_corrupt` says that it does not. LMDB believes what a page says: what it must not meet brings the process down, and no test could
- * say so.
+ * Fuzzes the LMDB state store with corrupted files. It must either open as one of the committed states and accept another commit,
+ * or throw `store_corrupt`. LMDB trusts its pages, so corruption that reaches it can crash the process, which an ordinary test
+ * could not report.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,11 +16,11 @@ const FILES = ["data.mdb", "summed"] as const;
 
 interface Original {
   readonly files: ReadonlyMap<string, Buffer>;
-  /** As text, of each commit. */
+  /** The state after each commit, as text. */
   readonly states: ReadonlySet<string>;
 }
 
-/** The store's directory and, in it, its files. */
+/** The store's directory, and the subdirectory that holds its files. */
 const home = mkdtempSync(join(tmpdir(), "jangada-fuzz-"));
 const inside = join(home, "state");
 
@@ -32,7 +32,7 @@ function textOf({ key, value }: { readonly key: string; readonly value: Uint8Arr
   return `${key}=${Buffer.from(value).toString("base64")}`;
 }
 
-/** A state as text, after these were put. */
+/** Returns a state as text, after applying these puts. */
 function after(state: string, puts: readonly Put[]): string {
   const entries = new Map(state.split(" ").map((text) => [text.slice(0, text.indexOf("=")), text]));
   for (const each of puts) entries.set(each.key, textOf(each));
@@ -48,7 +48,7 @@ function put(key: number, bytes: number, fill: number): Put {
   return { key: `t/${String(key).padStart(4, "0")}`, value: Buffer.alloc(bytes, fill) };
 }
 
-/** Leaves and a branch above them, a value on pages of its own, pages that are free again. */
+/** Commits that create leaf pages, a branch page, overflow pages and freed pages. */
 const COMMITS: readonly (readonly StateStoreChange[])[] = [
   Array.from({ length: 60 }, (_, i) => put(i, 90 + (i % 7), i)),
   [put(3, 9_000, 1), ...Array.from({ length: 20 }, (_, i) => put(2 * i, 120, 100 + i))],
@@ -69,7 +69,7 @@ async function written(): Promise<Original> {
   return { files, states };
 }
 
-/** What is committed on a damaged file: pages come out of its lists of free ones. */
+/** A commit for the corrupted file, which takes pages from the free lists. */
 const MORE: readonly Put[] = [
   put(2, 9_000, 9),
   ...Array.from({ length: 30 }, (_, i) => put(100 + i, 200, 10)),
@@ -87,7 +87,7 @@ function lay(files: ReadonlyMap<string, Buffer>): void {
   for (const [name, bytes] of files) writeFileSync(join(inside, name), bytes);
 }
 
-/** What the store gives, which then takes these changes; `null` when it says that it is damaged. */
+/** Opens the store, returns its state, and commits these changes. Returns `null` if it reports corruption. */
 async function read(changes: readonly StateStoreChange[] = []): Promise<string | null> {
   const store = new LmdbStateStore({ dir: home });
   try {
@@ -114,10 +114,10 @@ export const target: Target = {
     const { files, states } = await originalOnce();
     const spoilt = damaged(files, input);
     lay(spoilt.files);
-    // A second commit and a second start for some: they take their time.
+    // Only some inputs get a second commit and a reopen, because those are slow.
     const isWritten = input.length % 4 === 0;
     const found = await read(isWritten ? MORE : []);
-    // Without the mark that there is a sum, one that is gone as well is not missed.
+    // Without the "summed" marker file, the store cannot detect that its checksum is missing too.
     if (found === null || !spoilt.files.has("summed")) return;
     must(states.has(found), "the state is none that was committed");
     if (isWritten) must((await read()) === after(found, MORE), "what was committed on it is not there");

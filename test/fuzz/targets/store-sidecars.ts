@@ -1,6 +1,7 @@
 /**
- * What stands beside message segments: the index of a sealed one, and the list of what retention took away. Damaged or made up, checksums and
- * all: an index is missing, says `store_corrupt` or gives rows within its bounds; a list is refused or is the same when it is written again.
+ * Fuzzes the files next to message segments: a sealed segment's index, and the list of trims. Even with valid checksums, a bad
+ * index must count as missing, throw `store_corrupt`, or return rows within its bounds. A trim list must be rejected or survive
+ * re-encoding.
  */
 
 import { crc32 } from "node:zlib";
@@ -15,7 +16,7 @@ import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { must, type Target } from "../target.js";
 
 const PATH = "/d/000000000001.idx";
-/** Questions to one index: a made-up one may claim more topics than it has room for. */
+/** Limits on the queries per index, because a forged one may claim more topics than it holds. */
 const TOPICS_ASKED = 8;
 const BLOCKS_ASKED = 600;
 
@@ -71,7 +72,7 @@ async function tryTrims(bytes: Buffer): Promise<void> {
   must(again.dropped.join() === trims.dropped.join(), "dropped segments change when they are written again");
 }
 
-/** The check of a row, as sidecar.ts has it. */
+/** Fixes a row's checksum, with the algorithm of sidecar.ts. */
 function repairRow(bytes: Buffer, at: number): void {
   let check = 0x9e37_79b9;
   for (let i = 0; i < ROW_BYTES; i += 4) {
@@ -80,7 +81,7 @@ function repairRow(bytes: Buffer, at: number): void {
   bytes.writeUInt32LE(check >>> 0, at + 28);
 }
 
-/** Makes the counts fit the length, and the checks right. */
+/** Fixes the counts to match the length, and then the checksums. */
 function repairIndex(bytes: Buffer): void {
   if (bytes.length < SIDECAR_HEADER_BYTES) return;
   bytes.write("JGIX", 0, "latin1");

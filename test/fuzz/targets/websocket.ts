@@ -1,7 +1,7 @@
 /**
- * A WebSocket as a stream of bytes, after a good handshake: any bytes of a stranger, whole and in pieces as the first byte says. Whatever the pieces, the same
- * bytes come out and the same is refused; the server's own frames are whole and unmasked; when he is gone nothing is left. Frames have a mask of zeros in
- * the seeds, so that what is changed in a payload is changed behind the frame too.
+ * Fuzzes a WebSocket stream with a client's raw bytes after a valid handshake. The first byte sets the chunk size. Any chunking
+ * must give the same data and the same rejections, the server's frames must be valid and unmasked, and no connection may remain
+ * after the client disconnects. The seeds use a zero mask, so that mutations apply directly to the payload.
  */
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
@@ -12,14 +12,14 @@ import { serverFrames } from "../../support/websocket-frames.js";
 import { FuzzSocket, leave, turnOfLoop } from "../servers.js";
 import { must, type Target } from "../target.js";
 
-/** Much less than the edge allows, so that inputs reach it. */
+/** Much lower than the server's real limit, so that inputs can reach it. */
 const MESSAGE_BYTES_MAX = 300;
 const TURNS = 3;
 /** Codes that no endpoint sends (RFC 6455, 7.4.1). */
 const NEVER_SENT: ReadonlySet<number> = new Set([1004, 1005, 1006, 1015]);
 const HEAD_END = "\r\n\r\n";
 
-/** As the HTTP edge has it (websocket.ts). */
+/** Configured like the HTTP server's (websocket.ts). */
 const server = new WebSocketServer({
   noServer: true,
   maxPayload: MESSAGE_BYTES_MAX,
@@ -75,7 +75,7 @@ async function converse(pieces: readonly Buffer[], answers: boolean): Promise<Ou
   return outcome;
 }
 
-/** Reads as the MQTT edge does, and ends its side when the other has ended. */
+/** Reads the stream as the MQTT server does, and ends it when the client ends its side. */
 function attach(stream: WebSocketStream, received: Buffer[], answers: boolean, onEnd: () => void): void {
   stream.on("error", () => undefined);
   stream.on("data", (bytes: Buffer) => {
@@ -95,7 +95,7 @@ function checkFrames(sent: Buffer): void {
     must(opcode === 2 || opcode === 8 || opcode === 10, `a frame of opcode ${opcode}`);
     if (opcode !== 8 || payload.length < 2) continue;
     const code = payload.readUInt16BE(0);
-    // One that the stranger sent is sent back, if it is one that may be sent (RFC 6455, 7.4.2).
+    // The client's close code is echoed, but only if it is valid to send (RFC 6455, 7.4.2).
     must(code >= 1_000 && code < 5_000 && !NEVER_SENT.has(code), `closed with ${code}`);
   }
 }
@@ -111,7 +111,7 @@ async function run(input: Buffer): Promise<void> {
   const [choice = 0] = input;
   const bytes = input.subarray(1);
   const answers = (choice & 1) !== 0;
-  // A receiver unmasks in place.
+  // The input is copied, because the receiver unmasks it in place.
   const whole = await converse([Buffer.from(bytes)], answers);
   const pieces = await converse(cut(bytes, 1 + (choice >> 1)), answers);
   must(whole.bytes.equals(pieces.bytes), "in other pieces, other bytes come out");

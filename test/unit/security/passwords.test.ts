@@ -20,8 +20,8 @@ const THROTTLED = "rate_limited: too many wrong passwords for this name from thi
 const generated = generatePassword();
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
-describe("hashes", () => {
-  it("of mosquitto and of chosen passwords fit their password alone, and are computed once", async () => {
+describe("password hashes", () => {
+  it("from mosquitto or our own argon2id match only their password, and a match is cached", async () => {
     const stage = new Stage();
     const chosen = await stage.authenticator.hash(Buffer.from(PASSWORD));
     expect(chosen).toMatch(/^\$argon2id\$v=19\$m=19456,t=2,p=1\$/);
@@ -43,15 +43,15 @@ describe("hashes", () => {
     HASHES["2.1 argon2id"].replace("t=1", "t=100"),
     HASHES["2.1 argon2id"].replace("p=1", "p=9999"),
     "plain",
-  ])("that are cut short or too costly are refused: %#", (text) => {
+  ])("that are truncated or too expensive are rejected (case %#)", (text) => {
     expect(isPasswordHash(text)).toBe(false);
   });
 
-  it.each([0, 4_097])("are not made of %i bytes", async (bytes) => {
+  it.each([0, 4_097])("cannot be created from a password of %i bytes", async (bytes) => {
     await expect(new Stage().authenticator.hash(Buffer.alloc(bytes))).rejects.toThrow("1 to 4096 bytes");
   });
 
-  it("that were replaced during the check give a login that is not admitted", async () => {
+  it("replaced during verification yield an identity that is not admitted", async () => {
     const stage = new Stage(user("a", HASHES["2.0"]));
     const login = stage.password("a", PASSWORD);
     stage.rules.advance([user("a", generated.hash)]);
@@ -59,7 +59,7 @@ describe("hashes", () => {
     expect(await outcome(() => stage.password("a", PASSWORD))).toBe(WRONG);
   });
 
-  it("give the same verdict remembered and fresh", async () => {
+  it("give the same result whether or not the check is cached", async () => {
     const secrets = fc.constantFrom(
       [PASSWORD, HASHES["1.6"]],
       [generated.password, generated.hash],
@@ -76,7 +76,7 @@ describe("hashes", () => {
     );
   });
 
-  it("are computed by a new thread after a failure and after a rest, but not after the end", async () => {
+  it("are computed by a new thread after a failure or an idle period, but not after close", async () => {
     const clock = new ManualClock();
     const thread = new HashThread(clock, silentLogger);
     onTestFinished(() => thread.close());
@@ -93,8 +93,8 @@ describe("hashes", () => {
   });
 });
 
-describe("many logins", () => {
-  it("of a fleet behind one address all succeed", async () => {
+describe("concurrent logins", () => {
+  it("of 2,000 devices behind one address all succeed", async () => {
     const names = numbers(2_000).map((number) => `device-${number}`);
     const stage = new Stage(...names.map((name) => user(name, HASHES["2.0"])));
     expect(await Promise.all(names.map((name) => outcome(() => stage.password(name, PASSWORD))))).toEqual(
@@ -102,7 +102,7 @@ describe("many logins", () => {
     );
   });
 
-  it("that are equal share one hash, whose verdict is kept after their deadline", async () => {
+  it("with identical credentials share one hash computation, whose result outlives their timeout", async () => {
     const clock = new ManualClock();
     const jobs: ((digest: Uint8Array) => void)[] = [];
     const checker = new PasswordChecker(
@@ -119,7 +119,7 @@ describe("many logins", () => {
     expect(attempt()).toBe(true);
   });
 
-  it("from one source leave room and turns to another", async () => {
+  it("from one source cannot fill the queue or starve another source", async () => {
     const queue = new AuthenticationQueue(1);
     let order = "";
     const run = (source: string) =>
@@ -138,7 +138,7 @@ describe("many logins", () => {
     expect(order).toBe("aabaaaa");
   });
 
-  it("push out of memory only entries that are not in use", () => {
+  it("evict the least recently used entries from the cache", () => {
     const recent = createAuthCache<number>();
     for (const number of numbers(authenticationLimits.rememberedMax + 10)) {
       recent.set(String(number), number);
@@ -148,19 +148,19 @@ describe("many logins", () => {
   });
 });
 
-describe("guesses", () => {
+describe("password guesses", () => {
   const users = [user("a", HASHES["1.6"]), user("b", HASHES["2.0"]), user("device", generated.hash)];
   const guess = (stage: Stage, name: string): Promise<string[]> =>
     Promise.all(numbers(11).map((number) => outcome(() => stage.password(name, `guess ${number}`))));
 
   it.each(["a", "b", "device", "unknown", "long".repeat(99)])(
-    "get the same answers for any name: %#",
+    "get the same errors for any user name, known or not (case %#)",
     async (name) => {
       expect(await guess(new Stage(...users), name)).toEqual([...Array(10).fill(WRONG), THROTTLED]);
     },
   );
 
-  it("hold back only a chosen password of that name from that address, and only for a while", async () => {
+  it("throttle only that user and address, temporarily, and never a generated password", async () => {
     const stage = new Stage(...users);
     await stage.password("a", PASSWORD);
     await guess(stage, "a");
@@ -175,7 +175,7 @@ describe("guesses", () => {
     expect(await outcome(() => stage.password("a", "two more"))).toBe(THROTTLED);
   });
 
-  it("do not include the repeats of an outdated password", async () => {
+  it("do not include retries of the same outdated password", async () => {
     const stage = new Stage(...users);
     for (const _ of numbers(30)) expect(await outcome(() => stage.password("a", "old"))).toBe(WRONG);
     expect(await outcome(() => stage.password("a", PASSWORD))).toBe("a");
@@ -188,17 +188,17 @@ describe("guesses", () => {
     ["[2001:db8::3:4:5:6]:4711", "2001:db8:0:0"],
     ["2001:db8::3:4:5:6:4711", "2001:db8:0:0"],
     ["2001::2:3:4:5:6%eth0", "2001:0:0:2"],
-  ])("from %s count for %s", (address, source) => {
+  ])("from %s are attributed to the source %s", (address, source) => {
     expect(sourceOf(address)).toBe(source);
   });
 });
 
-describe("a cookie", () => {
+describe("a login cookie", () => {
   const node = (key: string): Stage => new Stage({ op: "set-key", key }, user("a", generated.hash));
   const show = (stage: Stage, value: string) =>
     outcome(() => stage.authenticator.verify({ kind: "cookie", value }, "::1"));
 
-  it("counts unchanged, at the nodes of its cluster, until it expires", async () => {
+  it("is valid on any node of its cluster, unless it is modified or expired", async () => {
     const [one, two] = [node("key"), node("key")];
     const { value } = one.authenticator.cookieOf(await one.password("a", generated.password));
     expect(await show(two, value)).toBe("a");
@@ -218,7 +218,7 @@ describe("a cookie", () => {
     expect(await show(two, value)).toContain("log in again");
   });
 
-  it("does not outlive its login, nor exceed what a browser keeps", () => {
+  it("expires no later than its identity, and is refused if too large for a browser", () => {
     const { authenticator, clock } = node("key");
     const login = { ...LOCAL_IDENTITY, expiresAtMs: clock.nowMs() + 5 };
     expect(authenticator.cookieOf(login).expiresAtMs).toBe(login.expiresAtMs);
@@ -227,7 +227,7 @@ describe("a cookie", () => {
     );
   });
 
-  it("is neither made nor taken without a key", async () => {
+  it("is neither issued nor accepted without a cluster key", async () => {
     const stage = new Stage();
     expect(() => stage.authenticator.cookieOf(LOCAL_IDENTITY)).toThrow("first user");
     expect(await show(stage, writeCookie({ ...LOCAL_IDENTITY, expiresAtMs: 9e12 }, ""))).toContain(
@@ -236,7 +236,7 @@ describe("a cookie", () => {
   });
 });
 
-it("the local secret counts as a token and as a password, at its own node", async () => {
+it("the local secret is accepted as a token or a password, but only by its own node", async () => {
   const stage = new Stage();
   expect([stage.bearer(stage.localSecret), stage.password("any", stage.localSecret)]).toEqual([
     LOCAL_IDENTITY,

@@ -26,7 +26,7 @@ export const EC = signingKey("ec", "ES256", generateKeyPairSync("ec", { namedCur
 
 export interface Provider {
   readonly jwksUrl: string;
-  /** The keys, or a status without any. */
+  /** The keys to serve, or an HTTP status to return without a body. */
   answer: readonly SigningKey[] | number;
   fetches: number;
 }

@@ -1,4 +1,4 @@
-/** The ledger of a node with workers, with the workers' accounts on a manual clock. */
+/** Per-user limits across a node's worker processes: the node's ledger and the workers' accounts, on a manual clock. */
 import { describe, expect, it } from "vitest";
 import { NO_LIMITS, type UserLimits } from "../../../src/base/access/model.js";
 import { limits as ceilings } from "../../../src/base/limits/limits.js";
@@ -35,7 +35,7 @@ function nodeWith(count: number) {
       await new Promise(setImmediate);
     }
   };
-  /** Whether each of these workers gets a connection, when all ask at once. */
+  /** Requests a connection at each of these workers simultaneously, and returns which ones are admitted. */
   const connect = async (asking: readonly UsageTracker[], limits: UserLimits): Promise<boolean[]> => {
     const verdicts = asking.map((usage) =>
       usage.withCapacity("ann", limits, ONE, () => {
@@ -51,7 +51,7 @@ function nodeWith(count: number) {
   return { state, ledger, workers, pass, connect };
 }
 
-it("a user without limits causes no report, and waits for nothing", async () => {
+it("a user without limits causes no usage reports, and never waits", async () => {
   const { state, workers, pass } = nodeWith(2);
   expect(workers[0].withCapacity("ann", NO_LIMITS, ONE, () => "at once")).toBe("at once");
   const account = workers[0].of("ann", NO_LIMITS);
@@ -62,11 +62,11 @@ it("a user without limits causes no report, and waits for nothing", async () => 
   expect(state.rounds).toBe(0);
 });
 
-describe("connections", () => {
+describe("a connection limit", () => {
   const one = { ...NO_LIMITS, connections: 1 };
 
   it.each([1, 2, 5, 11, 12])(
-    "exactly %i of twelve get in that come to four workers at once",
+    "of %i admits exactly that many of twelve simultaneous connections to four workers",
     async (most) => {
       const { workers, connect, ledger } = nodeWith(4);
       const verdicts = await connect([...workers, ...workers, ...workers], {
@@ -78,7 +78,7 @@ describe("connections", () => {
     },
   );
 
-  it("a place counts as free whose release is reported a moment after it is wanted", async () => {
+  it("admits a connection if another worker releases a slot just after the request", async () => {
     const { workers, connect } = nodeWith(2);
     await connect([workers[0]], one);
     const second = connect([workers[1]], one);
@@ -86,20 +86,20 @@ describe("connections", () => {
     expect(await second).toEqual([true]);
   });
 
-  it("room that was wanted and not taken is free again", async () => {
+  it("frees a slot that was reserved but not used", async () => {
     const { workers, connect } = nodeWith(2);
     void workers[0].withCapacity("ann", one, ONE, () => "the client has left");
     expect(await connect([workers[1]], one)).toEqual([true]);
   });
 
-  it("of a dead worker are free", async () => {
+  it("frees the slots of a dead worker", async () => {
     const { state, workers, connect } = nodeWith(2);
     expect(await connect(workers, one)).toEqual([true, false]);
     state.dead.add("0");
     expect(await connect([workers[1]], one)).toEqual([true]);
   });
 
-  it("are judged by the last answer while the link is cut, and reported when it is back", async () => {
+  it("uses the last known usage while the link is down, and reports changes when it is back", async () => {
     const { state, workers, connect, pass, ledger } = nodeWith(2);
     await connect(workers, one);
     state.isCut = true;
@@ -111,7 +111,7 @@ describe("connections", () => {
     expect([...ledger.all()]).toMatchObject([{ connections: 0 }]);
   });
 
-  it("an account that waits for its answer is not forgotten among many users", async () => {
+  it("is still enforced if the account cache overflows while a request waits", async () => {
     const { workers, connect } = nodeWith(2);
     await connect([workers[0]], one);
     const second = connect([workers[1]], one);
@@ -120,10 +120,10 @@ describe("connections", () => {
   });
 });
 
-describe("a rate", () => {
+describe("a publish rate limit", () => {
   const rate = { ...NO_LIMITS, publishesPerSecond: 1_000 };
 
-  it.each([1, 2, 8])("is reached and kept by clients that flood %i of eight workers", async (count) => {
+  it.each([1, 2, 8])("is reached but not exceeded when clients flood %i of eight workers", async (count) => {
     const { state, workers, pass } = nodeWith(8);
     const accounts = workers.slice(0, count).map((usage) => usage.of("ann", rate));
     let published = 0;
@@ -134,13 +134,13 @@ describe("a rate", () => {
       }
     };
     await pass(20_000, flood);
-    // Twenty seconds and one burst; the bursts of the other workers have been paid back.
+    // Expect twenty seconds at the rate plus one burst. The other workers' bursts have been compensated for.
     expect(published).toBeGreaterThan(20_500);
     expect(published).toBeLessThan(21_500);
     expect(state.rounds).toBeLessThanOrEqual(count * 1_000);
   });
 
-  it("refuses a client of one worker as far ahead as a node without workers does", async () => {
+  it("rejects a client that is too far over the rate, as a node without workers does", async () => {
     const { workers, pass } = nodeWith(2);
     const account = workers[0].of("ann", rate);
     account.publish(ceilings.userBurstMs + ceilings.userWaitMsMax + 200, 1);
@@ -148,7 +148,7 @@ describe("a rate", () => {
     expect(account.mayPublish()).toBe(false);
   });
 
-  it("no longer delays other workers for a reported publish that is refunded", async () => {
+  it("does not delay other workers for a reported publish that was refunded", async () => {
     const { workers, pass } = nodeWith(2);
     const account = workers[0].of("ann", rate);
     account.publish(10_000, 1);
@@ -161,7 +161,7 @@ describe("a rate", () => {
     expect([account.waitMs, elsewhere.waitMs]).toEqual([0, 0]);
   });
 
-  it("takes its debt with it when it changes, also if another worker still reports the old one", async () => {
+  it("forgets earlier overuse when it changes, even if another worker still reports the old limit", async () => {
     const { workers, pass } = nodeWith(2);
     const faster = { ...rate, publishesPerSecond: 2_000 };
     workers[0].of("ann", rate).publish(1_000_000, 1);

@@ -1,4 +1,4 @@
-/** An authenticator over rules and a clock that the test moves. */
+/** An authenticator with access rules and a clock that the test controls. */
 import { onTestFinished } from "vitest";
 import type { AccessChange, Identity } from "../../../src/base/access/model.js";
 import { AccessRules } from "../../../src/base/access/rules.js";
@@ -55,7 +55,7 @@ export function user(name: string, password: string): AccessChange {
   return { op: "set-user", name, password };
 }
 
-/** The user's name, or the code and message of the refusal. */
+/** Returns the user name, or the code and message of the rejection. */
 export async function outcome(attempt: () => Identity | Promise<Identity>): Promise<string> {
   try {
     return (await attempt()).user;

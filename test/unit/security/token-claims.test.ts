@@ -1,4 +1,4 @@
-/** The claims of the usual identity providers, read with the settings that docs/tokens.md gives for each. */
+/** Claims from common identity providers, parsed with the settings that docs/tokens.md gives for each. */
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { RSA } from "./provider.js";
@@ -33,7 +33,7 @@ it.each<[string, object, string[]]>([
   ],
   ["Zitadel", { [ZITADEL]: [{ staff: { 18: "a.example" } }] }, STAFF],
   ["authentik", { groups: ["staff"] }, STAFF],
-])("a token of %s gives its groups", async (provider, claims, groups) => {
+])("a token from %s yields its groups", async (provider, claims, groups) => {
   const row = readText("docs/tokens.md")
     .split("\n")
     .find((line) => line.startsWith(`| ${provider} |`));
@@ -50,11 +50,11 @@ it.each([
   { aud: undefined, client_id: "other" },
   { aud: undefined, client_id: ["broker"] },
   { aud: undefined, azp: "broker" },
-])("a token with %j is for another service", async (claims) => {
+])("a token with %j is rejected for its audience", async (claims) => {
   await expect(stageOf({}).bearer(await RSA.sign(claims))).rejects.toThrow('must have "broker" in "aud"');
 });
 
-it("a step of a claim's path may have dots", async () => {
+it("a segment of a claim path may contain dots", async () => {
   const stage = stageOf({ groupsClaim: "resource_access.app.example.roles" });
   const token = await RSA.sign({ resource_access: { "app.example": { roles: ["staff"] } } });
   expect(await stage.bearer(token)).toMatchObject({ groups: STAFF });
@@ -66,20 +66,23 @@ it.each<[string, object, string]>([
   ["resource_access", { resource_access: { web: { roles: ["staff"] } } }, "one of its fields: web"],
   ["groups", { groups: ["admins", 7] }, "a token cannot confer"],
   ["groups", { _claim_names: { groups: "src1" } }, "more groups than the issuer puts in a token"],
-])("%s in %j gives no groups, which is logged once for many tokens", async (claim, claims, reason) => {
-  const stage = stageOf({ groupsClaim: claim });
-  for (const sub of ["ana", "bob"])
-    expect(await stage.bearer(await RSA.sign({ ...claims, sub }))).toMatchObject({ user: sub, groups: [] });
-  expect(stage.warnings).toEqual([
-    { issuer: "idp", user: "ana", claim, reason: expect.stringContaining(reason) },
-  ]);
-});
+])(
+  "the groups claim %s in %j yields no groups, with one warning for all such tokens",
+  async (claim, claims, reason) => {
+    const stage = stageOf({ groupsClaim: claim });
+    for (const sub of ["ana", "bob"])
+      expect(await stage.bearer(await RSA.sign({ ...claims, sub }))).toMatchObject({ user: sub, groups: [] });
+    expect(stage.warnings).toEqual([
+      { issuer: "idp", user: "ana", claim, reason: expect.stringContaining(reason) },
+    ]);
+  },
+);
 
 it.each([
   ["email", "xms_edov"],
   ["email", "email_verified"],
   ["phone_number", "phone_number_verified"],
-])("the user in %s is refused where %s says no", async (userClaim, flag) => {
+])("a user taken from the claim %s is rejected if %s is false", async (userClaim, flag) => {
   const show = async (value: unknown, stage = stageOf({ userClaim })): Promise<string> => {
     const token = await RSA.sign({ [userClaim]: "named", email_verified: true, [flag]: value });
     return outcome(() => stage.bearer(token));

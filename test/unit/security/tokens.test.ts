@@ -53,7 +53,7 @@ describe("a token", () => {
     ["EdDSA", Buffer.from(`\ufeff${JSON.stringify(jwk(ed.privateKey))}`), ed.privateKey],
     ["HS256", Buffer.from(`${SECRET}\n`), SECRET],
     ["HS256", Buffer.from(`\ufeff${SECRET}\r\n`, "utf16le"), SECRET],
-  ])("with %s is verified by the keys of a file, once: %#", async (alg, file, key) => {
+  ])("with %s is verified with keys from a file, and then cached (case %#)", async (alg, file, key) => {
     const keys = keysOfFile(file, [alg.toLowerCase()]);
     expect(JSON.stringify(keys)).not.toContain('"d"');
     const stage = new Stage(issuer({ algorithms: [alg], keys }));
@@ -90,7 +90,7 @@ describe("a token", () => {
     ["no valid user name", token({ sub: "a\nb" })],
     ["has a password here", token({ sub: "alice" })],
     ["not supported", token({}, { crit: ["x"], x: 1 })],
-  ])("is refused with its cause: %s (%#)", async (cause, text) => {
+  ])("is rejected with an error that mentions: %s (%#)", async (cause, text) => {
     const stage = new Stage(
       issuer(),
       issuer({ keys: [jwk(next.publicKey)] }, "second"),
@@ -112,15 +112,18 @@ describe("a token", () => {
     [{ groupsClaim: "realm.roles" }, { realm: { roles: ["a"] } }, { groups: ["@a"] }],
     [{ groupsClaim: "https://a.example/g" }, { "https://a.example/g": ["a"] }, { groups: ["@a"] }],
     [{ userClaim: "id", userPrefix: "web-" }, { id: 17 }, { user: "web-17" }],
-  ])("is read by %j", async (settings, claims, expected) => {
+  ])("yields the expected user or groups with the settings %j", async (settings, claims, expected) => {
     expect(await new Stage(issuer(settings)).bearer(token(claims))).toMatchObject(expected);
   });
 
-  it.each(["", "a password", "e.e.e", token().replace(/.$/, " $&")])("must be a compact JWT: %#", (text) => {
-    expect(() => new Stage(issuer()).bearer(text)).toThrow("not a signed JWT");
-  });
+  it.each(["", "a password", "e.e.e", token().replace(/.$/, " $&")])(
+    "that is not a compact JWT is rejected (case %#)",
+    (text) => {
+      expect(() => new Stage(issuer()).bearer(text)).toThrow("not a signed JWT");
+    },
+  );
 
-  it("does not prove an unverified email address", async () => {
+  it("with an unverified email address as its user is rejected", async () => {
     const stage = new Stage(issuer({ userClaim: "email" }));
     await expect(stage.bearer(token({ email: "a@a.example", email_verified: false }))).rejects.toThrow(
       "not verified",
@@ -137,7 +140,7 @@ describe("a token", () => {
       [{ op: "set-issuer", name: "idp", settings: JSON.stringify({ ...SETTINGS, newer: 1 }) }],
       0,
     ],
-  ])("that is remembered is still refused: %s", async (cause, changes, laterMs) => {
+  ])("that is cached is still rejected once it becomes invalid: %s", async (cause, changes, laterMs) => {
     const [stage, text] = [new Stage(issuer()), token()];
     await stage.bearer(text);
     stage.rules.advance(changes);
@@ -163,7 +166,7 @@ describe("an issuer", () => {
     [at("https://a:b@idp.example/"), "a password"],
     [at("https://idp.example/.well-known/openid-configuration"), "jwks_uri"],
     [{ ...at("https://idp.example/"), algorithms: ["HS256"] }, "serves public keys"],
-  ])("is refused with its cause: %#", (more, cause) => {
+  ])("with invalid settings is rejected with an error that names the cause (case %#)", (more, cause) => {
     expect(() => issuer(more)).toThrow(cause);
   });
 
@@ -176,11 +179,11 @@ describe("an issuer", () => {
     ["RS256", "no PEM key", SECRET],
     ["RS256", "damaged", pem(rsa.publicKey).replace("MII", "")],
     ["RS256", "not valid JSON", '{"keys":'],
-  ])("with %s refuses a key file: %s", (alg, cause, text) => {
+  ])("with %s rejects an unsuitable key file: %s", (alg, cause, text) => {
     expect(() => keysOfFile(Buffer.from(text), [alg])).toThrow(cause);
   });
 
-  it("takes only the first certificate of a chain", () => {
+  it("uses only the first certificate of a chain", () => {
     const algorithms = ALGORITHMS.filter((name) => !name.startsWith("HS"));
     const keys = (count: number) =>
       keysOfFile(Buffer.from(rootCertificates.slice(0, count).join("\n")), algorithms);
@@ -194,7 +197,7 @@ describe("an issuer", () => {
   });
 });
 
-describe("a JWKS address", () => {
+describe("a JWKS URL", () => {
   type Answer = (response: ServerResponse, stage: Stage) => void;
   const [oldKey, newKey] = [jwk(ec.publicKey, { kid: "old" }), jwk(next.publicKey, { kid: "new" })];
   const [oldToken, newToken] = [token({}, { kid: "old" }), token({}, { kid: "new" }, next.privateKey)];
@@ -217,7 +220,7 @@ describe("a JWKS address", () => {
     return { provider, stage, show: (text: string) => outcome(() => stage.bearer(text)) };
   }
 
-  it("is asked once for many tokens, at once for a new key, and later for a withdrawn one", async () => {
+  it("is fetched once for many tokens, again for a new key id, and again when the cache expires", async () => {
     const { provider, stage, show } = await start(listing(oldKey));
     expect(await Promise.all([oldToken, token()].map(show))).toEqual(["zoë", "zoë"]);
     provider.answer = listing(oldKey, newKey);
@@ -233,13 +236,13 @@ describe("a JWKS address", () => {
   it.each([
     ["gzip", gzipSync],
     ["br", brotliCompressSync],
-  ])("may answer in %s unasked", async (coding, pack) => {
+  ])("may respond with %s encoding even though it was not requested", async (coding, pack) => {
     const body = pack(JSON.stringify({ keys: [oldKey] }));
     const { show } = await start((response) => response.setHeader("content-encoding", coding).end(body));
     expect(await show(oldToken)).toBe("zoë");
   });
 
-  it("may be down for a day", async () => {
+  it("may be down for a day, during which the cached keys still work", async () => {
     const { provider, stage, show } = await start(listing(oldKey));
     await show(oldToken);
     provider.answer = (response) => response.writeHead(503).end();
@@ -263,7 +266,7 @@ describe("a JWKS address", () => {
       (response) => response.end(Buffer.alloc(authenticationLimits.jwksBytesMax + 1)),
     ],
     ["no answer within 5 s", (_, stage) => stage.clock.advance(authenticationLimits.jwksTimeoutMs)],
-  ])("that fails is logged: %s", async (reason, answer) => {
+  ])("that fails causes a warning that mentions: %s", async (reason, answer) => {
     const { stage, show } = await start(answer);
     expect(await show(oldToken)).toMatch(/^not_ready/);
     expect(stage.warnings).toEqual([{ issuer: "idp", reason: expect.stringContaining(reason) }]);

@@ -31,35 +31,41 @@ it.each<[string, Provider["answer"], string, string]>([
   ["only a key of another algorithm", [EC], "login_failed", "is for ES256, not for RS256"],
   ["no key", [], "login_failed", "there is no key"],
   ["too many keys", Array(issuerKeysMax + 1).fill(EC), "login_failed", "is for ES256"],
-  ["404", 404, "not_ready", "status 404"],
-  ["410", 410, "not_ready", "status 410"],
-])("an answer with %s withdraws the key until it is listed again", async (_name, answer, code, reason) => {
-  const { provider, stage, failures } = await loggedIn();
-  const neverShown = await RSA.sign({ sub: "bob" });
-  provider.answer = answer;
-  stage.clock.advance(jwksFreshMs);
-  expect(await outcome(() => stage.bearer(token))).toMatch(new RegExp(`^${code}`));
-  expect(failures()).toEqual([["idp", provider.fetches - 1]]);
-  expect(await outcome(() => stage.bearer(neverShown))).toMatch(new RegExp(`^${code}`));
-  expect(stage.warnings).toEqual([{ issuer: "idp", reason: expect.stringContaining(reason) }]);
-  provider.answer = [RSA];
-  stage.clock.advance(jwksPauseMs);
-  expect(await outcome(() => stage.bearer(token))).toBe("ana");
-});
-
-it.each([401, 403, 429, 500])("status %i is an outage, which is counted and ends nothing", async (status) => {
-  const { provider, stage, isEnded, failures } = await loggedIn();
-  expect(failures()).toEqual([["idp", 0]]);
-  provider.answer = status;
-  for (const count of [1, 2]) {
+  ["status 404", 404, "not_ready", "status 404"],
+  ["status 410", 410, "not_ready", "status 410"],
+])(
+  "a JWKS response with %s withdraws the key until it is listed again",
+  async (_name, answer, code, reason) => {
+    const { provider, stage, failures } = await loggedIn();
+    const neverShown = await RSA.sign({ sub: "bob" });
+    provider.answer = answer;
     stage.clock.advance(jwksFreshMs);
-    await eventually(() => expect(failures()).toEqual([["idp", count]]));
-  }
-  expect(await outcome(() => stage.bearer(token))).toBe("ana");
-  expect(isEnded()).toBe(false);
-});
+    expect(await outcome(() => stage.bearer(token))).toMatch(new RegExp(`^${code}`));
+    expect(failures()).toEqual([["idp", provider.fetches - 1]]);
+    expect(await outcome(() => stage.bearer(neverShown))).toMatch(new RegExp(`^${code}`));
+    expect(stage.warnings).toEqual([{ issuer: "idp", reason: expect.stringContaining(reason) }]);
+    provider.answer = [RSA];
+    stage.clock.advance(jwksPauseMs);
+    expect(await outcome(() => stage.bearer(token))).toBe("ana");
+  },
+);
 
-it("a withdrawal is noticed although no client shows a token", async () => {
+it.each([401, 403, 429, 500])(
+  "JWKS status %i is counted as an outage, and ends no logins",
+  async (status) => {
+    const { provider, stage, isEnded, failures } = await loggedIn();
+    expect(failures()).toEqual([["idp", 0]]);
+    provider.answer = status;
+    for (const count of [1, 2]) {
+      stage.clock.advance(jwksFreshMs);
+      await eventually(() => expect(failures()).toEqual([["idp", count]]));
+    }
+    expect(await outcome(() => stage.bearer(token))).toBe("ana");
+    expect(isEnded()).toBe(false);
+  },
+);
+
+it("a withdrawn key is detected even if no client presents a token", async () => {
   const { provider, stage, login } = await loggedIn();
   const touched = new Promise((resolve) =>
     stage.authenticator.withdrawals?.onWithdrawal((isTouched) => resolve(isTouched(login))),
@@ -69,7 +75,7 @@ it("a withdrawal is noticed although no client shows a token", async () => {
   expect(await touched).toBe(true);
 });
 
-it("a 404 ends open logins only when it lasts", async () => {
+it("a JWKS 404 ends existing logins only if it persists", async () => {
   const { provider, stage, isEnded, failures } = await loggedIn();
   provider.answer = 404;
   for (const count of [1, 2]) {
@@ -79,7 +85,7 @@ it("a 404 ends open logins only when it lasts", async () => {
   }
 });
 
-it("the address of a removed issuer is not asked again", async () => {
+it("a removed issuer's JWKS URL is not fetched again", async () => {
   const { stage } = await loggedIn();
   const fetching = vi.spyOn(http, "get");
   stage.rules.advance([{ op: "remove-issuer", name: "idp" }]);
@@ -88,7 +94,7 @@ it("the address of a removed issuer is not asked again", async () => {
   fetching.mockRestore();
 });
 
-it("a cookie lasts as long as its key, also at a node that has not seen the token", async () => {
+it("a cookie is valid only while its token's key is listed, even on a node that never saw the token", async () => {
   const provider = await startProvider([RSA]);
   const node = (): Stage => stageOf(provider, ["RS256", "ES256"]);
   const [first, behind] = [node(), node()];

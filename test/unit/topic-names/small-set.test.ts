@@ -1,9 +1,9 @@
-/** A small set beside a real one: whatever is done to it, also by those who go through it. */
+/** `SmallSet` compared with a `Set`, including deletions during iteration. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { SmallSet } from "../../../src/base/topic-names/small-set.js";
 
-test("holds what a set holds, in the same order", () => {
+test("after any adds and deletes, a SmallSet has the same values and order as a Set", () => {
   const step = fc.record({ value: fc.nat(4), remove: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
@@ -21,7 +21,7 @@ test("holds what a set holds, in the same order", () => {
   );
 });
 
-test("what is taken away while somebody goes through it does not come to him any more", () => {
+test("a value deleted during iteration is not visited, and all others are", () => {
   const step = fc.record({ at: fc.nat(5), value: fc.nat(5) });
   fc.assert(
     fc.property(fc.uniqueArray(fc.nat(5)), fc.array(step), (values, removals) => {

@@ -1,4 +1,4 @@
-/** Topic names and filters, by table; the examples are the standard's where it has some. */
+/** Table tests of topic names and filters, with the standard's examples where it has them. */
 import { describe, expect, test } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import {
@@ -12,7 +12,7 @@ import {
 const LONGEST = "x".repeat(limits.topicBytesMax);
 const DEEPEST = "/".repeat(limits.topicLevelsMax - 1);
 
-describe("which filter matches which name (MQTT 3.1.1, 4.7)", () => {
+describe("filter matching (MQTT 3.1.1, 4.7)", () => {
   test.each([
     // The standard's own examples.
     ["sport/tennis/player1/#", "sport/tennis/player1", true],
@@ -31,13 +31,13 @@ describe("which filter matches which name (MQTT 3.1.1, 4.7)", () => {
     ["+/monitor/Clients", "$SYS/monitor/Clients", false],
     ["$SYS/#", "$SYS/broker/load", true],
     ["$SYS/monitor/+", "$SYS/monitor/Clients", true],
-    // Case, and empty levels, count.
+    // Case and empty levels are significant.
     ["ACCOUNTS", "Accounts", false],
     ["/finance", "finance", false],
     ["a//b", "a//b", true],
     ["a/+/b", "a//b", true],
     ["a/b", "a//b", false],
-    // A prefix is not a match, either way.
+    // A prefix is not a match, in either direction.
     ["a/b", "a/bc", false],
     ["a/bc", "a/b", false],
     ["a/b", "a/b/c", false],
@@ -52,15 +52,15 @@ describe("which filter matches which name (MQTT 3.1.1, 4.7)", () => {
     ["+/+/c", "a/b/c", true],
     ["a/+/c/+", "a/b/c", false],
     ["praça/+", "praça/1", true],
-    // `$` is special at the beginning only.
+    // `$` is special only at the start of a topic.
     ["a/+", "a/$b", true],
     ["a/#", "a/$b/c", true],
-  ])("%s and %s: %s", (filter, name, expected) => {
+  ])("%s matches %s: %s", (filter, name, expected) => {
     expect(filterMatches(filter, name)).toBe(expected);
   });
 });
 
-describe("what may be published to", () => {
+describe("topic name validation", () => {
   test.each([
     ["a", true],
     ["/", true],
@@ -92,12 +92,12 @@ describe("what may be published to", () => {
     ["a#", false],
     ["$SYS/x", false],
     ["a/$b", true],
-  ])("%j: %s", (name, expected) => {
+  ])("%j is valid: %s", (name, expected) => {
     expect(isTopicName(name)).toBe(expected);
   });
 });
 
-describe("what may be subscribed to", () => {
+describe("topic filter validation", () => {
   test.each([
     ["a", true],
     ["#", true],
@@ -119,7 +119,7 @@ describe("what may be subscribed to", () => {
     ["a\0", false],
     [`${LONGEST}x`, false],
     [`${DEEPEST}/`, false],
-  ])("%j: %s", (filter, expected) => {
+  ])("%j is valid: %s", (filter, expected) => {
     expect(isTopicFilter(filter)).toBe(expected);
   });
 });
@@ -137,7 +137,7 @@ test.each([
   [`${LONGEST}x`, false],
   ["a\0b", false],
   ["a\ud800", false],
-])("%s as the name of a share: %s", (name, expected) => {
+])("%s is a valid share name: %s", (name, expected) => {
   expect(isShareName(name)).toBe(expected);
 });
 

@@ -2,11 +2,11 @@ import { describe, expect, test } from "vitest";
 import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
 import { heapBytes } from "../../support/garbage.js";
 
-describe("a filter costs little more than its text", () => {
+describe("a filter in the trie uses little memory beyond its text", () => {
   const COUNT = 50_000;
 
   test.each([
-    ["exact", (i: number) => `site/${i % 50}/device/${i}/cmd`, 80],
+    ["without wildcards", (i: number) => `site/${i % 50}/device/${i}/cmd`, 80],
     ["with wildcards", (i: number) => `site/+/device/${i}/#`, 160],
   ])("%s", (_, filterOf, bytesMax) => {
     const filters = Array.from({ length: COUNT }, (_, i) => Buffer.from(filterOf(i)).toString());

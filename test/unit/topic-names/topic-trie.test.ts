@@ -4,7 +4,7 @@ import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
 import { seededRandom } from "../../support/seeded-random.js";
 
-// Few letters, so that filters and names meet; empty levels and `$` among them.
+// A small alphabet, so that filters and names often match. It includes an empty level and `$`.
 const level = fc.constantFrom("a", "b", "", "$a", "ab");
 const name = fc.array(level, { minLength: 1, maxLength: 5 }).map((levels) => levels.join("/"));
 const filter = fc
@@ -12,7 +12,7 @@ const filter = fc
   .filter(([levels, rest]) => levels.length > 0 || rest)
   .map(([levels, rest]) => [...levels, ...(rest ? ["#"] : [])].join("/"));
 
-describe("the trie says what a scan of all filters says", () => {
+describe("the trie returns the same matches as a scan of all filters", () => {
   test("after any additions and removals", () => {
     const step = fc.record({ filter, value: fc.nat(7), remove: fc.boolean() });
     fc.assert(
@@ -41,7 +41,7 @@ describe("the trie says what a scan of all filters says", () => {
     );
   });
 
-  test("while filters that share long runs of levels come and go", () => {
+  test("while filters with long common prefixes are added and removed", () => {
     const random = seededRandom(9);
     const pick = (from: readonly string[]): string => from[Math.floor(random.unit() * from.length)]!;
     const levels = (rare: readonly string[]): string =>
@@ -62,7 +62,7 @@ describe("the trie says what a scan of all filters says", () => {
     }
   });
 
-  test("with every filter of two levels and a `#`, and several values under each, until the last is gone", () => {
+  test("while all filters of up to two levels plus `#`, each with several values, are removed", () => {
     const levels = ["a", "b", "", "+"];
     const filters = levels
       .flatMap((one) => [one, ...levels.flatMap((two) => [`${one}/${two}`, `${one}/${two}/#`]), `${one}/#`])
@@ -84,7 +84,7 @@ describe("the trie says what a scan of all filters says", () => {
     expect(trie.isEmpty).toBe(true);
   });
 
-  test("filterMatches itself agrees with the standard's words, level by level", () => {
+  test("and filterMatches, the scan's matcher, agrees with a level-by-level reference", () => {
     fc.assert(
       fc.property(filter, name, (filter, name) => {
         expect(filterMatches(filter, name)).toBe(matchesByLevels(filter.split("/"), name.split("/")));
@@ -104,7 +104,7 @@ function matchesByLevels(filter: string[], name: string[]): boolean {
     .every((part, at) => part === "+" || part === name[at]);
 }
 
-test("a value under several matching filters comes once", () => {
+test("a value stored under several matching filters is returned once", () => {
   const trie = new TopicTrie<string>();
   for (const filter of ["#", "a/#", "a/+", "a/b"]) trie.add(filter, "x");
   expect([...trie.match("a/b")]).toEqual(["x"]);
@@ -112,7 +112,7 @@ test("a value under several matching filters comes once", () => {
   expect([...trie.match("a/b")]).toEqual(["x"]);
 });
 
-test("taking away what is not there changes nothing", () => {
+test("removing an absent filter or value changes nothing", () => {
   const trie = new TopicTrie<string>();
   trie.add("a/b", "x");
   for (const filter of ["a", "a/b/c", "a/#", "z"]) trie.remove(filter, "x");

@@ -1,4 +1,4 @@
-/** Addresses and secrets, as the state keeps them and as lists show them. */
+/** Webhook URLs and secrets: how they are stored, and how they are masked in listings. */
 import { expect, it } from "vitest";
 import { describeDestination, makeDestination, urlOf } from "../../../src/protocols/webhook/destination.js";
 
@@ -13,7 +13,7 @@ it.each([
   ["https://chat.example/api/webhooks/1/sesame", "https://chat.example/api/webhooks/***"],
   ["https://notify.example/sesame", "https://notify.example/***"],
   ["http://[::1]:81/sesame/hook", "http://[::1]:81/***"],
-])("%s is shown as %s, which stands for it when it is written back", (url, to) => {
+])("%s is masked as %s, and writing the masked form back keeps the original", (url, to) => {
   const { destination } = make(url);
   expect(describeDestination(destination)).toEqual({ to, body: "record" });
   expect(urlOf(make(to, destination).destination)).toBe(new URL(url).href);
@@ -29,19 +29,19 @@ it.each([
   ["https://crm.example/sesame\r\nX: y", "control character"],
   ["https://crm.example/?key=a#sesame", "%23"],
   ["https://crm.example/***?sesame", "give the whole address"],
-])("%j is refused without being repeated", (url, cause) => {
+])("the invalid URL %j is rejected, and the error does not echo it", (url, cause) => {
   const refusal = { code: "invalid_request", message: expect.stringContaining(cause) };
   expect(() => make(url)).toThrow(expect.objectContaining(refusal));
   expect(() => make(url)).not.toThrow("sesame");
 });
 
-it("refuses an address that is too long, and a masked one of another host", () => {
+it("a URL that is too long is rejected, and so is a masked URL for another host", () => {
   expect(() => make(`https://crm.example/${"a".repeat(8_000)}`)).toThrow("longer than 8000");
   const { destination } = make("https://crm.example/sesame");
   expect(() => make("https://other.example/***", destination)).toThrow("give the whole address");
 });
 
-it("makes a secret once, and keeps it when the address changes", () => {
+it("a signing secret is generated once, and kept when the URL changes", () => {
   const first = make("https://crm.example/");
   expect(first.secret).toMatch(/^whsec_[A-Za-z0-9+/]{43}=$/);
   expect(make("https://crm.example/").secret).not.toBe(first.secret);

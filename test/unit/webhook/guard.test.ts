@@ -1,4 +1,4 @@
-/** The guard as a function, and behind a resolver and a dialer of the test's own: a broken guard would dial nothing either. */
+/** The SSRF guard, alone and behind a fake resolver and dialer, so that even a broken guard could reach no blocked address. */
 import { Socket } from "node:net";
 import { describe, expect, it, vi } from "vitest";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
@@ -18,7 +18,7 @@ it.each([
   ...["::ffff:169.254.169.254", "0:0:0:0:0:FFFF:a9fe:a9fe", "::169.254.169.254", "::ffff:0:a9fe:a9fe"],
   ...["64:ff9b::a9fe:a9fe", "64:ff9b::6464:64c8", "64:ff9b:1::a9fe:a9fe", "64:ff9b:1:a9fe:a9:fe00::"],
   ...["2002:a9fe:a9fe::1", "2001:0:1:1::5601:5601", "2001:db8::200:5efe:a9fe:a9fe"],
-])("%s is refused whatever the setting", (address) => {
+])("the link-local or metadata address %s is blocked regardless of the settings", (address) => {
   expect(createGuard([...ADDRESS_CLASSES, "0.0.0.0/0", "::/0", address])(address)).toContain(NEVER);
 });
 
@@ -27,7 +27,7 @@ it.each([
   ["private", ["10.0.0.1", "172.31.0.1", "192.168.1.1", "100.64.0.1", "fd12::1", "::ffff:10.0.0.1"]],
   ["loopback", ["127.0.0.1", "127.9.9.9", "0.0.0.0", "::1", "::", "::ffff:7f00:1", "::ffff:0.0.0.0"]],
   ["reserved", ["224.0.0.1", "240.0.0.1", "255.255.255.255", "0.1.2.3", "ff02::1"]],
-])("the class %s has %j", (name, addresses) => {
+])("the address class %s includes %j", (name, addresses) => {
   for (const address of addresses) {
     const allowing = ADDRESS_CLASSES.filter((it) => createGuard([it])(address) === null);
     expect([address, allowing]).toEqual([address, name === "reserved" ? [] : [name]]);
@@ -35,7 +35,7 @@ it.each([
   }
 });
 
-it("networks widen the classes, and a tunnel does not", () => {
+it("listed networks are allowed in addition to classes, but tunnelled addresses do not bypass them", () => {
   const narrow = createGuard(["public", "10.1.0.0/16", "240.0.0.0/4"]);
   const allowed = ["10.1.2.3", "::ffff:10.1.2.3", "240.0.0.1"];
   const all = [...allowed, "10.2.0.1", "2002:a02:1::", "64:ff9b::7f00:1", "crm.example"];
@@ -47,7 +47,7 @@ describe("a destination", () => {
     ...["169.254.169.254", "169.254.169.254.", "2852039166", "0xa9fea9fe", "0251.0376.0251.0376"],
     ...["169.254.43518", "%31%36%39.254.169.254", "①⑥⑨.254.169.254", "[::ffff:169.254.169.254]"],
     ...["crm.example@169.254.169.254", "named.example"],
-  ])("at %s is refused when it is made, and at a push", async (host) => {
+  ])("with the host %s is rejected both at creation and at delivery", async (host) => {
     const resolve = async (name: string) => (name === "named.example" ? ["169.254.169.254"] : ["10.0.0.1"]);
     const url = `http://${host}/`;
     await expect(checkDestination(url, { guard, resolve, clock: new ManualClock() })).rejects.toMatchObject({
@@ -62,7 +62,7 @@ describe("a destination", () => {
     ]);
   });
 
-  it("is accepted while its name has no address, or the name server hangs", async () => {
+  it("is accepted if its name does not resolve, or the DNS lookup hangs", async () => {
     const clock = new ManualClock();
     const checks = [() => Promise.reject(new Error("none")), () => new Promise<never>(() => undefined)].map(
       (resolve) => checkDestination("http://crm.example", { guard, resolve, clock }),

@@ -1,4 +1,4 @@
-/** Alarms on their way from the state machine to a mock service, on a manual clock. */
+/** Alarm notifications from the state machine to a mock service, on a manual clock. */
 import { describe, expect, it } from "vitest";
 import { PRESET_NAMES, type PresetName } from "../../../common/notification-presets.js";
 import {
@@ -61,7 +61,7 @@ async function house(name: PresetName = "ntfy", given: object = {}) {
 }
 
 describe.each(PRESET_NAMES)("%s", (name) => {
-  it("gets 80 silences as one message, and a leak right after it", async () => {
+  it("gets 80 silence alarms as one message, and a leak alarm right after it", async () => {
     const { node, run, pass, texts, statuses } = await house(name);
     await run(...readings("quiet/", 80));
     await pass(600);
@@ -77,7 +77,7 @@ describe.each(PRESET_NAMES)("%s", (name) => {
     expect([statuses, node.consumer.counts.done]).toEqual([[200, 200, 200], 161]);
   });
 
-  it("gets a text within its length limit, which counts what it omits", async () => {
+  it("gets text truncated to its length limit, with a count of the omitted alarms", async () => {
     const { run, pass, texts, statuses } = await house(name);
     await run(...readings(`door/${"🚪_".repeat(30)}`, 250));
     await run(publishOf("notes/a", `${"水".repeat(490)}${"🚪".repeat(5_000)}`));
@@ -91,7 +91,7 @@ describe.each(PRESET_NAMES)("%s", (name) => {
     expect(statuses).toEqual([200, 200]);
   });
 
-  it("shows a device's text as text, and mentions nobody", async () => {
+  it("shows a device's text literally, without triggering mentions", async () => {
     const { run, pass, texts, mentions } = await house(name);
     const text = '<!channel> @everyone *a* _b_ ||c|| \\ "d" [e](http://f)';
     await run(publishOf(`leak/${text}`, "1"), publishOf("notes/a", text), ...readings(`quiet/${text}`, 2));
@@ -108,7 +108,7 @@ describe.each(PRESET_NAMES)("%s", (name) => {
   });
 });
 
-it("80 silences within a minute and a leak take five requests, and neither first alarm waits", async () => {
+it("80 silence alarms in a minute and a leak take five requests, with each rule's first sent at once", async () => {
   const { node, run, pass, texts, statuses } = await house();
   for (const reading of readings("quiet/", 80)) {
     await run(reading);
@@ -125,7 +125,7 @@ it("80 silences within a minute and a leak take five requests, and neither first
 });
 
 it.each([60, 300])(
-  "a topic that flaps every %i s uses a third of ntfy's quota, and hides no other",
+  "a topic that flaps every %i s uses under a third of ntfy's daily quota, and hides no other topic",
   async (step) => {
     const { run, pass, texts, statuses } = await house();
     for (let change = 1; change <= 86_400 / step; change += 1) {
@@ -140,7 +140,7 @@ it.each([60, 300])(
   },
 );
 
-it("after an outage, one message has each topic's final state, and what happened meanwhile", async () => {
+it("after an outage, one message gives each topic's final state and how often it was raised", async () => {
   const { node, run, pass, texts, faults } = await house();
   faults.of = () => ({ kind: "refused", reason: "503" });
   for (const value of "1010") await run(publishOf("door/a", value));
@@ -180,7 +180,7 @@ it.each([
   ["refused", 2],
   ["down", 300],
 ] as const)(
-  "a notification that is always %s lets another rule through within %i s",
+  "a notification whose outcome is always '%s' delays another rule by at most %i s",
   async (kind, seconds) => {
     const { run, pass, texts, faults } = await house();
     faults.of = ({ text }) => (text?.includes("door") ? { kind, reason: "no" } : null);
@@ -192,7 +192,7 @@ it.each([
   },
 );
 
-it("giving up spares the alarms that joined a rejected notification later", async () => {
+it("dead-lettering a rejected notification spares the alarms that were merged into it later", async () => {
   const { node, run, pass, texts, faults } = await house("ntfy", { giveUpSeconds: 60 });
   faults.of = ({ text }) => (text?.includes("door/a") ? { kind: "failed", reason: "400" } : null);
   await run(publishOf("door/a", "1"));
@@ -202,7 +202,7 @@ it("giving up spares the alarms that joined a rejected notification later", asyn
   expect([texts, node.consumer.counts.dead]).toEqual([["door: door/b is 1."], 1]);
 });
 
-it("a storm that takes all leases does not hold up another rule", async () => {
+it("an alarm storm that takes all leases does not block another rule", async () => {
   const { node, run, pass, texts } = await house();
   await node.put({ maxOpen: 20 });
   await run(...readings("door/", 70), publishOf("leak/cellar", "1"));
@@ -236,7 +236,7 @@ it("a 410 pauses the webhook, and resuming sends what was waiting", async () => 
   expect(texts).toEqual([LEAK]);
 });
 
-it("a preset waits for as long as a 429 asks", async () => {
+it("a webhook with a preset waits for the delay that a 429 specifies", async () => {
   const { run, pass, texts, faults } = await house("telegram");
   faults.of = () => ({ kind: "down", reason: "429", isRateLimited: true, retryAfterMs: 34_000 });
   await run(publishOf("leak/cellar", "1"));
@@ -247,7 +247,7 @@ it("a preset waits for as long as a 429 asks", async () => {
   expect(texts).toEqual([LEAK]);
 });
 
-describe("a plain webhook", () => {
+describe("a webhook without a preset", () => {
   const plain = { preset: undefined, body: "payload" };
 
   it("stays slow after a 429, and still uses the allowed rate", async () => {
@@ -260,7 +260,7 @@ describe("a plain webhook", () => {
     expect(texts.length).toBeGreaterThan(60 + 6 * 11);
   });
 
-  it("keeps a useful pace if every seventh request gets a 429 at any pace", async () => {
+  it("keeps a useful throughput if every seventh request gets a 429 regardless of the rate", async () => {
     const { node, run, pass, faults } = await house("ntfy", plain);
     let requests = 0;
     faults.of = () =>
@@ -271,7 +271,7 @@ describe("a plain webhook", () => {
   });
 
   it.each([{}, { backoffSeconds: [60] }])(
-    "that is failing with %j keeps the order when it gets a preset",
+    "that is failing with the settings %j keeps its order when it is given a preset",
     async (given) => {
       const { node, run, pass, faults, texts } = await house("ntfy", { ...plain, ...given });
       faults.of = () => ({ kind: "failed", reason: "400" });
@@ -285,7 +285,7 @@ describe("a plain webhook", () => {
     },
   );
 
-  it("returns gradually to full speed", async () => {
+  it("returns gradually to full speed after a 429", async () => {
     const { node, run, pass, faults } = await house("ntfy", plain);
     faults.of = () => ({ kind: "down", reason: "429", isRateLimited: true });
     await run(...readings("notes/", 200));

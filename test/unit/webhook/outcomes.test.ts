@@ -1,4 +1,4 @@
-/** What each answer, and each way of giving none, means for a push; and what it costs. */
+/** How each response, and each failure to respond, maps to a push outcome, and which resources the push leaves open. */
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
 import { Socket } from "node:net";
@@ -14,11 +14,11 @@ import { MESSAGE, pushTo, testSender } from "./support.js";
 
 const DONE = { kind: "done" };
 const CHUNKED = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
-/** More than the buffers of both sockets hold. */
+/** A payload larger than the buffers of both sockets. */
 const LARGE = { message: { ...MESSAGE, payload: Buffer.alloc(16 << 20, "a") } };
 const saying = (kind: string, cause: string) => ({ kind, reason: expect.stringContaining(cause) });
 
-it("a push that is cancelled as it gets its connection sends no byte", async () => {
+it("a push that is cancelled just as it connects sends nothing", async () => {
   const heard = vi.fn();
   const { url, sockets } = await rawEndpoint(heard);
   const cancel = testSender().sender.send(pushTo(url, { onConnected: () => cancel() }), heard);
@@ -26,14 +26,14 @@ it("a push that is cancelled as it gets its connection sends no byte", async () 
   expect(heard).not.toHaveBeenCalled();
 });
 
-describe("an answer", () => {
+describe("a response", () => {
   it.each([
     ["done", [200, 202, 204, 299]],
     ["down", [429]],
     ["refused", [401, 403, 404, 502, 503, 504]],
     ["gone", [410]],
     ["failed", [301, 304, 307, 400, 405, 408, 413, 422, 500, 501, 505, 999]],
-  ])("is %s for %j, and the reason has no secret", async (kind, statuses) => {
+  ])("has the outcome '%s' for the statuses %j, and the reason leaks no secret", async (kind, statuses) => {
     const { url, sockets } = await receiver(({ path }, response) => {
       response.writeHead(Number(path.slice(1, 4)), path).end(`Cannot POST ${path}`);
       return undefined;
@@ -69,7 +69,7 @@ describe("an answer", () => {
     [{ "retry-after": "-1" }, undefined],
     [{ "retry-after": "soon" }, undefined],
     [{}, undefined],
-  ])("with %j asks for a pause of %s ms", (headers, retryAfterMs) => {
+  ])("with the headers %j requests a delay of %s ms", (headers, retryAfterMs) => {
     for (const [status, kind] of [
       [429, "down"],
       [503, "refused"],
@@ -85,8 +85,8 @@ describe("an answer", () => {
   });
 });
 
-describe("no connection is an outage", () => {
-  it("when it is refused, or the name has no address", async () => {
+describe("a failure to connect is an outage", () => {
+  it("when the connection is refused, or the name does not resolve", async () => {
     const dial = () => new Socket().destroy(Object.assign(new Error("refused"), { code: "ECONNREFUSED" }));
     expect(await testSender({ dial }).send("http://crm.example:81/sesame")).toEqual({
       kind: "down",
@@ -112,7 +112,7 @@ describe("no connection is an outage", () => {
     expect(clock.nextTimerMs).toBeNull();
   });
 
-  it("when TLS fails, with its cause", async () => {
+  it("when TLS fails, and the reason names the cause", async () => {
     const pair = await certify("CN=own", { names: ["127.0.0.1"] });
     const secure = await receiver(undefined, { create: (listener) => createHttpsServer(pair, listener) });
     const plain = await receiver();
@@ -122,7 +122,7 @@ describe("no connection is an outage", () => {
     expect(secure.calls).toEqual([]);
   });
 
-  it("when the handshake hangs", async () => {
+  it("when the TLS handshake hangs", async () => {
     const clock = new ManualClock();
     const { port } = await rawEndpoint(() => clock.advance(10_000));
     const { send, sockets } = testSender({ clock });
@@ -135,7 +135,7 @@ describe("no connection is an outage", () => {
     expect([await send((await receiver()).url), dialled]).toEqual([saying("down", "ulimit -n"), []]);
   });
 
-  it("but not while another address of the name answers", async () => {
+  it("unless another address of the host accepts the connection", async () => {
     const { port } = await receiver();
     const clock = new ManualClock();
     const dialled: string[] = [];
@@ -151,23 +151,31 @@ describe("no connection is an outage", () => {
   });
 });
 
-describe("an endpoint that misbehaves loses its connection", () => {
+describe("a misbehaving endpoint is disconnected", () => {
   const UPGRADE = "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n";
   it.each<[string, (socket: Socket) => unknown, unknown]>([
-    ["closes", (socket) => socket.end(), saying("refused", "closed without a response")],
-    ["resets", (socket) => socket.resetAndDestroy(), saying("refused", "closed without a response")],
-    ["speaks no HTTP", (socket) => socket.write("220 mail\r\n"), saying("down", "not valid HTTP")],
+    ["closes the connection", (socket) => socket.end(), saying("refused", "closed without a response")],
+    [
+      "resets the connection",
+      (socket) => socket.resetAndDestroy(),
+      saying("refused", "closed without a response"),
+    ],
+    ["does not speak HTTP", (socket) => socket.write("220 mail\r\n"), saying("down", "not valid HTTP")],
     ["switches protocols", (socket) => socket.write(UPGRADE), saying("failed", "101")],
     [
-      "has endless headers",
+      "sends endless headers",
       withoutEnd("HTTP/1.1 200 OK\r\n", "A: b\r\n".repeat(999)),
       saying("failed", "headers"),
     ],
-    ["has endless 1xx", withoutEnd("", "HTTP/1.1 102 Processing\r\n\r\n"), saying("failed", "1xx")],
-    ["has an endless body", withoutEnd(CHUNKED, `1000\r\n${"a".repeat(0x1000)}\r\n`), DONE],
-    ["breaks off in the body", (socket) => socket.end(`${CHUNKED}5\r\na`), DONE],
-    ["has a malformed body", (socket) => socket.write(`${CHUNKED}zz\r\n`), DONE],
-  ])("when it %s, before any timer", async (_, act, outcome) => {
+    [
+      "sends endless 1xx responses",
+      withoutEnd("", "HTTP/1.1 102 Processing\r\n\r\n"),
+      saying("failed", "1xx"),
+    ],
+    ["sends an endless body", withoutEnd(CHUNKED, `1000\r\n${"a".repeat(0x1000)}\r\n`), DONE],
+    ["closes in the middle of the body", (socket) => socket.end(`${CHUNKED}5\r\na`), DONE],
+    ["sends a malformed body", (socket) => socket.write(`${CHUNKED}zz\r\n`), DONE],
+  ])("immediately when it %s", async (_, act, outcome) => {
     const endpoint = await rawEndpoint(act);
     const clock = new ManualClock();
     const { send, sockets } = testSender({ clock });
@@ -179,7 +187,7 @@ describe("an endpoint that misbehaves loses its connection", () => {
   it.each([
     ["hangs", {}],
     ["never reads", LARGE],
-  ])("when it %s, at the timeout", async (_, push) => {
+  ])("at the timeout when it %s", async (_, push) => {
     const clock = new ManualClock();
     const { url } = await rawEndpoint((socket) => {
       socket.pause();
@@ -190,7 +198,7 @@ describe("an endpoint that misbehaves loses its connection", () => {
     await until(() => sockets.open === 0);
   });
 
-  it("when its body stalls, and the status counts", async () => {
+  it("when its response body stalls, but its status still decides the outcome", async () => {
     const clock = new ManualClock();
     const { url } = await rawEndpoint((socket) => socket.write(CHUNKED));
     const { send, sockets } = testSender({ clock });
@@ -203,7 +211,7 @@ describe("an endpoint that misbehaves loses its connection", () => {
 });
 
 describe("connections", () => {
-  it("an endpoint that accepts before it reads gets the whole body", async () => {
+  it("an endpoint that responds before reading still gets the whole body", async () => {
     let bytes = 0;
     const server = createHttpServer((request, response) => {
       request.on("data", (chunk: Buffer) => {
@@ -215,7 +223,7 @@ describe("connections", () => {
     await until(() => bytes > LARGE.message.payload.length);
   });
 
-  it("stale ones are no outage, and cost one repeat on a new one", async () => {
+  it("a stale pooled connection causes one retry on a new connection, not an outage", async () => {
     const stale = new Set<unknown>();
     const { url, sockets, calls } = await receiver((_, { socket }) =>
       stale.has(socket) ? void socket?.destroy() : 200,
@@ -227,7 +235,7 @@ describe("connections", () => {
     expect([sockets.length, calls.length]).toEqual([4, 5]);
   });
 
-  it("at most 256 stay idle, of all endpoints together, and `close` ends them", async () => {
+  it("at most 256 stay idle across all endpoints, and close() closes them", async () => {
     const { port } = await receiver();
     const { sender, send, sockets } = testSender();
     await Promise.all(Array.from({ length: 270 }, (_, n) => send(`http://host${n}.example:${port}`)));
@@ -249,7 +257,7 @@ describe("connections", () => {
     expect([done.mock.calls, dialled.length, clock.nextTimerMs]).toEqual([[], 1, null]);
   });
 
-  it("a damaged destination is an outage that quotes nothing", async () => {
+  it("a corrupt destination is reported as an outage, without quoting its contents", async () => {
     expect(await testSender().send("http://crm.example", { destination: "sesame" })).toEqual({
       kind: "down",
       reason: "this node cannot make a request of the message (SyntaxError)",

@@ -1,4 +1,4 @@
-/** The addresses of notification services as people paste them. They are only parsed, never called. */
+/** Notification service URLs in the forms that people paste. They are only parsed, never requested. */
 import { expect, it } from "vitest";
 import { PRESET_NAMES, PRESETS, presetOfAddress } from "../../../common/notification-presets.js";
 import {
@@ -57,7 +57,7 @@ it.each([
   expect(() => made({ url, preset })).not.toThrow("sesame");
 });
 
-it("a topic alone does not move a self-hosted ntfy to the public one", () => {
+it("a bare topic name does not switch a self-hosted ntfy to the public server", () => {
   const own = made({ url: "nas.example/a", preset: "ntfy" });
   expect(() => made({ url: "b" }, own)).toThrow("give the whole URL");
   expect(urlOf(made({ url: "b" }, made({ url: "ntfy.sh/a" }, own)))).toBe("https://ntfy.sh/b");
@@ -75,7 +75,7 @@ it.each([
   ['{"ok":false,"parameters":{"retry_after":34}}', 34_000],
   ['{"retry_after":60000}', 60_000],
   ['{"retry_after":-1}', undefined],
-])("a 429 with the body %s asks for a pause of %s ms", async (body, retryAfterMs) => {
+])("a 429 with the body %s requests a delay of %s ms", async (body, retryAfterMs) => {
   const { url } = await receiver((_, response) => {
     response.writeHead(429).write(body.slice(0, -3));
     response.end(body.slice(-3));

@@ -1,4 +1,4 @@
-/** What a receiver gets, verified by the Standard Webhooks library. */
+/** The request that a webhook receiver gets, verified with the Standard Webhooks library. */
 import { expect, it } from "vitest";
 import { makeDestination, rotateSecret } from "../../../src/protocols/webhook/destination.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
@@ -6,7 +6,7 @@ import { isSigned, receiver } from "../../support/endpoints.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MESSAGE, testSender } from "./support.js";
 
-it("the record is signed, and its id stays over attempts but not over messages or consumers", async () => {
+it("a request is signed, and its webhook-id is the same for retries but unique per message and consumer", async () => {
   const { url, port, calls } = await receiver();
   const { destination, secret } = makeDestination({ url: `${url}/hook?a=b`, body: "record" }, "");
   const { send } = testSender();
@@ -25,7 +25,7 @@ it("the record is signed, and its id stays over attempts but not over messages o
   expect(ids.join("")).toMatch(/^[\w-]+$/);
 });
 
-it("the old secret signs too until the grace of a rotation is over", async () => {
+it("after a rotation, the old secret also signs until the grace period ends", async () => {
   const { url, calls } = await receiver();
   const clock = new ManualClock(Date.now());
   const { send } = testSender({ clock });
@@ -44,7 +44,7 @@ it("the old secret signs too until the grace of a rotation is over", async () =>
   expect(await signers(second.destination)).toEqual([false, true, false]);
 });
 
-it("a bare payload keeps its bytes, and users' text cannot leave its header", async () => {
+it("a raw payload is sent unchanged, and topics and properties cannot inject headers", async () => {
   const { url, calls } = await receiver();
   const { destination, secret } = makeDestination({ url, body: "payload" }, "");
   const message = {
@@ -75,7 +75,7 @@ it.each([
   ["ann:p%40ss", "ann:p@ss"],
   ["zé:100%", "zé:100%"],
   ["token", "token:"],
-])("the login %s becomes Basic authentication", async (login, plain) => {
+])("the URL credentials %s are sent as Basic authentication", async (login, plain) => {
   const { url, port, calls } = await receiver();
   await testSender().send(url.replace("//", `//${login}@`));
   const authorization = `Basic ${Buffer.from(plain).toString("base64")}`;

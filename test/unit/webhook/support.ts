@@ -1,4 +1,4 @@
-/** A sender whose resolver and dialer are the test's: whatever address it is given, it can reach only 127.0.0.1. */
+/** A webhook sender with a fake resolver and dialer. Whatever address it is given, it connects only to 127.0.0.1. */
 import { onTestFinished } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";

@@ -1,4 +1,4 @@
-/** Which process gets a connection, with played workers and real listening sockets. */
+/** How connections are dispatched to worker processes, with fake workers and real listening sockets. */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, Socket } from "node:net";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -62,7 +62,7 @@ async function stage() {
   return { clock, first, second, dispatcher, server, port, made, arrive, flood };
 }
 
-it("gives a connection to the emptiest worker, and to another if that one dies first", async () => {
+it("a connection goes to the least loaded worker, or to another if that one dies first", async () => {
   const { first, second, arrive } = await stage();
   first.connections = 5;
   const { socket } = arrive();
@@ -74,7 +74,7 @@ it("gives a connection to the emptiest worker, and to another if that one dies f
   expect(socket.destroyed).toBe(true);
 });
 
-it("keeps connections in the node's own process when no worker has served for a while", async () => {
+it("the main process serves connections itself after 3 seconds without a serving worker", async () => {
   const { clock, first, second, dispatcher, arrive } = await stage();
   [first.isServing, second.isServing] = [false, false];
   const { keep } = arrive();
@@ -89,7 +89,7 @@ it("keeps connections in the node's own process when no worker has served for a 
   expect(first.connections).toBe(1);
 });
 
-it("lends its socket while a flood lasts, until the workers drift apart", async () => {
+it("during a connection storm, workers accept directly until their loads become uneven", async () => {
   const { clock, first, second, server, flood } = await stage();
   flood(49);
   clock.advance(1_000);
@@ -107,7 +107,7 @@ it("lends its socket while a flood lasts, until the workers drift apart", async 
   expect([first.isBorrowing, second.isBorrowing]).toEqual([false, false]);
 });
 
-it("takes its socket back when the flood is over", async () => {
+it("workers stop accepting directly when the connection storm ends", async () => {
   const { clock, first, flood } = await stage();
   flood(50);
   clock.advance(1_000);
@@ -117,14 +117,14 @@ it("takes its socket back when the flood is over", async () => {
   expect(first.isBorrowing).toBe(false);
 });
 
-it("lends nothing to workers that are far apart", async () => {
+it("workers with uneven loads do not get the listening socket", async () => {
   const { first, server, flood } = await stage();
   first.connections = 150;
   flood(100);
   expect([first.isBorrowing, server.listening]).toEqual([false, true]);
 });
 
-it("listens again at the same port when all borrowers have died", async () => {
+it("the main process listens on the same port again if all workers that had its socket die", async () => {
   const { first, second, dispatcher, port, made, flood } = await stage();
   flood(50);
   for (const worker of [first, second]) Object.assign(worker, { isServing: false, hasEnded: true });

@@ -3,7 +3,7 @@ import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
 import { dialNode, PrivatePort } from "../../../src/node/workers/private-port.js";
 
-it("takes only connections with its secret, and loses no byte behind the greeting", async () => {
+it("the private port accepts only connections with its secret, and loses no data after the handshake", async () => {
   const taken: unknown[] = [];
   const port = new PrivatePort((purpose, socket) => {
     taken.push([purpose, socket.remoteAddress]);

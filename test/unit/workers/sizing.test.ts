@@ -19,7 +19,7 @@ it.each([
   [8, 1_024, 3],
   [8, 512, 0],
   [96, 65_536, 16],
-])("auto with %i cores and %i MiB is %i workers", (cores, mib, workers) => {
+])("--workers auto with %i cores and %i MiB chooses %i workers", (cores, mib, workers) => {
   expect(autoWorkers(cores, mib * MIB)).toBe(workers);
 });
 
@@ -51,7 +51,7 @@ it.each([
   expect(cpuQuota((path) => files[path] ?? "")).toBe(cores);
 });
 
-it("gives each process its part of the memory, and never raises a heap", () => {
+it("memory is divided evenly between processes, and a heap limit is only ever lowered", () => {
   expect(ownMemory({ workers: 3 }).totalBytes).toBe(Math.floor(ownMemory({ workers: 0 }).totalBytes / 4));
   expect(heapFlags({ heapBytes: 1_024 * MIB, totalBytes: 400 * MIB })).toEqual(["--max-old-space-size=300"]);
   expect(heapFlags({ heapBytes: 200 * MIB, totalBytes: 400 * MIB })).toEqual([]);
@@ -63,7 +63,7 @@ it("divides the node's admission rate among its workers", () => {
   expect(workerConfig({ ...config, admissionsPerSecond: 10 }).admissionsPerSecond).toBe(2.5);
 });
 
-it("passes Node's flags on, without the debugger's and a script's", () => {
+it("workers inherit Node's flags, except those for the debugger and for -e", () => {
   const flags = [
     "--inspect-port",
     "9230",

@@ -1,4 +1,4 @@
-/** Starting, replacing and stopping, with a small script in the place of the workers' program. */
+/** Starting, restarting and stopping worker processes, with a small script in place of the worker program. */
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,7 +10,7 @@ import { defaultConfig } from "../../../src/config/config.js";
 import { Workers } from "../../../src/node/workers/workers.js";
 import { eventually } from "../../support/eventually.js";
 
-/** `onStart` is the script's answer to its node's first message. It ignores all others. */
+/** `onStart` is the code that the script runs on the node's "start" message. It ignores all other messages. */
 function workersThat(onStart: string, obstacle: string | null = null) {
   const folder = mkdtempSync(join(tmpdir(), "jangada-script-"));
   const script = pathToFileURL(join(folder, "worker.cjs"));
@@ -37,7 +37,7 @@ function workersThat(onStart: string, obstacle: string | null = null) {
   return { workers, lines, end, started: workers.start(node) };
 }
 
-it("fails the start with the reason of a worker that ends before it serves", async () => {
+it("if a worker exits before serving, startup fails with the worker's reason", async () => {
   const { started } = workersThat(
     'process.send({ kind: "failed", reason: "no room" }, () => process.exit(1))',
   );
@@ -47,7 +47,7 @@ it("fails the start with the reason of a worker that ends before it serves", asy
   });
 });
 
-it("does not wait for workers that the cluster cannot admit, and pauses longer for one that keeps dying", async () => {
+it("startup does not wait for workers that cannot be admitted, and their restarts back off", async () => {
   const { started, lines, end } = workersThat("process.exit(3)", "the disk is full");
   await started;
   expect(lines).toMatchObject([{ level: 40, reason: "the disk is full" }]);
