@@ -1,4 +1,4 @@
-/** `npm run campaign`: the programs that make things fail, and check the promises meanwhile. RELIABILITY.md describes them. */
+/** `npm run campaign`: the programs that inject faults and check the guarantees meanwhile. RELIABILITY.md describes them. */
 
 import { accessSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ interface Campaign extends Program {
   readonly short: readonly [string, ...string[]] | { readonly test: string };
 }
 
-/** Those in test/ reach into the node's modules. */
+/** The campaigns in test/ import the node's modules. The others use only its public interfaces. */
 const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   crash: {
     file: "load/campaigns/crash/main.js",

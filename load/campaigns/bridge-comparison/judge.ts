@@ -28,7 +28,7 @@ export const BETTER = {
 } as const;
 
 export interface Difference {
-  /** `null` if it must be mended. */
+  /** The accepted kind of difference, or `null` if it is a bug. */
   readonly better: keyof typeof BETTER | null;
   readonly detail: string;
 }

@@ -28,7 +28,7 @@ export interface CampaignReport {
   readonly acknowledged: number;
   readonly refused: number;
   readonly stored: number;
-  /** Messages that were never answered and are there nevertheless: allowed, and a sign that the kills hit something. */
+  /** Unacknowledged messages that were stored anyway. They are allowed, and show that the kills interrupted publishes. */
   readonly storedUnanswered: number;
   /** Acknowledged, by kind of publisher. */
   readonly acknowledgedByKind: ReadonlyMap<string, number>;
@@ -37,7 +37,7 @@ export interface CampaignReport {
 
 const TOPICS = ["crash/a", "crash/b", "crash/c/deep/er", "crash/praça", "other", "crash/a/1"];
 const EXACT_TOPIC = "crash/praça";
-/** The kill comes between these shares of a round's acknowledgements, and up to so many milliseconds later. */
+/** The kill comes between these fractions of a round's acknowledgements, plus up to `KILL_JITTER_MS`. */
 const KILL_SHARES = [0.1, 0.9] as const;
 const KILL_JITTER_MS = 20;
 const PHASE_TIMEOUT_MS = 120_000;

@@ -1,4 +1,4 @@
-/** Links that are neither up nor down: cut and healed many times, lossy, doubling; and a member replaced while it is cut off. */
+/** Scenarios with unreliable links: flapping, packet loss and duplication, and a member that is replaced while it is cut off. */
 
 import { delay, waitUntil } from "../../lib/support.js";
 import type { Cut } from "../../lib/testbed.js";
@@ -9,7 +9,7 @@ import { type Conditions, type Course, runCourse, type ScenarioReport } from "..
 import type { NamespaceTestbed } from "./namespaces.js";
 
 const FLAPS = 12;
-/** A cut shorter than an election, and longer ones. */
+/** The range includes cuts that are shorter and longer than an election. */
 const FLAP_MS = { min: 100, max: 1_500 } as const;
 const CUTS: readonly Cut[] = ["both", "hearing", "speaking"];
 const LOST = 0.15;
@@ -56,7 +56,7 @@ export function runLossy(
   });
 }
 
-/** The one that is replaced hears of it when it is heard again, and stops. */
+/** A member that was replaced during a partition has to learn of it when the partition heals, and exit. */
 export function runReplacedInPartition(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
@@ -78,7 +78,7 @@ export function runReplacedInPartition(conditions: Conditions): Promise<Scenario
   });
 }
 
-/** As `Cluster.remove` does, without waiting for one that cannot hear of it. */
+/** Like `Cluster.remove`, but does not wait for the node to exit, because it is cut off. */
 async function removeSilently({ cluster }: Course, id: number): Promise<void> {
   await cluster.command(
     `remove node ${id}`,

@@ -1,4 +1,4 @@
-/** A lot of data in little time: batches of large messages, from several connections, each of them in the history. */
+/** Publishes a lot of data quickly, in batches of large messages on several connections, and records each in the history. */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
@@ -8,14 +8,14 @@ import type { History } from "../harness/history.js";
 import { isSuccess } from "../harness/publishers.js";
 
 export const BULK_TOPIC = "bulk";
-/** Messages that are read at once when the topic is checked. */
+/** The page size for reading the topic back. */
 export const BULK_PAGE = 50;
 const PAYLOAD_BYTES = 100 * 1024;
 const BATCH = 10;
 const BATCH_BYTES = PAYLOAD_BYTES * BATCH;
 const CONNECTIONS = 3;
 
-/** Publishes so many bytes at a node, as fast as it takes them. Rejects when it refuses some. A history takes each `name` once. */
+/** Publishes `bytes` bytes as fast as the node accepts them. Rejects if it refuses any. Use each `name` only once in a history. */
 export async function publishBulk(
   node: ClusterNode,
   history: History,
@@ -33,13 +33,13 @@ export async function publishBulk(
   await Promise.all(publishers);
 }
 
-/** A stream of bulk that goes on until it is stopped. */
+/** Publishes large batches until it is stopped. */
 export class BulkFlow {
   readonly #done: Promise<void>;
   #batches = 0;
   #isStopped = false;
 
-  /** About so many bytes a second, as long as the node takes them: a batch, a pause. `name` is that of a publisher. */
+  /** Pauses after each batch, to stay below `bytesPerSecond`. `name` is the publisher's name in the history. */
   constructor(node: ClusterNode, history: History, name: string, bytesPerSecond: number) {
     const pauseMs = (BATCH_BYTES * 1_000) / bytesPerSecond;
     this.#done = publishBatches(node, history, name, async () => {
@@ -47,11 +47,11 @@ export class BulkFlow {
       this.#batches += 1;
       return !this.#isStopped;
     });
-    // Told where it is waited for.
+    // `stop` reports the failure.
     this.#done.catch(() => undefined);
   }
 
-  /** Bytes that were given to the node. */
+  /** The bytes sent so far. */
   get bytes(): number {
     return this.#batches * BATCH_BYTES;
   }

@@ -133,7 +133,7 @@ export const CATALOGUE = {
   "edge-member-paused": withSecret((conditions) => runMemberFault(conditions, PAUSE_LEADER.inject)),
   "edge-member-cut-off": inNamespaces(runMemberCutOff),
   "edge-revocation": withSecret(runRevocation),
-  // Gigabytes, so once: a second round would tell nothing new.
+  // This scenario publishes gigabytes, so it runs only once.
   snapshot: onLoopback((conditions) => runSnapshot({ ...conditions, rounds: 1 }, conditions.bulkBytes)),
 };
 

@@ -1,6 +1,6 @@
 /**
- * One node's wall clock jumps by more than any span that users rely on here (a session's hour, a key's day), forward or back, and
- * later back again: no session and no key runs out early, and later deadlines still fire.
+ * One node's wall clock jumps forward or back by more than a session's expiry or an idempotency key's lifetime, and is then
+ * corrected. No session or key may expire early, and later deadlines must still fire.
  */
 
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
@@ -61,7 +61,7 @@ export class ClockTestbed extends ToolTestbed {
     return join(this.#directory, `clock-${id}`);
   }
 
-  /** How wrong a node's wall clock is from now on. */
+  /** Sets the offset of a node's wall clock. */
   set(id: number, hours: number): void {
     setClock(this.#file(id), hours);
   }
@@ -73,7 +73,7 @@ show();
 process.stdin.on("data", () => { show(); process.exit(); });
 `;
 
-/** The wall clock of a program jumps as it is told, and its monotonic clock does not. */
+/** Checks that libfaketime moves a program's wall clock, and leaves its monotonic clock alone. */
 export async function proveClocks(): Promise<readonly string[]> {
   const file = join(temporaryDirectory("proof"), "clock");
   const complaints: string[] = [];
@@ -126,7 +126,7 @@ export function runClockJumps(conditions: Conditions, testbed: ClockTestbed): Pr
   });
 }
 
-/** By way of every node: the same key gives the same answer. */
+/** Checks that a publish with the same idempotency key returns the same offset at every node. */
 async function keyIsKnown(
   { cluster, trial }: Course,
   key: string,
@@ -141,7 +141,7 @@ async function keyIsKnown(
   }
 }
 
-/** A session that is to end in two seconds ends soon, and not in a day. */
+/** Checks that a session with an expiry of two seconds expires soon, and is not delayed by the clock jump. */
 async function somethingRunsOut({ cluster, trial }: Course, round: number): Promise<void> {
   const clientId = `short-${round}`;
   const node = cluster.node(1);

@@ -66,7 +66,7 @@ function runAtEdges(
   return runCourse(conditions, round, { ...options, edges: EDGES });
 }
 
-/** In odd rounds the cluster gives the edge up, and in even ones the edge is back in time. */
+/** In odd rounds the edge is silent until the cluster drops it, and in even ones it is back in time. */
 const silenceMsIn = (round: number): number => (round % 2 === 1 ? GIVEN_UP_MS : FORGIVEN_MS);
 
 export function runEdgeKilled(conditions: Conditions): Promise<ScenarioReport> {
@@ -88,7 +88,7 @@ export function runEdgePaused(conditions: Conditions): Promise<ScenarioReport> {
   });
 }
 
-/** The log is compacted while the edge is paused, so its clients go on across a new load of the state. */
+/** The log is compacted while the edge is paused, so it has to reload the whole state while it keeps its clients. */
 export function runEdgeBehind(conditions: Conditions): Promise<ScenarioReport> {
   const inject: Inject = async ({ cluster, trial }, edge, round) => {
     const before = statesSentAgain(cluster.nodes);

@@ -15,7 +15,7 @@ import { startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
 
 const ENDED_WITHIN_MS = 30_000;
 const DISK_MIB = 600;
-/** Small enough that a disk of that size holds all of it, and becomes full by ours alone. */
+/** With segments this small, a node's files fit on the small disk, and only the filler file fills it. */
 const SMALL_FILES = [
   ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
   ...["--snapshot-log-bytes", "34MiB"],
@@ -115,7 +115,7 @@ fs.writeFileSync(process.env.DISK_FLAG, "fail");
 console.log(all());
 `;
 
-/** A sync and a durable write fail while the flag is there, and others do not. */
+/** Checks that syncs and durable writes fail while the flag file exists, and that plain writes do not. */
 export async function proveFailingDisk(): Promise<readonly string[]> {
   const directory = temporaryDirectory("proof");
   const library = await compileShim(directory);
@@ -126,7 +126,7 @@ export async function proveFailingDisk(): Promise<readonly string[]> {
   return child.tail === wanted ? [] : [`the failing disk gives "${child.tail}"`];
 }
 
-/** The leader's in odd rounds, a follower's in even ones. Such a node has to stop: nothing on that disk is certain any more. */
+/** Fails the leader's disk in odd rounds, and a follower's in even ones. The node has to exit, as it cannot trust its files. */
 export function runFailingDisk(conditions: Conditions, testbed: FailingDiskTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
@@ -157,7 +157,7 @@ export function smallDisksUnavailable(): string | null {
   return isRoot() ? null : "mounting a file system needs root";
 }
 
-/** Each node's directory is a file system in memory of its own size. */
+/** Gives each node its own small tmpfs. */
 export class SmallDiskTestbed extends ToolTestbed {
   readonly #directory: string;
 
@@ -187,7 +187,7 @@ export class SmallDiskTestbed extends ToolTestbed {
     return join(this.#disk(id), "filler");
   }
 
-  /** Not a byte is left. */
+  /** Fills a node's disk completely. */
   async fill(id: number): Promise<void> {
     await runCommand("dd", "if=/dev/zero", `of=${this.#filler(id)}`, "bs=1M").catch(() => "");
   }
@@ -226,7 +226,7 @@ export async function proveSmallDisks(): Promise<readonly string[]> {
   }
 }
 
-/** The node refuses publishes that it cannot store, or stops and says why; when there is room it goes on, or is started again. */
+/** A node with a full disk has to refuse publishes, or exit with the reason. It must work again once there is free space. */
 export function runFullDisk(conditions: Conditions, testbed: SmallDiskTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;

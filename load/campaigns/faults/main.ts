@@ -1,7 +1,7 @@
 /**
  * `npm run campaign faults -- [--rounds 10] [--only kill-leader,...] [--seed N] [--hold-ms 5000] [--pause-ms 10] [--bulk-mib 1907] [--json FILE]`:
- * three nodes under load and everything that may befall them; exit code 1 for a violation, for a scenario that could not run
- * here, and for a tool that has no effect.
+ * injects faults into three nodes under load. It exits with 1 after a violation, if a scenario cannot run on this machine,
+ * or if a fault injection tool has no effect.
  */
 
 import { writeFileSync } from "node:fs";
@@ -56,7 +56,7 @@ function row({ name, report }: Result): readonly string[] {
   ];
 }
 
-/** How long a fault may stall writes at worst; the median is to be a second less. A silent leader costs up to two election timeouts. */
+/** The longest write stall allowed for each fault. The median has to be a second lower. A silent leader costs up to two election timeouts. */
 const STALL_MS_MAX: Partial<Record<ScenarioName, number>> = {
   "kill-leader": 2_000,
   "kill-follower": 2_000,

@@ -1,4 +1,4 @@
-/** The cluster changes while it is under load: every founder is replaced, it grows to five and shrinks, learners come and go. */
+/** Membership changes under load: every initial member is replaced, the cluster grows to five and shrinks, and learners join and leave. */
 
 import { lastCode, lastLine, wipeAndReplace, wipeAndRestart } from "../harness/node-ends.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
@@ -16,7 +16,7 @@ export function runMembers(conditions: Conditions): Promise<ScenarioReport> {
     await growAndShrink(course, GROWN_SIZE);
     for (let at = 0; at < LEARNERS; at++) await join(course, true);
     const stallMs = course.endStall();
-    // The learners are still there when everything is checked, and go at the beginning of the next round.
+    // The learners stay for this round's check, and are removed at the start of the next round.
     return `members ${course.cluster.nodes.map(({ id }) => id).join(", ")}, stall ${stallMs.toFixed(0)} ms`;
   });
 }
@@ -29,7 +29,7 @@ async function join(course: Course, learner = false): Promise<number> {
   return node.id;
 }
 
-/** A removed node stops and says why. */
+/** Removes a node, and checks that it exits with `member_removed`. */
 async function leave(course: Course, id: number): Promise<void> {
   const { child } = course.cluster.node(id);
   const code = await course.cluster.remove(id);
@@ -45,7 +45,7 @@ async function leave(course: Course, id: number): Promise<void> {
 
 async function replace(course: Course, count: number): Promise<void> {
   const { cluster } = course;
-  // Learners of the round before go first: only voters are replaced.
+  // Remove the previous round's learners first, because only voters are to be replaced.
   for (const id of await learners(course)) await leave(course, id);
   const old = cluster.nodes.slice(0, count).map(({ id }) => id);
   for (const id of old) {

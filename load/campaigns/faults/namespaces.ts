@@ -1,6 +1,6 @@
 /**
- * Nodes as hosts of their own: each in a network namespace on one bridge, cut off by firewall rules in its namespace. The
- * bridge is in a namespace too; this process has a leg in it, and its packets are never dropped.
+ * Runs each node in its own network namespace, and cuts links with firewall rules there. A bridge in another namespace connects
+ * the nodes. This process has an interface on that bridge too, and its packets are never dropped.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/command
 import type { Cut, Place, Testbed } from "../../lib/testbed.js";
 
 const PORTS = { http: 8080, mqtt: 1883, peer: 7000 } as const;
-/** Nodes are .1 to .127 of a /24, this process is .254: one rule names all nodes and not us. */
+/** Nodes are .1 to .127 of a /24, and this process is .254, so a /25 rule matches all nodes but not this process. */
 const OUR_HOST = 254;
 const NODES_PREFIX_BITS = 25;
 const ID_MAX = 127;
@@ -21,7 +21,7 @@ export function namespacesUnavailable(): string | null {
 }
 
 export class NamespaceTestbed implements Testbed {
-  /** Begins the names of all namespaces and links; the kernel allows 15 characters. */
+  /** The prefix of all namespace and link names. The kernel allows 15 characters for a link's name. */
   readonly #name = `jf${process.pid}`;
   /** The first three numbers of all addresses. */
   readonly #net: string;
@@ -36,7 +36,7 @@ export class NamespaceTestbed implements Testbed {
     this.#secretFile = join(directory, "cluster-secret");
   }
 
-  /** Makes the bridge and our leg in it. Data directories and the cluster's secret are made in `directory`. */
+  /** Creates the bridge and this process's interface on it. The data directories and the cluster secret go into `directory`. */
   static async create(directory: string): Promise<NamespaceTestbed> {
     const testbed = new NamespaceTestbed(directory, await freeNet());
     const secret = "a secret of the fault campaign, long enough\n";
@@ -123,7 +123,7 @@ export class NamespaceTestbed implements Testbed {
     await this.#filter(id, "-A", "OUTPUT", "-d", this.addressOf(otherId), "-j", "DROP");
   }
 
-  /** Drops the share `lost` of the packets from peers and duplicates a share of the rest, so TCP delivers late and in bursts. */
+  /** Drops the fraction `lost` of the packets from peers, and duplicates the fraction `doubled` of those to peers. */
   async disturb(id: number, lost: number, doubled: number): Promise<void> {
     const nodes = `${this.#net}.0/${NODES_PREFIX_BITS}`;
     const some = (share: number): readonly string[] => [

@@ -1,6 +1,6 @@
 /**
- * A node joins a large, busy group. While its snapshot travels, the group logs more than it normally keeps for a lagging member. The
- * entries after the snapshot have to stay, or the node would never catch up.
+ * A node joins a large, busy cluster. During its snapshot transfer, the log grows by more than is normally kept for a lagging
+ * member. The entries after the snapshot have to be kept, or the node would never catch up.
  */
 
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
@@ -9,7 +9,7 @@ import { BULK_PAGE, BULK_TOPIC, BulkFlow, publishBulk } from "./bulk.js";
 const MIB = 1024 * 1024;
 const SNAPSHOT_LOG_BYTES = 2 * MIB;
 const FLAGS = ["--retention-bytes", "4GiB", "--snapshot-log-bytes", String(SNAPSHOT_LOG_BYTES)];
-/** Some seconds of a transfer. */
+/** Enough data for the snapshot transfer to take several seconds. */
 const BULK_BYTES = 400 * MIB;
 const FLOW_BYTES_PER_SECOND = 10 * MIB;
 /** For a lagging member the log keeps this multiple of the bytes between two snapshots. */
@@ -34,7 +34,7 @@ async function runRound({ trial, cluster, conditions }: Course, number: number):
   if (bytes < 2 * KEPT_FACTOR * SNAPSHOT_LOG_BYTES)
     throw new Error(`only ${bytes} bytes were logged while node ${newcomer.id} joined: no test of anything`);
   conditions.log(`    node ${newcomer.id} votes; ${(bytes / MIB).toFixed(0)} MiB were logged meanwhile`);
-  // The oldest goes: the next round begins with as many.
+  // Remove the oldest member, so that the next round starts with the same number.
   await cluster.remove(cluster.nodes[0]?.id ?? 0);
   return `node ${newcomer.id} voted after ${seconds.toFixed(1)} s`;
 }

@@ -1,6 +1,6 @@
 /**
- * Disks that lose power: each node's data directory on an ext4 file system of its own in a loop-mounted file, all shut down in one
- * moment by ioctl without a last flush. Unsynced data is gone when they are mounted again.
+ * Simulates power loss. Each node's data directory is on its own loop-mounted ext4 file system, which an ioctl shuts down
+ * without flushing. Unsynced data is gone when it is mounted again.
  */
 import { mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -90,7 +90,7 @@ export class PowerTestbed extends LoopbackTestbed {
     await helper.exited;
   }
 
-  /** The disks are mounted anew; no process may have a file of theirs open. */
+  /** Mounts the disks again. No process may have a file on them open. */
   async restorePower(ids: readonly number[] = [...this.#disks.keys()]): Promise<void> {
     for (const { image, mountedAt } of this.#of(ids)) {
       await unmount(mountedAt);
@@ -106,8 +106,8 @@ export class PowerTestbed extends LoopbackTestbed {
 }
 
 /**
- * Another process that copied the mounts for a moment (a container that starts) still holds the file system that is off, and mounting
- * the image would give that one again.
+ * Waits until the loop device is detached. Another mount namespace, such as that of a starting container, may still hold the
+ * shut-down file system, and mounting the image would return that one again.
  */
 async function waitUntilReleased(image: string): Promise<void> {
   const released = await waitUntil(
@@ -135,7 +135,7 @@ async function unmount(mountedAt: string): Promise<void> {
 // their processes are killed at once.
 
 const JITTER_MS = 3_000;
-/** Elections fit in, or do not. */
+/** Random pauses up to this length are sometimes shorter and sometimes longer than an election. */
 const PAUSE_MS_MAX = 3_000;
 
 export function runPowerLoss(conditions: Conditions, testbed: PowerTestbed): Promise<ScenarioReport> {
@@ -143,8 +143,8 @@ export function runPowerLoss(conditions: Conditions, testbed: PowerTestbed): Pro
 }
 
 /**
- * One node loses its power while another, the leader, stands still: the third is alone, the first comes back with its synced data, and
- * the leader wakes up among others that have gone on.
+ * A follower loses power while the leader is paused, which leaves the third node alone. The follower returns with only its
+ * synced data, and the leader resumes in a cluster that may have elected another.
  */
 export function runPowerLossOfOne(conditions: Conditions, testbed: PowerTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async ({ trial, cluster }) => {

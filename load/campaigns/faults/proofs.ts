@@ -24,7 +24,7 @@ udp.bind(port, host, () => require("node:net").createServer((s) => s.destroy()).
 require("node:readline").createInterface(process.stdin).on("line", (to) => udp.send("hello", port, to.trim()));
 `;
 
-/** After a cut of host 1: whether 2 hears 1, and 1 hears 2. */
+/** For each cut of host 1: whether 2 still receives from 1, and whether 1 still receives from 2. */
 const LEFT: Readonly<Record<Cut | "none", readonly [boolean, boolean]>> = {
   none: [true, true],
   both: [false, false],
@@ -60,7 +60,7 @@ class Host {
     return waitUntil(() => this.#heard > before, HEARD_WITHIN_MS, 5);
   }
 
-  /** Of so many datagrams from the other, how many it hears. */
+  /** Has the other host send `sent` datagrams, and resolves with the number that arrive. */
   async hearsOf(other: Host, sent: number): Promise<number> {
     const before = this.#heard;
     for (let at = 0; at < sent; at++) {

@@ -1,6 +1,6 @@
 /**
- * A right is revoked while the reader's edge is up to date, lags, or changes its member. No message that is published after the
- * revocation may reach the reader, over MQTT or on a stream, at that edge or when it comes back at another.
+ * A permission is revoked while the reader's edge is up to date, lags, or changes its member. No message that is published after
+ * the revocation may reach the reader, over MQTT or SSE, at that edge or after it reconnects at another.
  */
 
 import { type Account, Administrator, basic, post } from "../../lib/accounts.js";
@@ -34,7 +34,7 @@ const RETRY_MS = 100;
 const QUIET_MS = 500;
 const BULK_MESSAGE_BYTES = 200 * 1024;
 
-/** The connections of one user to one topic: MQTT 3.1.1 and 5.0 with kept sessions, and a stream. */
+/** One user's connections to one topic: MQTT 3.1.1 and 5.0 with persistent sessions, and an SSE stream. */
 class Reader {
   /** The payloads that have arrived on each of the three. */
   readonly got = { 4: new Set<string>(), 5: new Set<string>(), stream: new Set<string>() };
@@ -139,7 +139,7 @@ class RevocationCourse extends Campaign {
     const login = { authorization: basic(this.#root.account) };
     return this.#insist("the revocation", async ({ http }) => {
       const { status, body } = await askOnce(http, "DELETE", path, undefined, login);
-      // 404: an earlier attempt got through without an answer.
+      // A 404 means that an earlier attempt succeeded, and its response was lost.
       if (status !== 204 && status !== 404) throw new Error(`${status} ${body}`);
     });
   }
@@ -189,7 +189,7 @@ class RevocationCourse extends Campaign {
     const grant = { to: name, rights: ["read"], filter: topic };
     // Through the edge, which has then applied the grant.
     await this.#insist("the grant", () => post(edge.http, "/access/grants", grant, this.#root.account));
-    // The witness keeps its right, and shows that the later messages did reach this edge.
+    // The witness keeps its permission, and shows that the later messages did reach this edge.
     const [revoked, witness] = [new Reader(account, topic), new Reader(this.#root.account, topic)];
     for (const reader of [revoked, witness]) await this.#insist("subscribing", () => reader.subscribe(edge));
     await this.#publish(topic, "before");
@@ -203,7 +203,7 @@ class RevocationCourse extends Campaign {
     if (!(await waitUntil(() => revoked.openCount === 0, TIMEOUT_MS)))
       this.report("stuck", `${trouble}: ${revoked.openCount} connections outlived their right`);
     for (const next of edges) {
-      // An edge that was given up refuses connections until it is admitted again.
+      // An edge that the cluster has dropped refuses connections until it is admitted again.
       await this.#insist(`${trouble}: the stream at edge ${next.id} must be refused`, async () => {
         const refusal = await revoked.connect(next).then(() => "it was opened", messageOf);
         if (!refusal.endsWith("answered 403")) throw new Error(refusal);
@@ -230,7 +230,7 @@ export async function runRevocation(conditions: Conditions): Promise<ScenarioRep
   });
   try {
     const root = await Administrator.first(cluster.node(1).http);
-    // Before any fault: the password of a user whose making got no answer would be lost.
+    // Create the users before any fault, because a lost response would lose the generated password.
     const accounts: Account[] = [];
     while (accounts.length < conditions.rounds * TROUBLES.length)
       accounts.push(await root.addUser(`reader-${accounts.length}`));

@@ -1,4 +1,4 @@
-/** Too few file descriptors, with connections without end; too little memory, with large publishes and subscribers that do not read. */
+/** Scenarios with scarce resources: too few file descriptors for the connections, and too little memory for a flood. */
 
 import { connect, type Socket } from "node:net";
 import { askOnce, HttpConnection, topicPath } from "../../lib/http-client.js";
@@ -20,7 +20,7 @@ const FLOOD_BYTES = 512 * 1024;
 const FLOODERS = 24;
 const STALLED = 20;
 const SMALL_FILES = ["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"];
-/** More than any machine floods a node with here: every acknowledged message has to be there at the end. */
+/** The retention limit. It exceeds any flood here, because every acknowledged message is checked at the end. */
 const KEPT = "16GiB";
 const FLAGS = [...SMALL_FILES, "--snapshot-log-bytes", "34MiB", "--retention-bytes", KEPT];
 
@@ -42,7 +42,7 @@ export async function proveFewFiles(): Promise<readonly string[]> {
   return child.tail === "EMFILE" ? [] : [`opening ${FILES_MAX} files gives ${child.tail}, not EMFILE`];
 }
 
-/** Clients take all the connections that a node gives: it goes on with its open connections, and takes new ones when they have gone. */
+/** Clients use up a node's connections. It has to keep serving the open ones, and accept new ones afterwards. */
 export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course) => {
     const { trial, cluster } = course;
@@ -65,7 +65,7 @@ export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
   });
 }
 
-/** Every node in a memory group of its own; where there are none, with a small heap. */
+/** Runs every node in its own memory cgroup, or with a small heap where cgroups are not available. */
 export class LittleMemoryTestbed extends LoopbackTestbed {
   readonly groups = new MemoryGroups();
 
@@ -81,7 +81,7 @@ export class LittleMemoryTestbed extends LoopbackTestbed {
   }
 }
 
-/** Heap and memory beside it. */
+/** A script that keeps allocating, both on and off the heap. */
 const EAT = `
 const eaten = [];
 setInterval(() => eaten.push(Buffer.alloc(16 * 1024 * 1024, 1), Array.from({ length: 1_000_000 }, (_, i) => i + 0.5)), 5);
@@ -100,7 +100,7 @@ export async function proveLittleMemory(): Promise<readonly string[]> {
   }
 }
 
-/** Publishes as fast as answers come, and large. */
+/** Publishes large messages, each as soon as the previous one has a response. */
 async function flood({ cluster }: Course, name: string, at: number, goOn: () => boolean): Promise<number> {
   const body = JSON.stringify({ name, pad: "x".repeat(FLOOD_BYTES) });
   let done = 0;
@@ -125,7 +125,7 @@ async function flood({ cluster }: Course, name: string, at: number, goOn: () => 
   return done;
 }
 
-/** Subscribers of the flood that read nothing, half of each kind, on all nodes. */
+/** Opens subscribers that never read, half SSE and half MQTT, on all nodes. Resolves with a function that closes them. */
 async function stalled({ cluster }: Course, round: number): Promise<() => void> {
   const streams: SseStream[] = [];
   const clients: StrictClient[] = [];
@@ -150,7 +150,7 @@ async function stalled({ cluster }: Course, round: number): Promise<() => void> 
   };
 }
 
-/** No node dies of it. */
+/** Floods nodes that have little memory, while subscribers do not read. No node may die. */
 export function runLittleMemory(
   conditions: Conditions,
   testbed: LittleMemoryTestbed,

@@ -1,4 +1,4 @@
-/** One node at a time: killed, paused, or cut off, while the others go on; then it comes back. */
+/** Faults of one node: it is killed, paused or cut off while the others keep serving, and then it returns. */
 
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -36,10 +36,10 @@ function cutOff(cutOf: (round: number) => Cut): Fault["inject"] {
 export const KILL_LEADER: Fault = { victim: leader, inject: kill };
 export const KILL_FOLLOWER: Fault = { victim: (cluster) => cluster.follower(), inject: kill };
 export const PAUSE_LEADER: Fault = { victim: leader, inject: pause };
-/** An election comes and goes without it; it comes back to a group that has moved on. */
+/** The follower is paused, and has to catch up when it resumes. */
 export const PAUSE_FOLLOWER: Fault = { victim: (cluster) => cluster.follower(), inject: pause };
 export const PARTITION: Fault = { victim: leader, inject: cutOff(() => "both") };
-/** Odd rounds: the leader is heard no more; even ones: it hears no more. */
+/** The leader's outgoing packets are dropped in odd rounds, and its incoming ones in even rounds. */
 export const PARTITION_ONE_WAY: Fault = {
   victim: leader,
   inject: cutOff((round) => (round % 2 === 1 ? "speaking" : "hearing")),

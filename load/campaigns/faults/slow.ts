@@ -1,6 +1,6 @@
 /**
- * Subscribers stop reading while snapshots and retention go on. If one has a kept session, all get every message in the end; otherwise
- * each gets the remaining messages in order, with a gap event for the rest.
+ * Subscribers stop reading while snapshots and retention continue. If one has a persistent session, all get every message in the
+ * end. Otherwise each gets the remaining messages in order, and a gap event for the removed ones.
  */
 
 import { askJson, withJson } from "../../lib/ask-cluster.js";
@@ -18,7 +18,7 @@ const PAYLOAD_BYTES = 32 * 1024;
 const BATCH = 50;
 const BATCHES = 80;
 const MESSAGES = BATCH * BATCHES;
-/** The topic's retention, unless a kept session needs more. */
+/** The topic's retention limit. A persistent session's backlog may exceed it. */
 const KEPT_BYTES = 4 * 1024 * 1024;
 const FLAGS = [
   ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
@@ -29,7 +29,7 @@ const ALL_WITHIN_MS = 60_000;
 
 const numberIn = (payload: string): number => Number(/\d+/.exec(payload)?.[0]);
 
-/** Subscribers of one topic that can be stopped and let go on. */
+/** Subscribers of one topic that can stop and resume reading. */
 class Audience {
   readonly readers: Numbering[] = [];
   readonly #streams: SseStream[] = [];

@@ -1,6 +1,6 @@
 /**
- * A follower that is down while gigabytes are published and the log is compacted: it rejoins by snapshot under a load that goes
- * on, and the leader's publish latency meanwhile is held against the latency before.
+ * A follower is down while gigabytes are published and the log is compacted. It then catches up by snapshot under load, and the
+ * leader's publish latency during that time is compared with the latency before.
  */
 
 import { readdirSync, readFileSync } from "node:fs";
@@ -19,7 +19,7 @@ const MEASURE_MS = 15_000;
 const PUBLISHES_PER_SECOND = 200;
 const CATCH_UP_TIMEOUT_MS = 300_000;
 const FLAGS = ["--retention-bytes", "4GiB", "--snapshot-log-bytes", "128MiB"];
-/** Of the leader's p99 while the follower catches up, against before. */
+/** The target for the leader's p99 latency during the catch-up, as a multiple of that before. */
 const P99_RATIO_MAX = 2;
 
 export function runSnapshot(conditions: Conditions, bulkBytes: number): Promise<ScenarioReport> {
@@ -97,7 +97,7 @@ async function measure(
   return latencies;
 }
 
-/** The entry that the newest snapshot in a node's directory stands at; 0 for none. */
+/** The log index of the newest snapshot in a node's directory, or 0 if there is none. */
 function snapshotIndex({ place: { dataDir } }: ClusterNode): number {
   const directory = join(dataDir, "groups", "0", "snapshots");
   const whole = readdirSync(directory).filter((name) => name.startsWith("snapshot-"));

@@ -1,4 +1,4 @@
-/** Loopback, where a launcher in front of each node changes its clock, its disk or its limits. */
+/** A loopback testbed that wraps each node in a launcher, to change its clock, its disk or its limits. */
 import { Child } from "../../lib/children.js";
 import { findProgram } from "../../lib/paths.js";
 import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
@@ -10,7 +10,7 @@ export class ToolTestbed extends LoopbackTestbed {
   readonly #equip: Equipment;
   readonly #putAway: () => Promise<void>;
 
-  /** `putAway` undoes `equip`, when the nodes have ended. */
+  /** `putAway` undoes `equip`. It runs in `close`, after the nodes have exited. */
   constructor(directory: string, equip: Equipment, putAway = async (): Promise<void> => undefined) {
     super(directory);
     this.#equip = equip;
@@ -27,7 +27,7 @@ export class ToolTestbed extends LoopbackTestbed {
   }
 }
 
-/** A launcher that runs a node with variables of its own. */
+/** A launcher that sets environment variables. */
 export function withVariables(variables: Readonly<Record<string, string>>): readonly string[] {
   return [
     findProgram("env") ?? "env",
@@ -35,7 +35,7 @@ export function withVariables(variables: Readonly<Record<string, string>>): read
   ];
 }
 
-/** A launcher that runs a line of shell first: a limit, a group. */
+/** A launcher that first runs a shell command, for example to set a limit or to join a cgroup. */
 export function afterShell(line: string): readonly string[] {
   return [findProgram("bash") ?? "bash", "-c", `${line} && exec "$0" "$@"`];
 }

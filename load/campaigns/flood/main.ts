@@ -28,7 +28,7 @@ import { drainBackup } from "../harness/probes.js";
 import { floodWithMixedLoad } from "./mixed.js";
 
 const MIB = 1024 * 1024;
-/** The publisher keeps more under way than the node reads, so that the node has to slow it. */
+/** The publisher keeps more messages in flight than the node reads, so that the node has to apply backpressure. */
 const UNDER_WAY = 20_000;
 const PER_WRITE = 1_000;
 const SERIES = 200;
@@ -50,7 +50,7 @@ async function flood(node: Server, topics: number, readings: number): Promise<st
   return `${readings} readings acknowledged`;
 }
 
-/** The newest file stays unpacked. It is under a quarter of a large store, but may be most of a small one. */
+/** The newest file stays uncompressed. It is under a quarter of a large store, but may be most of a small one. */
 async function awaitPacking({ http }: Server, dataDir: string): Promise<string> {
   const folder = join(dataDir, "groups/0/messages");
   const newest = readdirSync(folder)

@@ -24,7 +24,7 @@ export interface Try {
   run(scene: Scene): Promise<void>;
 }
 
-/** No user without the rights of an administrator can cause these, or decide their size. A test wants every other kind in `TRIES`. */
+/** Only an administrator can cause these commands or choose their size. A test requires every other kind to be in `TRIES`. */
 export const OUT_OF_REACH: readonly string[] = [
   ...[
     "genesis",
@@ -68,7 +68,7 @@ async function missPatches({ cluster, greedy }: Scene): Promise<void> {
   const follower = await cluster.follower();
   await follower.kill();
   await inParallel(450, 4, async (nth) => {
-    // Retention makes room again.
+    // Retention frees the space again.
     const isTaken = async (): Promise<boolean> =>
       (await greedy.ask(...patch("greedy/document", nth))).code === "ok";
     if (!(await waitUntil(isTaken, PATIENCE_MS, 200))) throw new Error("a patch was refused for too long");
@@ -78,7 +78,7 @@ async function missPatches({ cluster, greedy }: Scene): Promise<void> {
 
 async function fillBeforeDue({ cluster, greedy, manage }: Scene): Promise<void> {
   await manage("PUT", "/retention?filter=greedy/%23", { ageMs: 3_600_000, bytes: 2 ** 30 });
-  // At its share of the memory, the user could not make this topic.
+  // Create this topic now, because the user cannot once it has reached its memory quota.
   await greedy.ask(...publish("greedy/filler", "x"));
   const dueMs = Date.now() + 1_000 * DUE_SECONDS;
   const at = new Date(dueMs).toISOString();
@@ -117,7 +117,7 @@ async function subscribeMuch({ greedy }: Scene): Promise<void> {
   });
 }
 
-/** Each message is held once more for each share. */
+/** Each shared subscription holds every message separately. */
 async function feedShares({ greedy }: Scene): Promise<void> {
   const member = await greedy.connect("member");
   const filters = Array.from({ length: 2_000 }, (_, nth) => `$share/s${nth}/greedy/shared`);

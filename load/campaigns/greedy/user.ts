@@ -86,7 +86,7 @@ export class User {
     await this.flood(count, (nth) => requestOf(count + nth), 3);
   }
 
-  /** With a kept session of MQTT 5.0, unless the options say otherwise. `null` if it is refused. */
+  /** Connects with a persistent MQTT 5.0 session, unless the options say otherwise. Resolves with `null` if it is refused. */
   async connect(
     clientId: string,
     options: Partial<ClientOptions> = {},

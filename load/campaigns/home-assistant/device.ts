@@ -18,7 +18,7 @@ export class Device {
   #heat: number;
   #power = "OFF";
 
-  /** The number decides its habits: MQTT 3.1.1 or 5.0, QoS 0 or 1, and the form of its discovery. */
+  /** `number` chooses its MQTT version (3.1.1 or 5.0), its QoS (0 or 1), and the form of its discovery. */
   constructor(number: number, { name, password }: Account, port: number) {
     this.name = name;
     this.retains = number % 10 !== 9;

@@ -15,7 +15,7 @@ type Protocol = (typeof PROTOCOLS)[number];
 
 /** From this year's releases on, Home Assistant has only MQTT 5.0. */
 const ONLY_5_FROM = 2027;
-/** After a fault, this much longer is watched for a late will or a repeated message. */
+/** How long after a fault the campaign still watches for a late will or a duplicate message. */
 const WATCH_MS = 3_000;
 const INTEGRATIONS = ["button", "homeassistant", "mqtt", "sensor", "switch"];
 /** Longer than Home Assistant waits between two attempts to connect. */

@@ -18,7 +18,7 @@ import {
 import { pick } from "../harness/campaign.js";
 import type { History, Intent, Result, Sighting } from "./history.js";
 
-/** Shorter than every pause and cut, so that requests are given up while they can still take effect. */
+/** The request timeout. It is shorter than every pause and cut, so that requests time out while they can still take effect. */
 const GIVE_UP_MS = 3_000;
 const UNKNOWN: Result = { outcome: "unknown" };
 
@@ -111,7 +111,7 @@ export class Client {
     const first = await attempt(this.#http);
     if (first !== UNKNOWN || !hasKey) return first;
     const second = await attempt(pick(this.#others, this.#random));
-    // After any other answer, the first attempt may still be on its way.
+    // After any other response, the first attempt may still take effect.
     return second?.outcome === "ok" ? second : UNKNOWN;
   }
 

@@ -28,7 +28,7 @@ export interface Intent {
   readonly writes: readonly Write[];
 }
 
-/** An answer's word on a topic. The version of an absent value is `null`, and a conflict shows no payload. */
+/** What a response said about a topic. An absent value has the version `null`, and a conflict has no payload. */
 export interface Sighting {
   readonly topic: string;
   readonly version: string | null;
@@ -98,7 +98,7 @@ export class History {
   }
 }
 
-/** A copy in which one read gives a value that had just been replaced when the read began; `null` if no read lends itself. */
+/** Returns a copy in which one read returns a value that was replaced before the read began, or `null` if no read is suitable. */
 export function withStaleRead(operations: readonly Operation[], random: () => number): Operation[] | null {
   const writeBefore = ({ callNs }: Operation, topic: string): Operation | undefined =>
     operations.findLast(

@@ -29,7 +29,7 @@ const REPERTOIRES: readonly (readonly Kind[])[] = [
 /** The search grows exponentially with the unknown outcomes in a history, so after this many operations the clients move to new topics. */
 const HISTORY_LENGTH = 500;
 const PAUSE_MS_MAX = 30;
-/** Of each client, before and after a fault. */
+/** The number of responses that each client has to get before and after a fault. */
 const ANSWERS_BETWEEN = 50;
 
 class Race extends Campaign {

@@ -42,7 +42,7 @@ export async function judge(
   if (counts.stale === 0) report("missing", "no stale read of a cut-off member was found");
 }
 
-/** No version is given twice. Each kind of write was both taken and refused at each node, because an idle run is linearizable too. */
+/** Checks that versions are unique, and that each node both accepted and refused each kind of write. An idle run would prove nothing. */
 export function checkWrites(operations: readonly Operation[], report: Report): void {
   for (const [version, copies] of groupBy(
     operations.flatMap(({ versions = [] }) => versions),

@@ -74,7 +74,7 @@ export class Fleet {
     return found;
   }
 
-  /** Keeps a window of publishes full until `next` has no more devices. MQTT.js would be too slow to press a node. */
+  /** Keeps a window of publishes full until `next` has no more devices. MQTT.js would be too slow to saturate a node. */
   #publish(node: ClusterNode, version: number, next: () => number | undefined): Promise<void> {
     const store = new ClientStore();
     let client: StrictClient | undefined;

@@ -14,7 +14,7 @@ import {
 export interface Death {
   readonly told: string;
   readonly atMs: number;
-  /** The time in which the wills have to come. */
+  /** The deadline for the wills. */
   readonly withinMs: number;
   /** The process wakes up again, and its streams are still open. */
   readonly keepsStreams: boolean;
@@ -29,11 +29,11 @@ export interface Mortal {
   readonly die: (cluster: Cluster, victim: ClusterNode, round: number) => Promise<Death>;
 }
 
-/** The promised time from a node's death to its clients' wills. */
+/** The guaranteed time from a node's death to its clients' wills. */
 const NODE_WITHIN_MS = 5_000;
 /** The leader waits longer for an edge, which may be on its way to another member. */
 const EDGE_WITHIN_MS = 10_000;
-/** A member needs this much longer to miss an edge whose connection stays open, and a new leader to be elected and begin to wait. */
+/** The extra time to detect a silent edge whose connection stays open, or to elect a new leader, which restarts the wait. */
 const UNNOTICED_MS = 5_000;
 
 async function kill(told: string, withinMs: number, ...victims: readonly ClusterNode[]): Promise<Death> {
@@ -58,7 +58,7 @@ export const NODES: Mortal = {
   die: (_, node) => kill(`node ${node.id} died`, NODE_WITHIN_MS, node),
 };
 
-/** By turns the edge is killed, is paused until it is given up, and is killed together with the leader that feeds it. */
+/** In successive rounds the edge is killed, paused until the cluster drops it, or killed together with the leader that feeds it. */
 export const EDGES: Mortal = {
   cluster: { size: 3, edges: 2 },
   async die(cluster, edge, round) {

@@ -1,6 +1,6 @@
 /**
  * `npm run campaign sessions -- [--rounds 10] [--only kill-leader,kill-edge,wills,...] [--seed N] [--clients 1000] [--json FILE]`:
- * sessions at a node, an edge or a worker, which goes away; exit code 1 for anything lost, doubled at QoS 2, out of order or late.
+ * the node, edge or worker that serves MQTT sessions fails. Exits with 1 if a message is lost, duplicated at QoS 2, reordered or late.
  */
 
 import { writeFileSync } from "node:fs";

@@ -1,6 +1,6 @@
 /**
- * Rounds in which sessions are at a member, at an edge or at the workers of a node. When their process ends they go on elsewhere, and when the
- * member behind their edge fails they stay connected. Nothing is lost, doubled or out of order.
+ * Rounds with sessions at a member, an edge or a node's workers. If their process ends, they resume elsewhere. If the member behind
+ * their edge fails, they stay connected. No message may be lost, duplicated or reordered.
  */
 
 import { Cluster } from "../../lib/cluster.js";
@@ -22,14 +22,14 @@ import {
 } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
 
-/** Those of members without edges or workers. */
+/** The moves for a cluster without edges or workers. */
 export const MOVES = ["kill-subscriber-node", "kill-leader", "both-move", "graceful"] as const;
 export type Move = keyof typeof FAULTS;
 
 export interface Conditions {
   readonly testbed: Testbed;
   readonly rounds: number;
-  /** Decides victims and moments. */
+  /** Chooses when a fault happens, and which node it hits. */
   readonly random: () => number;
   readonly log: (line: string) => void;
   /** Between two publishes of one publisher at most. */
@@ -43,7 +43,7 @@ export interface MovesReport {
   readonly acknowledged: number;
   readonly refused: number;
   readonly delivered: number;
-  /** Deliveries at QoS 1 that came again, and may. */
+  /** The number of duplicate deliveries, which QoS 1 allows. */
   readonly again: number;
   /** From the death of a node to the acceptance of each subscriber elsewhere. */
   readonly resumesMs: readonly number[];
@@ -98,8 +98,8 @@ async function leave(round: Round, end: () => Promise<void>): Promise<Outcome> {
 }
 
 /**
- * The edge wakes up with packets of clients that have long gone on elsewhere, and must not act on them. In odd rounds the cluster has
- * given it up by then.
+ * The edge resumes with packets from clients that have since reconnected elsewhere, and must not act on them. In odd rounds the
+ * cluster has dropped it by then.
  */
 async function leavePausedEdge(round: Round): Promise<Outcome> {
   const { crew, home, refuge, number } = round;

@@ -35,12 +35,12 @@ export interface WillsReport {
 const QUIET_MS = 2_000;
 const TIMEOUT_MS = 30_000;
 const WIDTH = 50;
-/** One in so many says goodbye before. */
+/** One in this many clients sends DISCONNECT before the fault. */
 const POLITE_EACH = 20;
 const TABS = 5;
 const GRACE_SECONDS = 1;
 
-/** Hears all wills on one node; how often each came, and when first. */
+/** Subscribes to all wills at one node, and records when each first came, and any duplicates. */
 class Watcher {
   readonly heardAtMs = new Map<string, number>();
   readonly again: string[] = [];
@@ -89,7 +89,7 @@ class WillsCourse extends Campaign {
     await inParallel(count, WIDTH, async (at) => {
       const level: Level = at % 2 === 0 ? 4 : 5;
       const will = { topic: `wills/${round}/${at % 7}`, payload: `will-${round}-${at}`, qos: 1 as const };
-      // Every third has a session that goes on: its will comes all the same.
+      // Every third client has a persistent session. Its will has to be published too.
       const options = { clientId: `mortal-${round}-${at}`, level, kept: at % 3 === 0, will };
       clients[at] = await openClient(node.mqtt, options);
     });
@@ -111,7 +111,7 @@ class WillsCourse extends Campaign {
     const polite = clients.filter((_, at) => at % POLITE_EACH === 0);
     for (const client of polite) client.disconnect();
     await waitUntil(() => polite.every((client) => !client.isOpen), TIMEOUT_MS);
-    // Nothing answers DISCONNECT: only the group can say that it knows.
+    // DISCONNECT has no acknowledgement, so ask another node whether the cluster has recorded it.
     const survivor = servers.find((one) => one !== victim) ?? victim;
     for (let at = 0; at < count; at += POLITE_EACH) await closed(survivor, `mortal-${number}-${at}`);
     const due = count - polite.length;
@@ -123,7 +123,7 @@ class WillsCourse extends Campaign {
     await this.#presences(survivor, topics, "arrives, ends");
     await death.undo();
     await this.#cluster.leader();
-    // A client whose will is out must not believe that it is still connected.
+    // A client whose will was published must have lost its connection.
     const open = (): number => clients.filter(({ isOpen }) => isOpen).length;
     if (!(await waitUntil(() => open() === 0, TIMEOUT_MS)))
       this.report("stuck", `${open()} clients outlived their wills`);

@@ -1,4 +1,4 @@
-/** The verdict on a bridge, from what the brokers at its two ends took. Pure, and it knows nothing of how a bridge works. */
+/** Checks a bridge from the messages that the brokers at its two ends accepted. It knows nothing of how a bridge works. */
 import type { Violation } from "../harness/campaign.js";
 
 export type SideName = "near" | "far";
@@ -63,7 +63,7 @@ export function judge({ origin, acknowledged, atOrigin, atDestination }: Directi
     return sent.get(serial) === topic;
   });
   const crossed = new Set(arrivals.map(({ serial }) => serial));
-  // A lost message gets no place, so that it does not count as a disorder too.
+  // A lost message gets no position, so that it is not also reported as a reordering.
   const places = new Map<number, number>();
   const counts = new Map<string, number>();
   for (const [serial, topic] of sent) {

@@ -1,4 +1,4 @@
-/** One fault after another. Kinds and victims are dealt like cards, so that a short run meets each of them too. */
+/** Injects one fault after another. Kinds and victims are drawn without replacement, so that even a short run has each of them. */
 
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -24,7 +24,7 @@ export const KINDS = [
 export type Kind = (typeof KINDS)[number];
 const SURVIVED: readonly Kind[] = ["pause", "cut", "one-way"];
 export const ROLES = ["leader", "follower", "edge"] as const;
-/** Of pauses and cuts. They end before a command's deadline, after it, and after a node has sent its clients away. */
+/** The durations of pauses and cuts: shorter than a command's deadline, longer, and long enough for a node to disconnect its clients. */
 const DURATIONS_MS = [4_000, 12_000, 18_000] as const;
 /** A quick restart may go unnoticed. */
 const DOWN_MS_MAX = 8_000;
@@ -50,7 +50,7 @@ function dealer<Card>(cards: readonly Card[], random: () => number): () => Card 
   };
 }
 
-/** By the version in its header. */
+/** Whether a segment file is compressed, according to the version in its header. */
 function isPacked(path: string): boolean {
   return readFileSync(path)[8] === 2;
 }
@@ -73,7 +73,7 @@ export class Faults {
     return this.counts.size === new Set(this.#options.kinds).size;
   }
 
-  /** One fault, from its beginning until it has healed. */
+  /** Injects the next fault, and resolves when it has healed. */
   async strike(): Promise<void> {
     const { site, log } = this.#options;
     const kind = this.#nextKind();
@@ -134,7 +134,7 @@ export class Faults {
     }
   }
 
-  /** The oldest packed file has messages of the budgets. The features then find out whether the member still has what the others have. */
+  /** Deletes a member's oldest compressed file, which holds messages that retention budgets keep. The features check that they return. */
   async #loseFile(victim: ClusterNode): Promise<void> {
     const { report, log } = this.#options;
     await stopCleanly(victim, report);

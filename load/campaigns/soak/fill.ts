@@ -1,7 +1,7 @@
 /**
- * Before the soak's clock runs, everything with a ceiling that an hour would not reach, or only just, is filled up to it: stored messages,
- * the newest messages in memory, remembered Idempotency-Keys and replies, and the events of clients. A figure that grows after that has no
- * ceiling.
+ * Before the measured time begins, this fills every bounded structure that an hour of load would barely fill: the stored messages,
+ * the cache of the newest messages, the idempotency keys, the replies and the client events. Any growth after that
+ * is a leak.
  */
 
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
@@ -18,9 +18,9 @@ import type { Request, Stage } from "./stage.js";
 const KEYS = 150_000;
 /** The keys are spread over many topics, as those of a fleet are. */
 const KEYS_PER_TOPIC = 100;
-/** 4 MiB hold 15,000. */
+/** More than the 15,000 replies that fit into a node's 4 MiB for them. */
 const REPLIES = 16_000;
-/** 18 MiB hold the events of 20,000. */
+/** More than the 20,000 clients whose events fit into a node's 18 MiB for them. */
 const CLIENTS = 22_000;
 const ASKERS = 192;
 const BATCHES = 88;

@@ -1,6 +1,6 @@
 /**
- * The soak's last trial: delayed messages become due while every disk is full, and the leader is killed meanwhile. They wait, and come once
- * when there is room. It follows the load, whose features take a refused write for a broken promise.
+ * The soak test's last scenario: delayed messages become due while every disk is full, and the leader is killed. Each has to be
+ * published once when there is free space. It runs after the load, whose features would take a refused write for a violation.
  */
 
 import { rmSync, writeFileSync } from "node:fs";

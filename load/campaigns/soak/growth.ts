@@ -1,4 +1,4 @@
-/** Samples what the members take while the soak runs, and judges whether it still grows at the end. */
+/** Samples the members' resource usage during the soak test, and judges whether it still grows at the end. */
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { describeGrowth, judgeGrowth, type Trend, trendTable } from "../../lib/growth.js";
@@ -9,7 +9,7 @@ import { sampleAll, sampleHeld } from "./samples.js";
 import { LASTING_NODE } from "./site.js";
 
 const SAMPLE_MS = 5_000;
-/** A collection stops the node for a tenth of a second. */
+/** The interval between samples of live memory. Each forces a garbage collection, which stops the node for about 100 ms. */
 const HELD_SAMPLE_MS = 10_000;
 /** On a busy machine a collection takes seconds, and the node needs time to catch up before the next. */
 const REST_FACTOR = 10;
@@ -21,7 +21,7 @@ const GAIN_MAX = {
    * minute after a quarter of an hour. That is not a leak, and has its own limit so that it does not look like one.
    */
   "compiled code, MiB": 6,
-  /** Up to 32 MiB of the log's newest entries come and go as it is cut. */
+  /** The log caches up to 32 MiB of its newest entries, so this figure rises and falls with compaction. */
   "buffers held, MiB": 16,
   "outside of the heap, MiB": 12,
   "timers and handles": 12,
@@ -29,7 +29,7 @@ const GAIN_MAX = {
   "state file, MiB": 8,
   descriptors: 8,
   sockets: 8,
-  /** Segments are whole files: one more or less of the log and of the store. */
+  /** Disk usage moves in whole segments, so this allows one more for the log and one for the store. */
   "disk, MiB": 48,
   /** Generous, since V8 collects late and the allocator keeps freed pages. Live memory has its own bounds above. */
   "rss, MiB": 128,
@@ -52,7 +52,7 @@ const AGE_SECONDS = 30;
 const AGE_GROUPS = 6;
 const SAMPLES_MIN = 6;
 
-/** A node that has just restarted takes less, so a sample is compared only with those of the same node at the same age. */
+/** A freshly restarted node uses less, so a sample is compared only with those of the same node at the same age. */
 export function trendOf(samples: readonly Sample[], name: Figure, seconds: number): Trend {
   const points = samples.flatMap(({ node, atSeconds, ageSeconds, values }) => {
     const y = values[name];

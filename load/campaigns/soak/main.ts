@@ -1,8 +1,8 @@
 /**
  * `npm run campaign soak -- [--minutes 60] [--features NAMES] [--fault-seconds 15] [--only FAULTS] [--no-closing] [--old PATH] [--seed N]
  * [--json FILE]`: the features (features/) run at once on members, workers and an edge (site.ts), under one fault after another (faults.ts).
- * Each checks its own promises, and has to work again after every fault. Then their closing scenarios run, one at a time. In a long run of
- * all features, memory, descriptors and disk have to be flat. `--old` tries another build. Exit code 1 for a violation or growth.
+ * Each checks its own guarantees, and has to work again after every fault. Then their closing scenarios run, one at a time. In a long run of
+ * all features, memory, descriptors and disk usage must not grow. `--old` tests another build. Exit code 1 for a violation or growth.
  */
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -149,7 +149,7 @@ class Soak {
     }
   }
 
-  /** Rejects unless every count of work rises. One piece may have been under way already, so it takes two. */
+  /** Rejects unless every work counter rises by two. One is not enough, because it may have been in progress already. */
   async #expectWork(): Promise<void> {
     const sinceMs = performance.now();
     const before = new Map(this.#counts("work"));

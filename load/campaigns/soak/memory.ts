@@ -1,4 +1,4 @@
-/** A node's live memory after a collection, asked for from outside: the probe inside prints it at a signal. */
+/** Reads a node's live memory from outside. On a signal, probe.ts collects garbage in the node and prints the figures. */
 import type { Child } from "../../lib/children.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { builtFile } from "../../lib/paths.js";
@@ -28,7 +28,7 @@ function memoryIn(line: string): Memory | undefined {
   return line.includes(MEMORY_LINE) ? (JSON.parse(line) as Memory) : undefined;
 }
 
-/** Of a process with the probe in it. Rejects when it ends, or does not answer in time. */
+/** Reads the memory of a process that has loaded the probe. Rejects if it exits, or does not respond in time. */
 export function memoryOf(child: Child): Promise<Memory> {
   const answered = child.waitForLine(memoryIn, ANSWER_TIMEOUT_MS, "it said what it holds");
   child.signal("SIGUSR2");

@@ -8,7 +8,7 @@ import { MEMORY_LINE, type Memory } from "./memory.js";
 
 const MIB = 1024 * 1024;
 
-/** Pages that are no file's: those of lmdb's map come and go with the cache of the system. */
+/** Returns the anonymous resident memory. File-backed pages, such as LMDB's, vary with the system's page cache. */
 function anonymousMiB(): number {
   const status = readFileSync("/proc/self/status", "utf8");
   return Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]) / 1024;

@@ -3,7 +3,7 @@ import type { Report } from "../harness/campaign.js";
 
 export class Register {
   readonly topic: string;
-  /** The last number that was given out, acknowledged, and seen in the log. */
+  /** The last number that was published, the last that was acknowledged, and the last seen in the log. */
   written = 0;
   acknowledged = 0;
   stored = 0;
@@ -43,7 +43,7 @@ export class Register {
     };
   }
 
-  /** When the log has been read to its end. */
+  /** Reports acknowledged numbers that are missing, and refused ones that are stored. Call it after reading the whole log. */
   judge(): void {
     for (const [number, outcome] of this.#outcomes) {
       if (outcome === "ok" && !this.#seen.has(number)) this.#report("missing", `${number} was acknowledged`);

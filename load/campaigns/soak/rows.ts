@@ -1,6 +1,6 @@
 /**
- * The soak's check in bounded memory: each publisher numbers its messages in one row, every watcher sees each row whole and in
- * order, and an event id names the same message for all watchers.
+ * The soak test's stream check, in bounded memory. Each publisher numbers its messages in one sequence (a row). Every subscriber
+ * has to see each sequence complete and in order, and an event id has to name the same message for all subscribers.
  */
 
 import { letters } from "../../lib/noise.js";
@@ -9,7 +9,7 @@ import { Numbering } from "../harness/deliveries.js";
 
 /** A payload is `row:number pad`. */
 const KEY = /^([\w-]+):(\d+) /;
-/** Ids remembered to hold watchers against each other. */
+/** The number of event ids that are remembered to compare the subscribers. */
 const AGREED_IDS = 200_000;
 
 export function payloadOf(row: string, number: number, bytes: number): string {
@@ -60,12 +60,12 @@ export class Rows {
   }
 }
 
-/** How far one watcher is in every row. */
+/** One subscriber's position in every sequence. */
 export class RowReader {
   readonly seen = new Map<string, Numbering>();
   readonly #name: string;
   readonly #rows: Rows;
-  /** Whether holes are allowed where a gap was told: one that stops reading may be overtaken by retention. */
+  /** Whether it may miss messages after a gap event. Retention can overtake a subscriber that stops reading. */
   readonly #mayMiss: boolean;
 
   constructor(name: string, rows: Rows, mayMiss: boolean) {

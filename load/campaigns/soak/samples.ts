@@ -30,8 +30,8 @@ function descriptorsOf(pid: number): readonly string[] {
 }
 
 /**
- * Faults move clients between the nodes, so their sockets are left out of what must not grow. The kernel is asked, not the node:
- * a socket that the node keeps after its client has closed is no longer established, and counts as growth.
+ * Counts a node's client sockets, which the growth check leaves out because faults move clients between nodes. It asks the kernel,
+ * so a socket that the node keeps after its client has closed is not counted here, and shows as growth.
  */
 function clientsOf({ http, mqtt }: ClusterNode, descriptors: readonly string[]): number {
   const ESTABLISHED = "01";
@@ -45,7 +45,7 @@ function clientsOf({ http, mqtt }: ClusterNode, descriptors: readonly string[]):
     }).length;
 }
 
-/** Numbers that GET /metrics gives: each set of labels is one. `null` when it does not answer in time. */
+/** The number of time series in GET /metrics, or `null` if the node does not respond in time. */
 async function metricSeries(node: ClusterNode): Promise<number | null> {
   const connection = new HttpConnection(node.http, METRICS_TIMEOUT_MS);
   try {
@@ -87,7 +87,7 @@ export function sampleAll(
   });
 }
 
-/** A node's live memory after a collection. */
+/** Samples a node's live memory after a garbage collection. */
 export async function sampleHeld(
   node: ClusterNode,
   atSeconds: number,

@@ -1,4 +1,4 @@
-/** The soak's processes: three members, two of them with workers, and an edge. The cluster has users, and relays on all its links. */
+/** The soak test's processes: three members, two of them with workers, and an edge. Authentication is on, and every link has a proxy. */
 import { join } from "node:path";
 import { type Account, Administrator } from "../../lib/accounts.js";
 import { Cluster } from "../../lib/cluster.js";
@@ -18,7 +18,7 @@ const EDGE = MEMBERS + 1;
 export const SLOTS: readonly number[] = [0, 1, 2, 3];
 
 export const RETENTION_MIB = 48;
-/** Small, so that everything has been trimmed and used again many times. */
+/** Small files and limits, so that the log and the store are trimmed many times in a run. */
 const FLAGS = [
   ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
   ...["--snapshot-log-bytes", "34MiB", "--retention-bytes", `${RETENTION_MIB}MiB`],
@@ -38,7 +38,7 @@ export function fullDiskFile(directory: string): string {
   return join(directory, "full-disk");
 }
 
-/** `program` is another build than this one. */
+/** Starts the processes. `program` is the file of another build to run instead of this one. */
 export async function startSite(directory: string, program?: string): Promise<Site> {
   const loopback = LoopbackTestbed.withSecret(directory);
   let account: Account | undefined;

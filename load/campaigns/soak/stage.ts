@@ -1,6 +1,6 @@
 /**
- * What the soak gives a feature, and what it asks of it. Each file in features/ is one feature and exports `begin`. The feature has a user
- * with the file's name, who may read and write the topics under that name.
+ * The interface between the soak test and its features. Each file in features/ is one feature and exports `begin`. The feature
+ * gets a user with the file's name, who may read and write the topics under that name.
  */
 
 import type { Account } from "../../lib/accounts.js";
@@ -56,9 +56,9 @@ export type { Request };
 
 export const RETRY_MS = 200;
 const COMPARED_MESSAGES = 1_000;
-/** A client that may safely repeat its request goes elsewhere after this time. */
+/** The timeout after which a client retries an idempotent request at another node. */
 const GIVE_UP_MS = 3_000;
-/** 0 is no answer, and 408 means that the node was paused while the request arrived. */
+/** The statuses of transient failures. 0 is no response, and 408 means that the node was paused while the request arrived. */
 const PASSING_STATUSES: readonly number[] = [0, 408, 503, 504];
 
 export class Stage implements StageOptions {
@@ -70,7 +70,7 @@ export class Stage implements StageOptions {
   readonly throttle: Throttle;
   /** The load is on. */
   goesOn = false;
-  /** They end the feature's own processes, before the directory is removed. */
+  /** Functions that stop the feature's own processes before the directory is removed. */
   readonly cleanUps: (() => Promise<unknown>)[] = [];
   readonly #tasks: (() => Promise<void>)[] = [];
   readonly #idle = new Map<string, HttpConnection>();
@@ -91,7 +91,7 @@ export class Stage implements StageOptions {
     return stage;
   }
 
-  /** With a generated password. If the answer with it is lost, the user is made anew. */
+  /** Adds a user with a generated password. If the response with the password is lost, it deletes the user and tries again. */
   async addUser(name: string): Promise<Account> {
     const request: Request = ["POST", "/access/users", JSON.stringify({ name }), JSON_BODY];
     const answer = await this.insist(request, () => this.anyNode().http, PATIENCE_MS);
@@ -100,7 +100,7 @@ export class Stage implements StageOptions {
     return this.addUser(name);
   }
 
-  /** For the set-up: it waits until every node knows of the grant. */
+  /** Adds a grant, and waits until every node has applied it. */
   async grant(to: string, rights: readonly ("read" | "write")[], filter: string): Promise<void> {
     await this.manage("POST", "/access/grants", { to, rights, filter });
     await this.untilAllApplied();
@@ -165,7 +165,7 @@ export class Stage implements StageOptions {
     return { ...node.http, login: this.login };
   }
 
-  /** One attempt. Without an answer the status is 0, and the body is the reason. */
+  /** Tries a request once. If there is no response, the status is 0 and the body is the reason. */
   async tryAt(address: Address, request: Request, timeoutMs = PATIENCE_MS): Promise<Answer> {
     const key = `${address.port} ${address.login?.name}`;
     const connection = this.#idle.get(key) ?? new HttpConnection(address);
@@ -177,7 +177,7 @@ export class Stage implements StageOptions {
     return answer;
   }
 
-  /** Repeats a request until its answer is final. */
+  /** Retries a request while it fails transiently, for at most `PATIENCE_MS`. */
   async insist(
     request: Request,
     where = (): Address => this.http(),
@@ -194,7 +194,7 @@ export class Stage implements StageOptions {
     return jsonOf(asked[0], await this.insist(...asked));
   }
 
-  /** Asks a member as the administrator, and waits for each answer. A change that an edge has given up could still come later. */
+  /** Sends an administrator's request to a member, with a long timeout. A request that timed out at an edge could take effect later. */
   manage<Shape>(method: Request[0], path: string, json?: object): Promise<Shape> {
     return this.ask(
       [method, path, JSON.stringify(json), json && JSON_BODY],
@@ -203,7 +203,7 @@ export class Stage implements StageOptions {
     );
   }
 
-  /** Deletes as the administrator. An attempt without an answer may have done it already. */
+  /** Deletes as the administrator. A 404 is accepted, because an attempt that lost its response may have succeeded. */
   async remove(path: string): Promise<void> {
     const answer = await this.insist(["DELETE", path], () => this.anyNode().http, PATIENCE_MS);
     if (answer.status !== 404) jsonOf(["DELETE", path], answer);
@@ -234,7 +234,7 @@ export class Stage implements StageOptions {
     return records.slice(-count);
   }
 
-  /** Rejects unless every member comes to show these fields of a consumer. */
+  /** Waits until every member reports these values for a consumer. Rejects after a timeout. */
   async expectConsumer(path: string, expected: Partial<ConsumerView> & { refused?: number }): Promise<void> {
     for (const { id, http } of this.site.cluster.nodes) {
       const read = async (): Promise<object> => {
@@ -268,7 +268,7 @@ export class Stage implements StageOptions {
     );
   }
 
-  /** One attempt; whether the subscription was granted. */
+  /** Tries once to subscribe, and resolves with whether the subscription was granted. */
   async subscribe(client: StrictClient | null | undefined, filter: string, qos: 1 | 2): Promise<boolean> {
     const granted = await Promise.race([client?.subscribe([filter], qos), delay(this.#giveUpMs)]);
     return granted?.[0] === qos;
@@ -337,7 +337,7 @@ export function counterIn(work: Record<string, number>, name: string): () => voi
   };
 }
 
-/** Whether a fault explains the answer. */
+/** Whether the response is a transient failure, which a fault explains. */
 export function isPassing({ status }: Answer): boolean {
   return PASSING_STATUSES.includes(status);
 }

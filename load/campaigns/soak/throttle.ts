@@ -3,12 +3,12 @@
  * delay every commit, and clients that give up would only add to that.
  */
 const LOOK_MS = 500;
-/** The share of the time in which the event loop works, or waits for a processor. */
+/** The highest fraction of the time that the event loop may work or wait for a CPU before the clients slow down. */
 const UTILIZATION_MAX = 0.6;
 const STRETCH = { max: 8, up: 1.3, down: 1.1 } as const;
 
 export class Throttle {
-  /** The factor for the clients' pauses, and for the times after which they give up. */
+  /** Multiplies the clients' pauses and timeouts. */
   stretch = 1;
   #sum = 0;
   #looks = 0;

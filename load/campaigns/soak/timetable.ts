@@ -1,4 +1,4 @@
-/** Messages that the cluster publishes after a wait: each comes once and not early, or never if it was called off. */
+/** Checks messages that the cluster publishes after a delay: each comes once and not early, or never if it was cancelled. */
 import { waitUntil } from "../../lib/support.js";
 import { PATIENCE_MS, type Report } from "../harness/campaign.js";
 

@@ -5,7 +5,7 @@ import { type Attempt, History, keyOf, parseKey } from "../harness/history.js";
 const COPY_MARK = "~";
 
 export class Book extends History {
-  /** A connection broke with this publish unanswered at QoS 1: its client sends it again, as a message of its own. */
+  /** Records that an unacknowledged QoS 1 publish is resent after a reconnect. The copy may be stored as a separate message. */
   sentAgain({ publisher, sequence, topic }: Attempt): void {
     for (let copy = 1; ; copy++) {
       if (this.attempt(copyKey(publisher, sequence, copy)) !== undefined) continue;
@@ -14,7 +14,7 @@ export class Book extends History {
     }
   }
 
-  /** The answer to a resent publish is recorded for its original, so a copy never has one. */
+  /** The acknowledgement of a resent publish is recorded for its original, so copies are left out here. */
   override get unanswered(): readonly string[] {
     return super.unanswered.filter((key) => !key.includes(COPY_MARK));
   }
@@ -28,7 +28,7 @@ export class Book extends History {
     return last;
   }
 
-  /** Records as they were read, where a further copy of a message that was sent again has a key of its own. */
+  /** Gives each stored copy of a resent message its own key, so that the checker does not report it as a duplicate. */
   tellApart<Keyed extends { readonly key: string }>(records: readonly Keyed[]): Keyed[] {
     const copies = new Map<string, number>();
     return records.map((record) => {

@@ -45,12 +45,12 @@ export class FailoverClient {
     this.#at += 1;
   }
 
-  /** The whole text of an answer that is a success. */
+  /** Retries until a node responds with success, and resolves with the body. */
   ask(path: string, init: RequestInit): Promise<string> {
     return this.#try(path, () => ({ ...init, signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) }), textOf);
   }
 
-  /** An answer that is a success, whose body goes on. */
+  /** Retries until a node responds with success, and resolves with the response without reading its body. */
   open(path: string, init: RequestInit): Promise<Response> {
     return this.#try(
       path,
@@ -98,7 +98,7 @@ function describe(error: unknown): string {
   return error.cause instanceof Error ? `${error.message}: ${error.cause.message}` : error.message;
 }
 
-/** A publisher that never gives a message up. */
+/** A publisher that retries every message until it is acknowledged. */
 export interface Publisher {
   readonly name: string;
   acknowledged: number;
@@ -116,10 +116,10 @@ export interface PublisherPlan {
 
 const PAUSE_MS = 40;
 const WINDOW = 5;
-/** One request in so many is repeated at another node, although it was answered. */
+/** One in this many requests is repeated at another node, although it succeeded. */
 const REPEATED_EACH = 8;
 
-/** Connects a kept session to the first node. After each failure it goes to the next one. */
+/** Connects a persistent session to the first node. After each failure, it tries the next one. */
 export async function openSession(
   nodes: readonly ClusterNode[],
   doors: Doors,

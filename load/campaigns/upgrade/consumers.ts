@@ -1,6 +1,6 @@
 /**
- * Consumers and delays in an upgrade. If the older build has them, they work throughout. Otherwise they are refused while it is there, and
- * afterwards good for the messages of before too.
+ * Consumers and delayed messages in an upgrade. If the older build has them, they work throughout. Otherwise they are refused while
+ * it still runs, and afterwards also work with the messages from before the upgrade.
  */
 
 import { strict as assert } from "node:assert";

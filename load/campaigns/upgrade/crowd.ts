@@ -1,6 +1,6 @@
 /**
- * All clients of a round and the judgement over it: none was turned away, every node has the same and all of it, and each subscriber got
- * everything once and in order.
+ * All clients of a round, and the checks on them: none was refused, every node has all messages, and each subscriber got every
+ * message once and in order.
  */
 
 import type { Cluster } from "../../lib/cluster.js";
@@ -140,7 +140,7 @@ export class Crowd {
       await this.#subscribe(audit, FILTER, session);
       this.#publishers.push(await mqttPublisher(this.#nodesFrom(at), doors, { ...session, name }, plan));
     }
-    // The members of a share have no order among them.
+    // A shared subscription guarantees no order across its members.
     const share = new Audit(book, "share", 2, (kind, detail) => {
       if (kind !== "reordered") report(kind, detail);
     });
@@ -167,7 +167,7 @@ export class Crowd {
     );
   }
 
-  /** Waits until every publisher was answered so often, and every subscriber got so many messages, as from now on. */
+  /** Waits until every publisher has `count` more acknowledgements, and every subscriber `count` more messages. */
   async waitForProgress(count: number): Promise<void> {
     const all = [
       ...this.#publishers.map((publisher) => [publisher.name, () => publisher.acknowledged] as const),
@@ -202,7 +202,7 @@ export class Crowd {
     }
   }
 
-  /** With the load off and all nodes running: everything is everywhere, once. */
+  /** Checks that every node and subscriber has each message once. Needs all nodes running and no load. */
   async check(): Promise<void> {
     const { book } = this;
     await checkSessions(book, this.#audits, this.#campaign.report);
@@ -226,7 +226,7 @@ export class Crowd {
     this.#campaign.reportAll("end", await checkStreams(book, streams, first));
   }
 
-  /** Ends all clients, in the middle of their work too: their complaints do not count any more. */
+  /** Stops all clients, even busy ones. Their errors are ignored from now on. */
   async close(): Promise<void> {
     this.#isOver = true;
     this.#isLoaded = false;

@@ -1,9 +1,9 @@
 /**
- * Whether clients were let in. A connection may end, and an attempt may fail, because its node is being replaced; the next attempt, at another
- * node, has to succeed. All else is a client that was turned away. Pure.
+ * Checks that an upgrade refuses no client. A connection may end, or an attempt fail, at a node that is being replaced, but the next
+ * attempt, at another node, has to succeed. Any other failure is a violation.
  */
 
-/** Says how an attempt ended: null for one that succeeded, else why it did not. */
+/** Records how an attempt ended: null for success, or else the reason for its failure. */
 export type Answer = (refusal: string | null) => void;
 
 export class Doors {
@@ -13,14 +13,14 @@ export class Doors {
   readonly #report: (detail: string) => void;
   /** Nodes that are being replaced. */
   readonly #closed = new Set<number>();
-  /** Refusals since a client was last let in. */
+  /** Each client's failed attempts since its last successful one. */
   readonly #refusals = new Map<string, readonly string[]>();
 
   constructor(report: (detail: string) => void) {
     this.#report = report;
   }
 
-  /** From now on a node may send its clients away; until `open`. */
+  /** Allows a node to refuse and disconnect clients, until `open` is called. */
   close(node: number): void {
     this.#closed.add(node);
   }
@@ -46,7 +46,7 @@ export class Doors {
     else if (refusals.length > 1) this.#report(`${client} was turned away: ${refusals.join("; then ")}`);
   }
 
-  /** A connection ended without its client's doing. */
+  /** Records a connection that ended although its client did not close it. */
   lost(client: string, node: number, why: string): void {
     this.ended += 1;
     if (!this.#closed.has(node))

@@ -1,4 +1,4 @@
-/** What an upgrade asks of each feature. A feature begins while all nodes run the older build. Each step rejects for a broken promise. */
+/** A feature's checks in an upgrade. A feature begins while all nodes run the older build. Each step rejects if a guarantee is violated. */
 import { strict as assert } from "node:assert";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -7,11 +7,11 @@ import type { Request } from "../../lib/http-client.js";
 import { askAt } from "../harness/probes.js";
 
 export interface Feature {
-  /** At a replaced member, while an older process is left. That one would stop at a command that it does not know. */
+  /** Called for an upgraded member while an older process still runs, which an unknown command would stop. */
   midway?(node: ClusterNode): Promise<void>;
   /** An edge serves its routes itself, so `midway` also applies to a replaced edge whose members are all older. */
   readonly isServedByEdges?: boolean;
-  /** When all are replaced. */
+  /** Called when all processes are upgraded. */
   use?(): Promise<void>;
   /** After another restart of every member, with the load stopped. Resolves with a line for the log. */
   check(): Promise<string>;

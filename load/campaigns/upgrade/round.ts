@@ -30,7 +30,7 @@ const WORKS = "works";
 const ADOPTED_TIMEOUT_MS = 120_000;
 const DECIDED_TIMEOUT_MS = 180_000;
 
-/** Waits until the group has adopted a behaviour, and gives the newest; null when it adopts none. */
+/** Waits until the cluster has adopted a cluster version, and resolves with the highest, or with null after a timeout. */
 async function adoptedBehaviour(nodes: readonly ClusterNode[]): Promise<number | null> {
   const adopted = (): number[] =>
     nodes
@@ -48,14 +48,14 @@ async function clusterVersionOf(program: string): Promise<string> {
   return version;
 }
 
-/** Starts a node of the older build; it goes on running where it works. Rejects when it does neither. */
+/** Starts a node of the older build. Resolves with whether it works or refuses to start with a reason, and rejects otherwise. */
 async function outcomeOf(node: ClusterNode): Promise<string> {
   try {
     await node.start(DECIDED_TIMEOUT_MS);
     return WORKS;
   } catch (error) {
     const said = error instanceof Error ? error.message : String(error);
-    // The last line is of level "fatal", and says it.
+    // The last log line has the level "fatal", and gives the reason.
     const [, code, reason] = /"level":60.*"code":"(\w+)".*"msg":"(.*)"/.exec(said) ?? [];
     if (code !== undefined && said.includes("ended with 1 ")) return `refuses: ${code}: ${reason}`;
     throw new Error(`the older build neither works nor says why not: ${said}`);
@@ -132,7 +132,7 @@ const NODES = 3;
 const EDGES = 2;
 const NODE_WITH_WORKERS = 1;
 const NEWCOMER = NODES + EDGES + 1;
-/** Messages of each client between two steps. */
+/** The number of messages that each client has to handle between two steps. */
 const BETWEEN = 30;
 
 /** Loopback with a cluster secret, where each node runs the build that was given to it last. */
@@ -240,7 +240,7 @@ class Round extends Campaign {
     for (const feature of features) await feature.use?.();
     await patchAtAll(this.#cluster);
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
-    // Whether it works or refuses: it may harm nothing.
+    // The older build may work or refuse to start, but it must do no damage.
     await this.#goBack(await this.#cluster.follower());
     await this.#admitOlder();
     await this.crowd.stopLoad();
@@ -312,7 +312,7 @@ class Round extends Campaign {
     await this.crowd.waitForProgress(BETWEEN);
   }
 
-  /** Ends a node, and beside it clients that leave a will: one of its own, one of another node. */
+  /** Stops a node, and drops two clients that have a will: one at that node, and one at another. */
   async #end(node: ClusterNode, isKilled: boolean): Promise<void> {
     const { doors, book } = this.crowd;
     const other = this.#cluster.nodes.find((one) => one !== node) ?? node;
@@ -346,7 +346,7 @@ class Round extends Campaign {
     return outcome;
   }
 
-  /** The older build as a newcomer to the group of the newer one. */
+  /** Lets a node of the older build try to join the upgraded cluster, and removes it again. */
   async #admitOlder(): Promise<void> {
     const { from, log } = this.#options;
     const { http } = await this.#cluster.leader();
@@ -362,7 +362,7 @@ class Round extends Campaign {
   }
 }
 
-/** A round that cannot be carried through is a violation too. */
+/** Runs one upgrade. A round that cannot be completed is a violation too. */
 export async function runRound(options: RoundOptions): Promise<RoundReport> {
   const testbed = new BuildTestbed(options.directory, options.from, hasEdges(options.order));
   const cluster = await Cluster.start({ size: NODES, testbed, edges: hasEdges(options.order) ? EDGES : 0 });

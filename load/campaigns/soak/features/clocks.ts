@@ -7,7 +7,7 @@ import { expectWaited } from "../timetable.js";
 
 const DAY_MS = 86_400_000;
 const READINGS = 200;
-/** What a node leaves to slewing, and some more. */
+/** The clock error that a node corrects gradually, plus a margin. */
 const SLACK_MS = 3_000;
 const DELAY_SECONDS = 25;
 /** Longer than the time between two rounds of retention. */

@@ -32,7 +32,7 @@ const REQUESTS: readonly (readonly Request[])[] = [
 ];
 
 export async function begin(stage: Stage): Promise<Feature> {
-  // A budget of its own, or its messages would take the room of the other features'.
+  // Give it its own budget, so that its messages do not push out those of the other features.
   await stage.manage("PUT", "/retention?filter=greedy/%23", { last: 10, bytes: "1MiB" });
   await stage.manage("PUT", "/consumers/greedy", { filters: ["greedy/idle"], as: stage.login.name });
   await stage.ask(["PATCH", DOCUMENT, JSON.stringify({ text: "x".repeat(60_000) })]);

@@ -16,7 +16,7 @@ import { counterIn, type Feature, isPassing, RETRY_MS, type Stage } from "../sta
 
 const PAUSE_MS = 500;
 const ACK_TIMEOUT_MS = 1_000;
-/** So long a device stays at another node before it tries its own again. */
+/** How long a device stays at another node before it tries its own again. */
 const AWAY_MS = 4_000;
 /** A 504 that took this long has settled its write. Any other unknown outcome needs `SETTLED_MS` (docs/guarantees.md). */
 const DEADLINE_MS = 10_000;
@@ -86,7 +86,7 @@ async function readRetained(
   for (const [topic, take] of reads) take(Number(messages.find((one) => one.topic === topic)?.payload ?? 0));
 }
 
-/** At QoS 1. With a kept session the device repeats its unanswered value on the next connection, and with a clean one it drops it. */
+/** Writes at QoS 1. With a persistent session, the device resends an unacknowledged value after reconnecting. Otherwise it drops it. */
 function writeOverMqtt({ stage, slot, givenUp, addRegister, onAcknowledged }: Writer, kept: boolean): void {
   const register = addRegister();
   const options = { clientId: register.topic, level: slot % 2 === 0 ? 4 : 5, kept, clean: !kept } as const;

@@ -1,4 +1,4 @@
-/** An archive that is written once, packed by every member, and then read again and again: by topic, by filter and by time. */
+/** An archive that is written once, compressed by every member, and then read repeatedly: by topic, by filter and by time. */
 
 import { type HistoryRecord, metricOf } from "../../../lib/http-client.js";
 import { until } from "../../harness/campaign.js";

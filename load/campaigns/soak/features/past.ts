@@ -1,6 +1,6 @@
 /**
- * Kept sessions that subscribe with `jangada-last` at QoS 2, break off after every few messages, and repeat their SUBSCRIBE at any node. They
- * get stored and then live messages without a gap or a repeat.
+ * Persistent sessions that subscribe with `jangada-last` at QoS 2, drop their connection every few messages, and subscribe again at
+ * any node. They have to get the stored and then the live messages, without a gap or a duplicate.
  */
 import type { IPublishPacket } from "mqtt-packet";
 import { waitUntil } from "../../../lib/support.js";

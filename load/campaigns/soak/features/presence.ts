@@ -1,6 +1,6 @@
 /**
- * Tabs and devices that hold presences at every node. A presence is there while its connection is, also after the node was declared down.
- * It begins and ends in turns, and ends after its grace and not before.
+ * Tabs and devices that hold presences at every node. A presence has to last as long as its connection, even if the node was declared
+ * down. Its begin and end events alternate, and it ends only after its grace period.
  */
 
 import type { ClusterNode } from "../../../lib/cluster-node.js";
@@ -15,7 +15,7 @@ import { expectWaited } from "../timetable.js";
 const GRACE_SECONDS = 2;
 /** A lost member is back within this time after it was declared down. */
 const LONG_GRACE_SECONDS = 12;
-/** After a grace, this much longer is watched for an end that must not come. */
+/** How long after a grace period the test still watches for a wrong end event. */
 const WATCH_MS = 1_500;
 const STAY_MS_MAX = 4_000;
 

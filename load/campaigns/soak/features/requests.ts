@@ -72,7 +72,7 @@ export async function begin(stage: Stage): Promise<Feature> {
 }
 
 /**
- * A responder with a kept session is away while the leader is killed. When it is back, it gets no request whose time is over, and each
+ * A responder with a persistent session is offline while the leader is killed. When it returns, it gets no expired request, and each
  * caller that still waits gets its own reply.
  */
 async function outlastLeader(stage: Stage): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Clients that know only one node, and never hang up by themselves: a publisher, a stream, an MQTT subscriber and a pull at each member and
- * at the edge. After a fault each of them has to be served again, or be sent away so that it connects anew.
+ * Clients that know only one node and never disconnect by themselves: a publisher, a stream, an MQTT subscriber and a pull at each member
+ * and at the edge. After a fault, the node has to serve each of them again, or disconnect it so that it reconnects.
  */
 
 import { JSON_BODY, type Pulled } from "../../../lib/consumer-api.js";
@@ -10,7 +10,7 @@ import { Numbering } from "../../harness/deliveries.js";
 import { SLOTS } from "../site.js";
 import { counterIn, type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.js";
 
-/** A pull that has become deaf must not be rescued by the end of its wait. */
+/** Longer than the test's timeout, so that the end of the wait cannot hide a pull that no longer gets jobs. */
 const WAIT_MS = 2 * PATIENCE_MS;
 
 export async function begin(stage: Stage): Promise<Feature> {

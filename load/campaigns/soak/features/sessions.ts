@@ -1,4 +1,4 @@
-/** Kept sessions at QoS 1 and 2, whose clients change their node every few seconds. They lose nothing, and get it in order. */
+/** Persistent sessions at QoS 1 and 2, whose clients change their node every few seconds. They have to get every message, in order. */
 import { Crew } from "../../harness/crew.js";
 import type { Feature, Stage } from "../stage.js";
 

@@ -1,4 +1,4 @@
-/** A share at QoS 2, whose members keep their sessions and change their nodes. Each message reaches exactly one of them. */
+/** A shared subscription at QoS 2, whose members have persistent sessions and change their nodes. Each message reaches exactly one. */
 import { until } from "../../harness/campaign.js";
 import { Audit } from "../../harness/deliveries.js";
 import { History } from "../../harness/history.js";
@@ -13,7 +13,7 @@ const STAY_MS = 10_000;
 export async function begin(stage: Stage): Promise<Feature> {
   const { report, login } = stage;
   const history = new History();
-  // The members have no order among them.
+  // A shared subscription guarantees no order across its members.
   const audit = new Audit(history, "the share", 2, (kind, detail) => {
     if (kind !== "reordered") report(kind, detail);
   });

@@ -1,4 +1,4 @@
-/** Event streams that change their node and resume by their last id. Each gets every publisher's row whole and in order. */
+/** Event streams that change their node and resume from their last id. Each has to get every publisher's messages, in order. */
 
 import { topicPath } from "../../../lib/http-client.js";
 import { waitUntil } from "../../../lib/support.js";

@@ -1,6 +1,6 @@
 /**
- * What comes and goes in large numbers, so that a small leak in each adds up: anonymous sessions that expire, messages at QoS 0, members of
- * a share, and topics. A message at QoS 0 comes at most once and in order, and a deleted topic keeps no retained message.
+ * Creates and removes many short-lived things, so that a small leak in each adds up: expiring sessions, QoS 0 messages, members of a
+ * shared subscription, and topics. A QoS 0 message comes at most once and in order, and a deleted topic keeps no retained message.
  */
 import { topicPath } from "../../../lib/http-client.js";
 import { type Feature, RETRY_MS, type Stage } from "../stage.js";
@@ -17,14 +17,14 @@ export async function begin(stage: Stage): Promise<Feature> {
   const work = { "short sessions": 0, deliveries: 0, "QoS 0 publishes": 0, "topics made and deleted": 0 };
   for (let at = 0; at < VISITORS; at++) {
     const isShared = at >= VISITORS / 2;
-    // In 3.1.1 a kept session never expires.
+    // In MQTT 3.1.1, a persistent session never expires.
     const session = at % 2 === 0 ? { kept: true, expirySeconds: SESSION_SECONDS } : ({ level: 4 } as const);
     stage.repeat(RETRY_MS, async (visit) => {
       const clientId = `visitor-${at}-${visit}`;
       let last = -1;
       const onMessage = (payload: string): void => {
         const number = Number(payload);
-        // A share hands out again what a leaving member was not sent.
+        // A shared subscription reassigns the messages that a departing member was not sent.
         if (number <= last && !isShared) stage.report("reordered", `${clientId} got ${number} after ${last}`);
         last = number;
         work.deliveries += 1;
