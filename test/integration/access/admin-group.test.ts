@@ -1,4 +1,4 @@
-/** Administrators by a group in a token, at whole nodes. */
+/** Granting administrator permission through a group in a JWT, tested with real nodes. */
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -29,7 +29,7 @@ async function stage(adminGroup: string | undefined, settings: Settings = {}) {
   return { node, admin, trust, manages, cookieOf };
 }
 
-test("only that group of that issuer makes an administrator, who is named in the audit log", async () => {
+test("only the configured group of the configured issuer makes an administrator, and the audit log names the user", async () => {
   const { node, admin, trust, manages } = await stage("ops");
   await trust({}, "other");
   await admin.ask("PATCH", "/access/users?name=joined", { groups: ["@ops", "@admins"], blocked: true });
@@ -58,7 +58,7 @@ test("only that group of that issuer makes an administrator, who is named in the
   expect(await manages(ana)).toBe("login_failed");
 });
 
-test("a provider's group that is called admins counts only when it is named", async () => {
+test("a token's group called admins grants nothing until it is set as adminGroup", async () => {
   const { trust, manages } = await stage(undefined);
   const ana = await bearer({ groups: ["admins"] });
   expect(await manages(ana)).toBe("not_authorized");
@@ -67,7 +67,7 @@ test("a provider's group that is called admins counts only when it is named", as
   expect(await manages(await bearer({ groups: ["ops"] }))).toBe("not_authorized");
 });
 
-test("a slip is refused, or explained to the user and in the log", async () => {
+test("a misconfigured admin group is refused, or explained to the user and in the log", async () => {
   const { node, admin, trust } = await stage("ops");
   for (const [slip, words] of [
     [{ adminGroup: "ops", groupsClaim: undefined }, "needs a groups claim"],
@@ -93,7 +93,7 @@ test.each(["the option is removed", "the token expires"])(
     const { node, trust, manages, cookieOf } = await stage("ops", { clusterSecretFile });
     const edge = await edgeOf([node], { clusterSecretFile });
     const groups = [...Array.from({ length: 200 }, () => randomUUID()), "ops"];
-    // A busy machine may need longer than a short token lasts.
+    // On a busy machine a short-lived token may expire during the setup, so each retry doubles its lifetime.
     let lifeSeconds = end === "the token expires" ? 1 : 600;
     const held = await eventually(async () => {
       lifeSeconds = Math.min(2 * lifeSeconds, Math.max(lifeSeconds, 32));
@@ -129,7 +129,7 @@ test.each(["the option is removed", "the token expires"])(
   },
 );
 
-test("the command line sets it, keeps it in the access file, and says when it is dropped", async () => {
+test("the CLI sets the admin group, includes it in the access export, and warns when it is removed", async () => {
   const node = await started();
   const folder = testDirectory("admin-group");
   const [keys, rules] = [join(folder, "keys.json"), join(folder, "access.yaml")];
@@ -145,7 +145,7 @@ test("the command line sets it, keeps it in the access file, and says when it is
   expect((await ana("issuer ls")).out).toBe("idp\tbroker\tRS256\tstored keys\tadministrators: @ops\n");
   writeFileSync(rules, (await ana("access export")).out);
 
-  // The only administrator gives the right up, and the local secret brings it back.
+  // The only administrator removes her own permission, and the local admin secret restores it.
   expect((await ana(add)).notes).toContain("@ops are no longer administrators");
   await expect(ana("user ls")).rejects.toMatchObject({ code: "not_authorized" });
   expect((await local(`access apply ${quoted(rules)}`)).out).toContain("@ops are administrators");

@@ -1,4 +1,4 @@
-/** On a whole node, a greedy user takes all it can of something that users share, and another user does not notice. */
+/** One user takes as much of a shared resource as possible on a real node, and another user must be unaffected. */
 import type { IClientOptions } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { ClusterNode } from "../../../load/lib/cluster-node.js";
@@ -13,7 +13,7 @@ import { as, PASSWORD } from "../http/access/closed-host.js";
 
 type Users = Record<"root" | "greedy" | "billing", Api>;
 
-/** Each may read and write under its own name. */
+/** Creates users who may each read and write the topics under their own name. */
 async function usersAt(url: string): Promise<Users> {
   const root = new Api(url, as("root"));
   for (const name of ["root", "greedy", "billing"])
@@ -37,31 +37,36 @@ const delay = (api: Api, topic: string, payload = "x") =>
 it.each([
   ["one topic", 1],
   ["many topics, each smaller than the jobs", 100],
-])("the largest backlog loses, when it is in %s", async (_, topics) => {
-  const small = { messageSegmentBytes: 100_000, retentionBytes: 300_000, sessionBacklogBytes: 400_000 };
-  const first = await started(small);
-  const { root, greedy, billing } = await usersAt(first.url);
-  await root.add("billing", { as: "billing" });
-  await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "#" });
-  const kept = { clientId: "away", clean: false, properties: { sessionExpiryInterval: 3_600 } };
-  const client = await greedyClient(first.mqttPort, kept);
-  await client.subscribeAsync("#", { qos: 1 });
-  await client.endAsync();
-  await billing.publish("billing/jobs", ...["1", "2", "3", "4", "5"].map((job) => job.padEnd(5_000)));
-  for (let n = 0; n < 100; n += 1) await greedy.publish(`greedy/${n % topics}`, "x".repeat(15_000));
+])(
+  "retention trims the largest backlog and spares another user's jobs when that backlog is in %s",
+  async (_, topics) => {
+    const small = { messageSegmentBytes: 100_000, retentionBytes: 300_000, sessionBacklogBytes: 400_000 };
+    const first = await started(small);
+    const { root, greedy, billing } = await usersAt(first.url);
+    await root.add("billing", { as: "billing" });
+    await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "#" });
+    const kept = { clientId: "away", clean: false, properties: { sessionExpiryInterval: 3_600 } };
+    const client = await greedyClient(first.mqttPort, kept);
+    await client.subscribeAsync("#", { qos: 1 });
+    await client.endAsync();
+    await billing.publish("billing/jobs", ...["1", "2", "3", "4", "5"].map((job) => job.padEnd(5_000)));
+    for (let n = 0; n < 100; n += 1) await greedy.publish(`greedy/${n % topics}`, "x".repeat(15_000));
 
-  // Retention has its first round when a node starts.
-  await first.stop();
-  const { url } = await started({ ...small, dataDir: first.dataDir });
-  expect(payloadsOf(await new Api(url, as("billing")).drain("billing")).map(Number)).toEqual([1, 2, 3, 4, 5]);
-  const listed: { bytes: number }[] = (await new Api(url, as("root")).do("GET /topics?prefix=greedy/"))
-    .topics;
-  const left = listed.reduce((sum, { bytes }) => sum + bytes, 0);
-  expect(left).toBeLessThan(700_000);
-  expect(left).toBeGreaterThan(450_000);
-});
+    // A node runs retention when it starts, so restart it.
+    await first.stop();
+    const { url } = await started({ ...small, dataDir: first.dataDir });
+    expect(payloadsOf(await new Api(url, as("billing")).drain("billing")).map(Number)).toEqual([
+      1, 2, 3, 4, 5,
+    ]);
+    const listed: { bytes: number }[] = (await new Api(url, as("root")).do("GET /topics?prefix=greedy/"))
+      .topics;
+    const left = listed.reduce((sum, { bytes }) => sum + bytes, 0);
+    expect(left).toBeLessThan(700_000);
+    expect(left).toBeGreaterThan(450_000);
+  },
+);
 
-it("delayed messages and filters fill only their user's share of the memory, and the remedy frees it", async () => {
+it("delayed messages and filters fill only their user's memory quota, and the suggested remedy frees it", async () => {
   const directory = temporaryDirectory("fair");
   const place = await new LoopbackTestbed(directory).place(1);
   const node = new ClusterNode(1, place, [], ["--max-old-space-size=72", "--max-semi-space-size=1"]);
@@ -96,7 +101,7 @@ it("delayed messages and filters fill only their user's share of the memory, and
   await billing.publish("billing/new", "x");
 });
 
-it("a burst of new topics leaves some for other users, also after a restart", async () => {
+it("one user's burst of new topics leaves capacity for other users, also after a restart", async () => {
   const first = await started({ topicsMax: 50 });
   const { billing } = await usersAt(first.url);
   const client = await greedyClient(first.mqttPort);
@@ -117,7 +122,7 @@ it("a burst of new topics leaves some for other users, also after a restart", as
   await new Api(url, as("billing")).publish("billing/b", "x");
 });
 
-it("delayed messages are cancelled by filter and by user, within the client's rights", async () => {
+it("delayed messages can be cancelled by filter and by user, within the caller's permissions", async () => {
   const { url, mqttPort } = await started();
   const { root, greedy, billing } = await usersAt(url);
   const client = await greedyClient(mqttPort);
@@ -139,7 +144,7 @@ it("delayed messages are cancelled by filter and by user, within the client's ri
   expect((await root.do("GET /delayed")).delayed).toMatchObject([{ topic: "billing/a", user: "root" }]);
 });
 
-it("a public topic does not make a user's jobs public, and `workers` names who may pull", async () => {
+it("a public topic does not make a user's jobs public, and `workers` controls who may pull", async () => {
   const { url } = await started();
   const { root, greedy, billing } = await usersAt(url);
   const visitor = new Api(url);
@@ -164,7 +169,7 @@ it("a public topic does not make a user's jobs public, and `workers` names who m
   });
   expect(await pulls()).toEqual([401, 200, 200, 200]);
 
-  // A later user of the same name is no worker, and with `workers` no grant makes it one.
+  // A recreated user with the same name is not a worker, and while `workers` is set a grant does not make it one.
   await root.do("DELETE /access/users?name=greedy");
   await root.do("POST /access/users", { name: "greedy", password: PASSWORD });
   await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "prices" });

@@ -1,4 +1,4 @@
-/** A node without users on a network address, and its local secret. */
+/** A node that listens on a network address and has no users, and its local admin secret. */
 import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";
@@ -26,7 +26,7 @@ async function connect(address: string, options = {}): Promise<void> {
   await (await mqtt.connectAsync(`mqtt://${address}`, options, false)).endAsync();
 }
 
-it("starts closed to all but the local secret, and open with --allow-anonymous", async () => {
+it("on a network address, a new node admits only the local admin secret, or everyone with --allow-anonymous", async () => {
   const dataDir = join(newDirectory(), "data");
   const closed = await start({ dataDir, host: "0.0.0.0" });
   expect(closed.warnings).toMatch(/jangada user add NAME.*--allow-anonymous/);
@@ -53,7 +53,7 @@ it("starts closed to all but the local secret, and open with --allow-anonymous",
   await connect(next.mqtt);
 });
 
-it("serves although the local secret cannot be written", async () => {
+it("a node that cannot write the local admin secret warns and still serves clients", async () => {
   const dataDir = newDirectory();
   mkdirSync(join(dataDir, "admin.json"));
   const { node, warnings } = await start({ dataDir });

@@ -1,4 +1,4 @@
-/** Whole nodes with a login service: the host's function, and mocks on loopback for `--login-url`. */
+/** Real nodes with a login service: the embedding program's `authenticate` function, or a mock on loopback for `--login-url`. */
 import { describe, expect, it } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import type { Authenticate } from "../../../src/services/security/login-question.js";
@@ -33,8 +33,8 @@ import {
   withFunction,
 } from "./login-stage.js";
 
-describe("the host's function", () => {
-  it("closes the node, and its grants count over every protocol, for cookies and for tickets", async () => {
+describe("an authenticate function", () => {
+  it("turns authentication on, and its grants apply to every protocol, cookies and tickets", async () => {
     const { node, asked } = await withFunction({ allowAnonymous: true });
     expect([await connack(node, {}), (await post(node, "home/ana/a", "x")).status]).toEqual([
       NOT_AUTHORIZED,
@@ -87,7 +87,7 @@ describe("the host's function", () => {
     expect((await post(node, "home/ana/a", "x", cookie)).status).toBe(401);
   });
 
-  it("is asked once for many messages", async () => {
+  it("is called once per protocol, not once per message", async () => {
     const { node, asked } = await withFunction();
     const client = await clientAt(node, ANA);
     for (let nth = 0; nth < 20; nth += 1) {
@@ -97,7 +97,7 @@ describe("the host's function", () => {
     expect(asked.map(({ protocol }) => protocol)).toEqual(["mqtt", "http"]);
   });
 
-  it("gets bytes that are not UTF-8, a password without a name, and a lone name as a token", async () => {
+  it("receives a non-UTF-8 password, a password without a name, and a name without a password as a token", async () => {
     const { node, asked } = await withFunction();
     await connack(node, { username: "ana", password: Buffer.from([0x61, 0xff]) });
     expect(asked[0]).toMatchObject({ password: "a\ufffd", passwordBase64: "Yf8=" });
@@ -106,7 +106,7 @@ describe("the host's function", () => {
     expect(asked.at(-1)).toMatchObject({ user: "", password: "", token: "key-of-rui" });
   });
 
-  it("sees no secret of the cluster, shadows no local user, and makes no administrator", async () => {
+  it("receives no cluster secret, cannot override a local user and cannot create an administrator", async () => {
     const { node, asked } = await withFunction({}, ({ password }) => ({
       user: password,
       groups: ["@admins"],
@@ -124,7 +124,7 @@ describe("the host's function", () => {
     expect((await send(node, "GET /access", undefined, basic("x", "boss"))).status).toBe(403);
   });
 
-  it("gives logins that end at their expiry, or when the user is blocked", async () => {
+  it("accepts clients only until their credentials expire or the user is blocked", async () => {
     const { node } = await withFunction({}, ({ user }) => ({
       user,
       grants: GRANTS,
@@ -144,7 +144,7 @@ describe("the host's function", () => {
     expect(await expired).toBeGreaterThanOrEqual(0x80);
   });
 
-  it("is asked again on a busy HTTP connection, and before a kept session is resumed", async () => {
+  it("is called again on a busy HTTP connection, and before a persistent session resumes", async () => {
     let answer: ReturnType<Authenticate> = {
       user: "ana",
       grants: [
@@ -171,7 +171,7 @@ describe("the host's function", () => {
     await expect.poll(() => got).toEqual(["home/ana/a"]);
   });
 
-  it("gives a ticket to a login whose grants do not fit a cookie", async () => {
+  it("may return too many grants for a cookie, and the user can still get a ticket", async () => {
     const grants = Array.from(
       { length: 200 },
       (_, nth) => ({ right: "read", filter: `${nth}/${"x".repeat(40)}` }) as const,
@@ -183,7 +183,7 @@ describe("the host's function", () => {
     expect((await send(node, "POST /tickets", { topics: ["7/#"] }, basic("ana"))).status).toBe(201);
   });
 
-  it("serves the workers of its node, which share one cache", async () => {
+  it("also authenticates the clients of the node's workers, which share one cache", async () => {
     const { node, asked } = await withFunction({ workers: 2 }, (question) =>
       question.user === "bad" ? JSON.parse("") : answerTo(question),
     );
@@ -212,7 +212,7 @@ describe("the host's function", () => {
 });
 
 describe("--login-url", () => {
-  it("lets no one in while the service fails, stalls no connected client, and shows in the overview", async () => {
+  it("when the service fails, new clients are refused, connected ones continue, and the overview shows the problem", async () => {
     const service = await mock();
     const node = await started({ loginUrl: service.url, loginTimeoutMs: 1_500 });
     const client = await clientAt(node, ANA);
@@ -232,7 +232,7 @@ describe("--login-url", () => {
       service.handle = handle;
       const refusals = Promise.all([
         connack(node, { ...ANA, username: "rui" }),
-        // Without a CONNACK, because many clients of 3.1.1 give up after one that refuses.
+        // MQTT 3.1.1 gets no CONNACK, because many such clients stop reconnecting after a refusal.
         clientAt(node, { ...ANA, username: "rui", protocolVersion: 4 }).then(
           () => "in",
           ({ code }) => code ?? "closed",
@@ -256,7 +256,7 @@ describe("--login-url", () => {
     expect(JSON.stringify([node.lines, metrics, await problemsOf(node)])).not.toContain(PASSWORD);
   });
 
-  it("starts while the service is down, and keeps the address's query out of the log", async () => {
+  it("the node starts while the service is down, and does not log the URL's query", async () => {
     const node = await started({ loginUrl: `http://localhost:${await freePort()}/?key=hidden` });
     expect(await connack(node, ANA)).toBe(UNAVAILABLE);
     await expect
@@ -265,7 +265,7 @@ describe("--login-url", () => {
     expect(JSON.stringify(node.lines)).not.toContain("hidden");
   });
 
-  it("asks again when the service has closed a kept connection, and takes 401 and null as refusals", async () => {
+  it("a request is retried when the service closes a keep-alive connection, and 401 or null means refused", async () => {
     const used = new WeakSet();
     const service = await mock((question, response, request) => {
       if (used.has(request.socket)) return response.destroy();
@@ -279,7 +279,7 @@ describe("--login-url", () => {
     expect(codes).toEqual([0, 0, BAD_LOGIN, BAD_LOGIN]);
   });
 
-  it("proves the node with a secret, over https with a private CA", async () => {
+  it("the node authenticates to the service with a secret, over https with a private CA", async () => {
     const guarded: Handler = (question, response, request) =>
       request.headers.authorization === "Bearer s3cret"
         ? usual(question, response, request)
@@ -301,7 +301,7 @@ describe("--login-url", () => {
     await expect(started({ ...right, loginSecretFile: secretFile("a\nb") })).rejects.toThrow(/one word/);
   });
 
-  it("works at an edge, and closes the member that has no service", async () => {
+  it("works at an edge, and turns authentication on at a member that has no login service", async () => {
     const [{ url: loginUrl }, clusterSecretFile] = [await mock(), secretFile()];
     const member = await started({ clusterSecretFile });
     await expect(edgeOf([member], { loginUrl })).rejects.toThrow(/--cluster-secret-file/);

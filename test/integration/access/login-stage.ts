@@ -57,7 +57,7 @@ export async function mock(handle = usual, isTls = false, port = 0) {
   return state;
 }
 
-/** 0 for a client that got in. */
+/** Connects and resolves with the CONNACK reason code, which is 0 on success. */
 export function connack(node: Logged, options: IClientOptions): Promise<number> {
   return clientAt(node, options).then(
     () => 0,

@@ -1,4 +1,4 @@
-/** What goes wrong around a login service: clients that do not wait for it, crowds, and a service that comes late or calls back. */
+/** Edge cases of a login service: clients that do not wait for CONNACK, connection storms, and a service that is late or calls back. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
@@ -52,7 +52,7 @@ const publishOf = (payload: string): Packet => ({
   retain: false,
 });
 
-it("a publish behind CONNECT counts only once the service has accepted its client", async () => {
+it("a PUBLISH pipelined after CONNECT takes effect only if the service accepts the client", async () => {
   const { node } = await withFunction({}, async (question) =>
     question.password === "fail" ? JSON.parse("") : answerTo(question),
   );
@@ -64,7 +64,7 @@ it("a publish behind CONNECT counts only once the service has accepted its clien
   await expect.poll(() => got).toEqual(["right"]);
 });
 
-it("a client that sends its message and leaves before the answer is heard, and stays in no list", async () => {
+it("a client that publishes and disconnects before the service responds has its message delivered, and is not listed", async () => {
   let hasLeft: Promise<unknown> = Promise.resolve();
   const { node } = await withFunction({}, (question) => hasLeft.then(() => delay(200, answerTo(question))));
   const got = await subscribed(await clientAt(node, ANA), "#");
@@ -73,7 +73,7 @@ it("a client that sends its message and leaves before the answer is heard, and s
   await expect.poll(async () => (await send(node, "GET /clients")).text()).not.toContain("hasty");
 });
 
-it("a client that is refused, or not checked, does not displace the one with its id", async () => {
+it("a refused or unverified CONNECT does not take over from the client with the same id", async () => {
   const { node } = await withFunction({}, (question) =>
     question.password === "fail" ? JSON.parse("") : answerTo(question),
   );
@@ -84,7 +84,7 @@ it("a client that is refused, or not checked, does not displace the one with its
   expect(client.connected).toBe(true);
 });
 
-it("a late answer for a connection that was given up does not displace its successor", async () => {
+it("a late acceptance of an earlier CONNECT does not take over from the newer connection", async () => {
   let answerLate = (): void => undefined;
   const { node, asked } = await withFunction({ loginTimeoutMs: 20_000 }, async (question) => {
     if (question.password === "slow")
@@ -110,7 +110,7 @@ it("a late answer for a connection that was given up does not displace its succe
   await expect.poll(() => got).toEqual(["still here"]);
 });
 
-it("a crowd at a service that hangs stalls no client, stream or local user of a node with workers", async () => {
+it("a connection storm while the service hangs does not stall connected clients, streams or local users", async () => {
   const service = await mock();
   const node = await started({
     loginUrl: service.url,
@@ -140,7 +140,7 @@ it("a crowd at a service that hangs stalls no client, stream or local user of a 
   expect(new Set(await Promise.all(crowd))).toEqual(new Set([0]));
 });
 
-it("the wills of a crowd at a service that hangs take bounded memory, and keep no other client out", async () => {
+it("the wills of clients waiting for a hung service use bounded memory, and other clients can still connect", async () => {
   let answer = () => {};
   const answered = new Promise<void>((resolve) => {
     answer = resolve;
@@ -165,7 +165,7 @@ it("the wills of a crowd at a service that hangs take bounded memory, and keep n
   expect([await small, await connack(node, { ...ANA, clientId: "later", will })]).toEqual([0, 0]);
 });
 
-it("a service that starts after its edge is used without a restart, and the member's overview has shown the outage", async () => {
+it("an edge uses a service that starts late without a restart, and the member's overview shows the outage", async () => {
   const [port, clusterSecretFile] = [await freePort(), secretFile()];
   const member = await started({ clusterSecretFile });
   const edge = await edgeOf([member], { loginUrl: `http://127.0.0.1:${port}/`, clusterSecretFile });
@@ -176,7 +176,7 @@ it("a service that starts after its edge is used without a restart, and the memb
   await expect.poll(() => problemsOf(member)).toMatchObject([{ severity: "warning" }]);
 });
 
-it("a request that the service drops without a word holds neither its place nor its connection", async () => {
+it("a request that the service never responds to times out, freeing its concurrency slot and connection", async () => {
   let isClosed = false;
   const service = await mock((_question, response) =>
     response.on("close", () => {
@@ -190,7 +190,7 @@ it("a request that the service drops without a word holds neither its place nor 
   await expect.poll(() => connack(node, ANA)).toBe(0);
 });
 
-it("a service may use the node while it answers", async () => {
+it("the service can publish to the node while it handles a login", async () => {
   const service = await mock(async (question, ...rest) => {
     if (question.user === "ana") await post(node, "home/service/seen", "ana", basic("service"));
     usual(question, ...rest);
@@ -201,7 +201,7 @@ it("a service may use the node while it answers", async () => {
   await expect.poll(() => got).toEqual(["ana"]);
 });
 
-it("odd passwords and the application's own JWT reach the service as they were sent, and no log", async () => {
+it("unusual passwords and an application's own JWT reach the service unchanged, and are not logged", async () => {
   const secrets: string[] = [];
   const service = await mock(({ password, token }, response) => {
     secrets.push(password || token);
@@ -223,7 +223,7 @@ it("odd passwords and the application's own JWT reach the service as they were s
   expect(JSON.stringify(node.lines)).not.toMatch(new RegExp(`w0rD|sénha|${jwt}`));
 });
 
-it("the log warns once about an unknown placeholder in an answer, and access why points to the service", async () => {
+it("an unknown placeholder in the service's grants is logged once, and access why mentions the service", async () => {
   const { node } = await withFunction({}, ({ user }) => ({
     user,
     grants: [{ right: "read", filter: "t/%g/#" }],

@@ -1,4 +1,4 @@
-/** A token with as many group ids as Microsoft Entra sends, at a whole node. */
+/** A token with as many group ids as Microsoft Entra sends, tested with a real node. */
 import { randomBytes, randomUUID } from "node:crypto";
 import { connect } from "mqtt";
 import { afterAll, expect, onTestFinished, test } from "vitest";
@@ -28,7 +28,7 @@ const publish = async (topic: string, headers: Headers): Promise<number> =>
   (await ask(admin.url, `POST /topic/messages?topic=${topic}`, headers, `"to ${topic}"`)).status;
 
 test.each([75, 200])(
-  "with %i ids the cookie has the token's rights, also those granted later",
+  "with %i group ids, the cookie has the token's permissions, including those granted later",
   async (count) => {
     const { first, last, bearer, answer, cookie } = await member(count);
     expect(answer.status).toBe(200);
@@ -57,7 +57,7 @@ test.each([75, 200])(
   },
 );
 
-test("a browser can log in again beside its cookie, and log out", async () => {
+test("a browser that has a large cookie can log in again and log out", async () => {
   const { bearer, cookie } = await member(200);
   const browser = { ...bearer, ...cookie, "user-agent": "x".repeat(700) };
   expect((await ask(admin.url, "POST /login", browser)).status).toBe(200);
@@ -66,7 +66,7 @@ test("a browser can log in again beside its cookie, and log out", async () => {
   expect((await ask(admin.url, "GET /topics", cookie)).status).toBe(401);
 });
 
-test("the groups of one cookie do not count in another", async () => {
+test("a cookie whose group digests are missing or come from another cookie gets a 401", async () => {
   const [one, other] = [await member(200), await member(200)];
   const [body, signature, digests] = one.cookie.cookie.split(".");
   expect(digests).toBeDefined();
@@ -77,7 +77,7 @@ test("the groups of one cookie do not count in another", async () => {
     expect((await ask(admin.url, "GET /topics", { cookie: parts.join(".") })).status).toBe(401);
 });
 
-test("as an MQTT password, the token's groups give a kept session what is granted while it is away", async () => {
+test("with the token as MQTT password, a persistent session gets messages granted to its groups while offline", async () => {
   const { first, last, token, bearer } = await member(200);
   await admin.grant(first, "kept/a", ["read", "write"]);
   const options = {

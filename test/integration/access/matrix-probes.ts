@@ -1,6 +1,7 @@
 /**
- * One probe for each act on each protocol: it tries the act and tells from the effect whether it was permitted. Every user may read the
- * topics that end in `/z`. Such a sentinel is published after its `/a`, so `/a` is absent for good once `/z` has come.
+ * One probe for each action on each protocol. It attempts the action and infers from the effect whether it was
+ * permitted. Every user may read the topics that end in `/z`. This sentinel is published after its `/a`, so once `/z`
+ * has arrived, a missing `/a` will never arrive.
  */
 import type { IClientOptions } from "mqtt";
 import { expect } from "vitest";
@@ -22,7 +23,7 @@ export interface Cell {
   readonly stage: Stage;
   readonly node: Ports;
   readonly proof: Proof;
-  /** The HTTP status of a refusal: 403 with a valid login, else 401. */
+  /** The HTTP status of a refusal: 403 with valid credentials, otherwise 401. */
   readonly refusal: number;
   /** A prefix among the client's topics that no other cell uses. */
   readonly fresh: string;
@@ -30,7 +31,7 @@ export interface Cell {
   readonly kept: string;
 }
 
-/** A text says why the cell does not exist. */
+/** A string instead of a probe explains why the protocol does not have that action. */
 type Probes = Readonly<Record<Act, ((cell: Cell) => Promise<boolean>) | string>>;
 
 export const pairOf = (prefix: string): string[] => [`${prefix}/a`, `${prefix}/z`];
@@ -113,7 +114,7 @@ function mqttProbes(transport: Transport): Probes {
   };
 }
 
-/** The body; `null` for a refusal. */
+/** Resolves with the response body, or `null` if the request is refused. */
 async function answered(
   { node, proof, refusal }: Cell,
   request: string,

@@ -1,4 +1,4 @@
-/** Real node processes with an administrator, and MQTT.js clients that keep what they hear: for the matrix and the pitfalls. */
+/** Real node processes with an administrator, and MQTT.js clients that record their messages. Used by the matrix and pitfall tests. */
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { connect, type IClientOptions, type MqttClient, type Packet } from "mqtt";
@@ -18,7 +18,7 @@ export interface Ports {
   readonly http2?: typeof fetch;
 }
 
-/** A password, a token or no login. */
+/** A client's credentials: a password, a token or none. */
 export type Proof = Account | string | null;
 export type Transport = "3.1.1" | "5.0" | "WebSocket";
 
@@ -34,7 +34,7 @@ export function headersOf(proof: Proof): Record<string, string> {
   return { authorization: typeof proof === "string" ? `Bearer ${proof}` : basic(proof) };
 }
 
-/** `request` is "METHOD /path". */
+/** Sends an HTTP request. `request` is "METHOD /path". */
 export function ask(node: Ports, proof: Proof, request: string, body?: unknown): Promise<Response> {
   const [method = "", path = ""] = request.split(" ");
   const type = body === undefined ? {} : { "content-type": "application/json" };
@@ -45,7 +45,7 @@ export function ask(node: Ports, proof: Proof, request: string, body?: unknown):
   });
 }
 
-/** One connection to each node carries the requests of all logins, as that of a proxy does. */
+/** Returns a `fetch` that sends all users' requests over one HTTP/2 connection per node, as a proxy does. */
 export function http2Fetch(caFile: string): typeof fetch {
   const connect = { ca: readFileSync(caFile) };
   const dispatcher = new Agent({ allowH2: true, connections: 1, pipelining: 1_000, connect });
@@ -55,7 +55,7 @@ export function http2Fetch(caFile: string): typeof fetch {
 
 const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });
 
-/** A valid token of the stage's issuer, unless `claims` or `alg` spoil it. HS256 takes the public key as its secret. */
+/** Returns a token of the test issuer, valid unless `claims` or `alg` invalidate it. HS256 uses the public key as its secret. */
 export function tokenOf(claims: object, alg: "RS256" | "HS256" | "none" = "RS256"): string {
   const payload = { iss: "issuer", aud: "jangada", exp: Math.floor(Date.now() / 1000) + 3_600, ...claims };
   const text = [{ alg, typ: "JWT" }, payload]
@@ -98,7 +98,7 @@ export class Stage {
     return stage;
   }
 
-  /** A request of the administrator that must succeed. */
+  /** Sends a request as the administrator, and throws if it fails. */
   async do(request: string, body?: unknown, node: Ports = this.cluster.node(1)): Promise<string> {
     const answer = await ask(node, this.root.account, request, body);
     const text = await answer.text();
@@ -110,17 +110,17 @@ export class Stage {
     await this.do(`DELETE /access/grants?${new URLSearchParams({ to, rights, filter })}`);
   }
 
-  /** In this order; the payload is the topic as JSON. */
+  /** Publishes to the topics in order. Each payload is the topic name as JSON. */
   async publish(topics: readonly string[], query = ""): Promise<void> {
     for (const topic of topics) await this.do(`POST /topic/messages?topic=${topic}${query}`, topic);
   }
 
-  /** Whether a publish has made the topic, by a linearizable read. */
+  /** Checks with a linearizable read whether the topic exists. */
   async has(topic: string): Promise<boolean> {
     return (await this.do(`GET /topics?prefix=${topic}`)).includes(`"${topic}"`);
   }
 
-  /** Every running node has applied all that was committed before. */
+  /** Waits until every running node has applied everything committed so far. */
   async settled(): Promise<void> {
     for (const node of this.cluster.running) await this.do("GET /topics?limit=1", undefined, node);
   }
@@ -133,10 +133,10 @@ export class Stage {
 
 export class Device {
   readonly client: MqttClient;
-  /** Of the messages so far. */
+  /** The topics of the messages received so far. */
   readonly topics: string[] = [];
   readonly closed: Promise<void>;
-  /** The code of CONNACK. */
+  /** Resolves with the CONNACK code. */
   readonly connected: Promise<number>;
 
   constructor(node: Ports, proof: Proof, options: IClientOptions = {}, transport: Transport = "5.0") {
@@ -167,25 +167,25 @@ export class Device {
     return device;
   }
 
-  /** At QoS 1; gives the code of SUBACK. */
+  /** Subscribes at QoS 1 and resolves with the SUBACK code. */
   async subscribe(filter: string): Promise<number> {
     this.client.subscribe(filter, { qos: 1 }, () => undefined);
     return Number((await this.#next("suback")).granted[0]);
   }
 
-  /** At QoS 1; gives the code of PUBACK. */
+  /** Publishes at QoS 1 and resolves with the PUBACK code. */
   async publish(topic: string, retain = false): Promise<number> {
     this.client.publish(topic, "1", { qos: 1, retain }, () => undefined);
     return (await this.#next("puback")).reasonCode ?? 0;
   }
 
-  /** The topics of all messages, once this one has come. */
+  /** Waits for a message on this topic, then returns the topics of all messages received. */
   async through(topic: string): Promise<string[]> {
     await vi.waitUntil(() => this.topics.includes(topic), PATIENT);
     return this.topics;
   }
 
-  /** Without DISCONNECT. */
+  /** Closes the connection without sending DISCONNECT. */
   drop(): Promise<void> {
     this.client.end(true);
     return this.closed;
@@ -196,7 +196,7 @@ export class Device {
       this.client.on("packetreceive", (packet) => {
         if (packet.cmd === name) resolve(packet as Extract<Packet, { cmd: Name }>);
       });
-      // MQTT.js may report the end before it has handled the last packet.
+      // MQTT.js may emit `close` before it has handled the last packet.
       void this.closed.then(() => setImmediate(() => reject(new Error(`closed before ${name}`))));
     });
   }

@@ -1,4 +1,4 @@
-/** The expectations of the matrix, written from docs/access.md. No code of the product decides a cell. */
+/** The expected results of the permission matrix. They are written by hand from docs/access.md, not derived from the code. */
 
 export const ACTS = [
   "connect",
@@ -17,7 +17,7 @@ export const ACTS = [
 ] as const;
 export type Act = (typeof ACTS)[number];
 
-/** A row for each client, a column for each act; `x` is permitted and `.` refused. */
+/** Parses a table with a row per client and a column per action. `x` means permitted and `.` refused. */
 function table(text: string): ReadonlyMap<string, ReadonlySet<string>> {
   const [head = [], ...rows] = text
     .trim()
@@ -31,7 +31,7 @@ function table(text: string): ReadonlyMap<string, ReadonlySet<string>> {
   );
 }
 
-/** "nobody" works by a grant to `@everyone`. The last three have grants too, so only their login can refuse them. */
+/** The client "nobody" is anonymous and uses a grant to `@everyone`. The last three have grants, but invalid credentials. */
 export const BEFORE = table(`
            connect publish retain will subscribe share retained replay history list manage $SYS metrics
   nobody      x       x      x     x       x       x      x       x       x     x     .     .      .
@@ -45,7 +45,7 @@ export const BEFORE = table(`
   foreign     .       .      .     .       .       .      .       .       .     .     .     .      .
 `);
 
-/** "user" keeps the right to write and "token" the right to read; "group" and "admin" have left their groups. */
+/** After the revocation, "user" can still write and "token" can still read. "group" and "admin" have left their groups. */
 export const AFTER = table(`
            connect publish retain will subscribe share retained replay history list manage $SYS metrics
   nobody      .       .      .     .       .       .      .       .       .     .     .     .      .
@@ -59,7 +59,7 @@ export const AFTER = table(`
   foreign     .       .      .     .       .       .      .       .       .     .     .     .      .
 `);
 
-/** The column that decides (of several, any), the status for a permitted client, and the query and body of a request that changes nothing of the matrix. */
+/** The required action (of a list, any one), the status that a permitted client gets, and a query and body that change no permission. */
 export type RouteRow = readonly [
   act: Act | readonly Act[] | { readonly all: readonly Act[] } | "public",
   status: number,
@@ -72,7 +72,7 @@ export function permits(acts: ReadonlySet<string>, rule: Exclude<RouteRow[0], "p
   return [rule].flat().some((act) => acts.has(act));
 }
 
-/** By the names of /openapi.json. TOPIC is a topic of the client's with a retained message; for DELETE, one that does not exist. The same goes for {name}, a consumer of the client's topics. */
+/** Keyed by the routes in /openapi.json. TOPIC is one of the client's topics with a retained message, and {name} is a consumer of the client's topics. For DELETE, neither exists. */
 export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /healthz": ["public", 200],
   "GET /readyz": ["public", 200],
@@ -214,7 +214,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /access/usage": ["manage", 200],
 };
 
-/** The columns that decide each MQTT packet, and a sample in hex for 5.0. Every packet needs an accepted CONNECT before it. */
+/** For each MQTT packet, the actions that govern it and an MQTT 5.0 sample in hex. Every packet needs an accepted CONNECT first. */
 export const PACKETS: Readonly<
   Record<string, readonly [rule: readonly Act[] | "only servers send it", hex: string]>
 > = {

@@ -1,4 +1,4 @@
-/** Every client x every act x every protocol, before and after a revocation at node 1, at that node, at another and at an edge. The tests run in order. */
+/** Tries every client, action and protocol before and after a revocation, on two nodes and an edge. The tests depend on their order. */
 
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -14,7 +14,7 @@ import { ACTS, AFTER, BEFORE, PACKETS, permits, ROUTES } from "./matrix-table.js
 
 const CLIENTS = [...BEFORE.keys()];
 const NODES = [1, 2];
-/** The number by which the cluster knows its edge. */
+/** The number that stands for the edge where a node id is expected. */
 const EDGE = 3;
 const BAD_LOGINS = ["blocked", "expired", "foreign"];
 
@@ -79,25 +79,28 @@ function holds(table: typeof BEFORE, id: number): void {
 }
 
 function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
-  test.each(isHttp2 ? HTTP_PROBES : PROBES)("%s", async (_, probes) => {
-    await Promise.all(
-      CLIENTS.map(async (name) => {
-        for (const act of ACTS) {
-          const probe = probes[act];
-          if (typeof probe === "string") continue;
-          expect
-            .soft(await probe(cellOf(name, id, isHttp2)).catch(String), `${name}: ${act}`)
-            .toBe(table.get(name)!.has(act));
-        }
-      }),
-    );
-  });
+  test.each(isHttp2 ? HTTP_PROBES : PROBES)(
+    "each client can do exactly the permitted actions over %s",
+    async (_, probes) => {
+      await Promise.all(
+        CLIENTS.map(async (name) => {
+          for (const act of ACTS) {
+            const probe = probes[act];
+            if (typeof probe === "string") continue;
+            expect
+              .soft(await probe(cellOf(name, id, isHttp2)).catch(String), `${name}: ${act}`)
+              .toBe(table.get(name)!.has(act));
+          }
+        }),
+      );
+    },
+  );
 
   test.each([
     ["/stream?", ["publish"]],
     ["/stream?topic=TOPIC&", ["publish", "subscribe"]],
     ["/topics/TOPIC/stream?", ["publish", "subscribe"]],
-  ])("a presence on %s needs %j", async (path, acts) => {
+  ])("a presence on %s needs the permissions %j", async (path, acts) => {
     await Promise.all(
       CLIENTS.map(async (name) => {
         const { node, proof, refusal, kept, fresh } = cellOf(name, id);
@@ -111,7 +114,7 @@ function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
     );
   });
 
-  test("every route", async () => {
+  test("every route accepts or refuses each client as the table says", async () => {
     await Promise.all(
       CLIENTS.map(async (name) => {
         const { node, proof, refusal, kept, fresh } = cellOf(name, id, isHttp2);
@@ -135,8 +138,8 @@ function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
   });
 }
 
-describe("no way in lacks a rule", () => {
-  test("the routes of /openapi.json are the rows of the table", async () => {
+describe("every entry point has an access rule", () => {
+  test("the route table lists exactly the routes of /openapi.json", async () => {
     const { paths }: { paths: Record<string, object> } = JSON.parse(await stage.do("GET /openapi.json"));
     const routes = Object.entries(paths).flatMap(([path, methods]) =>
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
@@ -144,35 +147,38 @@ describe("no way in lacks a rule", () => {
     expect(routes.sort()).toEqual(Object.keys(ROUTES).sort());
   });
 
-  test("the MQTT packet types are the rows of the table", () => {
+  test("the packet table lists exactly the MQTT packet types", () => {
     const types = Object.entries(PACKETS).map(([name, [, hex]]) => [name, Number.parseInt(hex[0]!, 16)]);
     expect(Object.fromEntries(types)).toEqual(PacketType);
   });
 
-  test.each(Object.entries(PACKETS))("%s right behind a failing login does nothing", async (_, [, hex]) => {
-    const password = Buffer.from(String(proofs["expired"]));
-    const login = generate({
-      cmd: "connect",
-      protocolVersion: 5,
-      clientId: "hasty",
-      username: "token",
-      password,
-    });
-    const socket = connect(stage.cluster.node(1).mqtt);
-    socket.write(Buffer.concat([login, Buffer.from(hex, "hex")]));
-    const answer = await buffer(socket);
-    // One refusing CONNACK at most: a packet that no client may send can end the connection first.
-    if (answer.length > 0)
-      expect([answer[0], answer[1], answer[3]! >= 0x80]).toEqual([0x20, answer.length - 2, true]);
-    expect(await stage.has("nobody/p")).toBe(false);
-  });
+  test.each(Object.entries(PACKETS))(
+    "%s pipelined after a refused CONNECT has no effect",
+    async (_, [, hex]) => {
+      const password = Buffer.from(String(proofs["expired"]));
+      const login = generate({
+        cmd: "connect",
+        protocolVersion: 5,
+        clientId: "hasty",
+        username: "token",
+        password,
+      });
+      const socket = connect(stage.cluster.node(1).mqtt);
+      socket.write(Buffer.concat([login, Buffer.from(hex, "hex")]));
+      const answer = await buffer(socket);
+      // Expect at most one refusing CONNACK. A packet that clients must not send may close the connection before it.
+      if (answer.length > 0)
+        expect([answer[0], answer[1], answer[3]! >= 0x80]).toEqual([0x20, answer.length - 2, true]);
+      expect(await stage.has("nobody/p")).toBe(false);
+    },
+  );
 });
 
 describe.each(sample([1], NODES))("before the revocation, at node %i", (id) => holds(BEFORE, id));
 
 describe("before the revocation, at an edge", () => holdsOver(BEFORE, EDGE, false));
 
-/** Opens a subscription, a share and a stream; each result checks one of them after the revocation. */
+/** Opens a subscription, a shared subscription and a stream. Each resolves with a function that checks it after the revocation. */
 function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
   const cell = cellOf(name, id);
   const prefix = `${name}/held`;
@@ -198,7 +204,7 @@ function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
   return [...overMqtt, ...overSse];
 }
 
-test("the revocation reaches open connections and streams at both nodes and at the edge, before the next message", async () => {
+test("a revocation applies to open connections and streams on both nodes and the edge before the next message", async () => {
   const names = CLIENTS.filter((name) => BEFORE.get(name)!.has("subscribe"));
   const checks = await Promise.all(
     names.flatMap((name) => [...NODES, EDGE].flatMap((id) => readersOf(name, id))),

@@ -49,7 +49,7 @@ pattern clients/%c/50%
 pattern end
 `;
 
-/** Each user, and a client without a name, publishes seven messages. Gives those that each of them receives. */
+/** Each user and an anonymous client publish seven messages. Returns the messages that each receives, and the refusals. */
 async function deliveries(port: number, protocolVersion: 4 | 5): Promise<Record<string, string[]>> {
   const connect = (options: object) =>
     mqtt.connectAsync({ host: "127.0.0.1", port, protocolVersion, reconnectPeriod: 0, ...options });
@@ -90,7 +90,9 @@ async function deliveries(port: number, protocolVersion: 4 | 5): Promise<Record<
   return { refused, ...Object.fromEntries(clients.map(({ name, heard }) => [name, heard])) };
 }
 
-it("42 publishes by 6 users, and 7 without a name, reach the same subscribers", async ({ skip }) => {
+it("with imported password and ACL files, 49 publishes reach the same subscribers as on mosquitto", async ({
+  skip,
+}) => {
   const program = (name: string): string => findProgram(name) ?? skip(`${name} is not installed here`);
   const directory = testDirectory("import");
   const file = (name: string, text: string): string => {

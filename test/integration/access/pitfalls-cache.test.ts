@@ -1,17 +1,17 @@
-/** Cache keys must not collide: after any changes and questions, a remembered answer equals that of rules that were never asked before. */
+/** The permission cache's keys must not collide: after any changes and checks, a cached result equals an uncached one. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type AccessChange, ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { AccessRules } from "../../../src/base/access/rules.js";
 
-/** Names that run together when they are joined, or differ only in case. */
+/** Names that collide when they are concatenated, or differ only in case. */
 const USERS = ["a", "A", "a:b", "ab"];
 const IDS = ["", "b", "B", ":b", "@g"];
 const GROUPS = [[], ["@g"], ["@g", "@h"], ["@g,@h"], ["@g@h"]];
 const TOPICS = ["a", "A", "b", "B", "a/b", "ab", "a:b", "a/+", "#"];
 const RIGHTS = ["read", "write"] as const;
 
-/** With enough filters that answers are remembered by topic. */
+/** Has enough filters that results are cached by topic. */
 const BASE: readonly AccessChange[] = [
   { op: "set-issuer", name: "idp", settings: "{}" },
   ...RIGHTS.flatMap((right) =>
@@ -42,7 +42,7 @@ function rulesOf(changes: readonly AccessChange[]): AccessRules {
   return rules;
 }
 
-test("a remembered answer equals a fresh one", () => {
+test("after random grants and revocations, a cached permission check equals an uncached one", () => {
   const property = fc.property(steps, (all) => {
     const changes = [...BASE];
     const used = rulesOf(changes);

@@ -1,4 +1,4 @@
-/** Kinds of mistakes in access control that other brokers have had, tried on three real nodes. The last two tests use the cluster up. */
+/** Access control mistakes that other brokers have had, checked on three real nodes. The last two tests leave the cluster unusable. */
 import type { IClientOptions } from "mqtt";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { Account } from "../../../load/lib/accounts.js";
@@ -14,7 +14,7 @@ beforeAll(async () => {
 
 afterAll(() => stage?.close());
 
-/** A new user who may read and write these filters, known to every node. */
+/** Adds a user who may read and write these filters, and waits until every node knows it. */
 async function userWith(name: string, ...filters: string[]): Promise<Account> {
   const account = await stage.root.addUser(name);
   for (const filter of filters) await stage.root.grant(name, ["read", "write"], filter);
@@ -22,7 +22,7 @@ async function userWith(name: string, ...filters: string[]): Promise<Account> {
   return account;
 }
 
-test("a session is not taken by another user, connected or away", async () => {
+test("a user cannot take over another user's session, whether it is connected or offline", async () => {
   const [alice, bob] = [await userWith("alice", "mail/#"), await userWith("bob", "mail/#")];
   const session = { clientId: "phone", clean: false };
   const bobIsRefused = async (): Promise<void> => {
@@ -40,7 +40,7 @@ test("a session is not taken by another user, connected or away", async () => {
   await (await Device.open(node(3), alice, session)).through("mail/2");
 });
 
-test("a name is not used as a pattern", async () => {
+test("wildcards and slashes in a client id do not widen a %c grant", async () => {
   const fleet = await userWith("fleet", "d/%c/#", "e/%c", "sentinel");
   const ids = ["", "+", "#", "a/b", "a"];
   const devices = await Promise.all(ids.map((clientId) => Device.open(node(1), fleet, { clientId })));
@@ -51,11 +51,11 @@ test("a name is not used as a pattern", async () => {
     expect(await device.through("sentinel"), `id "${ids[at]}"`).toEqual([...own, "sentinel"]);
     expect(await device.publish("d/a/b/x")).toBe(own.length > 0 ? 0 : NOT_AUTHORIZED);
   }
-  // The node assigns an id in place of an empty one; a request over HTTP really has none.
+  // Over MQTT the node replaces an empty client id, so only an HTTP request really has none.
   expect((await ask(node(1), fleet, "GET /topic/messages?topic=d//x")).status).toBe(403);
 });
 
-test("a subscription does not outlive the right", async () => {
+test("an offline session's subscriptions deliver nothing from a topic whose permission was revoked", async () => {
   const traveller = await userWith("traveller", "news/paid", "news/free");
   const session = { clientId: "traveller", clean: false };
   const first = await Device.open(node(1), traveller, session);
@@ -67,12 +67,12 @@ test("a subscription does not outlive the right", async () => {
   await stage.revoke("traveller", "read", "news/paid");
   await stage.publish(["news/paid", "news/free"]);
   const back = await Device.open(node(2), traveller, session);
-  // The sentinel comes twice: by the subscription and by the share.
+  // The sentinel arrives twice: through the ordinary subscription and through the shared one.
   await vi.waitUntil(() => back.topics.filter((topic) => topic === "news/free").length === 2, PATIENT);
   expect(back.topics).toEqual(["news/free", "news/free"]);
 });
 
-test("internal topics are checked: $SYS", async () => {
+test("a grant on # does not cover $SYS, which needs its own grant", async () => {
   const wide = await userWith("wide", "#", "+/#");
   const device = await Device.open(node(1), wide);
   expect(await device.subscribe("$SYS/#")).toBe(NOT_AUTHORIZED);
@@ -85,7 +85,7 @@ test("internal topics are checked: $SYS", async () => {
   expect(await device.through("sentinel")).toEqual(["$SYS/broker/version", "sentinel"]);
 });
 
-test("internal topics are checked: $share", async () => {
+test("a shared subscription needs permission for its inner filter", async () => {
   const device = await Device.open(node(1), await userWith("narrow", "x/#"));
   for (const filter of ["#", "secret", "+/a"])
     expect(await device.subscribe(`$share/x/${filter}`), filter).toBe(NOT_AUTHORIZED);
@@ -95,14 +95,14 @@ test("internal topics are checked: $share", async () => {
 });
 
 test.each([
-  ["a sound token", tokenOf({ sub: "app" }), 200, 0],
+  ["a valid token", tokenOf({ sub: "app" }), 200, 0],
   ["alg none", tokenOf({ sub: "app" }, "none"), 401, 0x86],
   ["the RSA key as HMAC secret", tokenOf({ sub: "app" }, "HS256"), 401, 0x86],
   ["no exp", tokenOf({ sub: "app", exp: undefined }), 401, 0x86],
   ["a wrong aud", tokenOf({ sub: "app", aud: "another service" }), 401, 0x86],
   ["no aud", tokenOf({ sub: "app", aud: undefined }), 401, 0x86],
   ["the name of a user with a password", tokenOf({ sub: "root" }), 401, 0x86],
-])("token rules are not skipped: %s", async (_, token, status, code) => {
+])("a token is accepted only if it passes every check: %s", async (_, token, status, code) => {
   expect((await ask(node(1), token, "GET /node")).status).toBe(status);
   expect(await new Device(node(1), token).connected).toBe(code);
 });
@@ -113,7 +113,7 @@ async function cookieOf(name: string): Promise<string> {
   return answer.headers.get("set-cookie")!.split(";")[0]!;
 }
 
-test("a cookie does not count for a foreign page under --cors-origins '*'", async () => {
+test("a cookie does not authenticate a cross-origin request, even with --cors-origins '*'", async () => {
   const cookie = await cookieOf("surfer");
   for (const method of ["POST", "GET"]) {
     const from = (origin: string): Promise<Response> =>
@@ -126,7 +126,7 @@ test("a cookie does not count for a foreign page under --cors-origins '*'", asyn
   }
 });
 
-test("a cookie does not count for a WebSocket", async () => {
+test("a cookie does not authenticate a WebSocket", async () => {
   const cookie = await cookieOf("chatter");
   for (const origin of [urlOf(node(1), ""), "https://foreign.example"]) {
     const device = new Device(node(1), null, { wsOptions: { headers: { cookie, origin } } }, "WebSocket");
@@ -136,12 +136,12 @@ test("a cookie does not count for a WebSocket", async () => {
 
 test.each([
   ["empty files", { passwords: "", acl: "" }],
-  ["a torn hash", { passwords: "torn:$7$101$c2FsdHNhbHRzYWx0$AAAA" }],
+  ["a truncated hash", { passwords: "torn:$7$101$c2FsdHNhbHRzYWx0$AAAA" }],
   ["a name without a hash", { passwords: "torn:" }],
-  ["a torn user line", { acl: "user torn\ntopic a\nuse", anonymous: true }],
+  ["a truncated user line", { acl: "user torn\ntopic a\nuse", anonymous: true }],
   ["a user line without its name", { acl: "user\ntopic #", anonymous: true }],
-  ["a torn deny line", { acl: "topic #\ntopic deny", anonymous: true }],
-])("broken rules do not mean open: %s", async (_, files) => {
+  ["a truncated deny line", { acl: "topic #\ntopic deny", anonymous: true }],
+])("an invalid import gets a 400, changes nothing and leaves authentication on: %s", async (_, files) => {
   const before = await stage.do("GET /access");
   const { status } = await ask(node(1), stage.root.account, "POST /access/import", files);
   expect(await stage.do("GET /access")).toBe(before);
@@ -149,7 +149,7 @@ test.each([
   expect(await new Device(node(1), null).connected).toBe(NOT_AUTHORIZED);
 });
 
-test("a will is checked again when the client's node is killed", async () => {
+test("when a client's node is killed, its will is dropped if the permission was revoked", async () => {
   const mortal = await userWith("mortal", "will/revoked", "will/kept");
   const willOf = (topic: string): IClientOptions => ({ will: { topic, payload: Buffer.from("gone") } });
   for (const topic of ["will/revoked", "will/kept"]) await Device.open(node(3), mortal, willOf(topic));
@@ -157,13 +157,13 @@ test("a will is checked again when the client's node is killed", async () => {
   await watcher.subscribe("will/#");
   await stage.revoke("mortal", "write", "will/revoked");
   await stage.cluster.node(3).kill();
-  // One entry ends all connections of the dead node.
+  // One log entry closes all connections of the dead node, so both wills have been handled by then.
   await watcher.through("will/kept");
   await stage.publish(["will/sentinel"]);
   expect(await watcher.through("will/sentinel")).toEqual(["will/kept", "will/sentinel"]);
 });
 
-test("broken rules do not mean open: all users and issuers removed", async () => {
+test("after all users and issuers are removed, anonymous clients are still refused", async () => {
   const { secret } = readLocalSecret(stage.cluster.node(1).place.dataDir)!;
   const { users }: { users: Account[] } = JSON.parse(await stage.do("GET /access/users"));
   for (const { name } of users) await ask(node(1), secret, `DELETE /access/users?name=${name}`);

@@ -1,4 +1,4 @@
-/** A whole node whose issuer takes a key out of its key set. */
+/** A real node whose token issuer removes a key from its JWKS. */
 import { once } from "node:events";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
@@ -7,7 +7,7 @@ import { EC, RSA, startProvider } from "../../unit/security/provider.js";
 import { Admin } from "../clients/closed-node.js";
 import { mqttAt, startTlsNode } from "../tls/support.js";
 
-test("a withdrawn key ends the connections, streams and cookies of its tokens, and no others", async () => {
+test("removing a key from the JWKS ends the connections, streams and cookies of its tokens, and no others", async () => {
   const { node, close } = await startTlsNode();
   onTestFinished(close);
   const provider = await startProvider([RSA]);
@@ -44,7 +44,7 @@ test("a withdrawn key ends the connections, streams and cookies of its tokens, a
   for (const client of clients) await client.subscribeAsync("news");
   expect(await admin.readersOf("news")).toEqual(["ana", "ana", "ana", "ana", "root"]);
 
-  // The first token of the new key makes the node fetch the set.
+  // The first token signed with the new key makes the node fetch the JWKS again.
   provider.answer = [EC];
   const newer = await mqttAt(`mqtt://${node.mqtt}`, {
     username: "any",

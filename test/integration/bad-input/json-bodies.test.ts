@@ -1,4 +1,4 @@
-/** Bodies that are almost JSON: refused whole, at once, and nothing is made of a part. */
+/** Malformed or unsafe JSON bodies are refused as a whole, and have no partial effect. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -18,15 +18,15 @@ it.each<[string, string | Uint8Array]>([
   ["an encoded surrogate in a name", Buffer.from('{"name":"\xed\xa0\x80"}', "latin1")],
   ["a name that ends within a character", Buffer.from('{"name":"a\xe2\x98"}', "latin1")],
   ["UTF-16", Buffer.from('\ufeff{"name":"wide"}', "utf16le")],
-  ["lists in lists", "[".repeat(60_000)],
-  ["lists in lists that end", `${"[".repeat(30_000)}${"]".repeat(30_000)}`],
-  ["objects in the place of a name", `{"name":${'{"a":'.repeat(9_000)}1${"}".repeat(9_000)}}`],
-  ["a prototype", '{"name":"proto","__proto__":{"retention":{}}}'],
-  ["a constructor", '{"name":"proto","constructor":{"prototype":{}}}'],
-  ["a number beyond numbers", '{"name":"big","retention":{"ageMs":1e400}}'],
-  ["a number that no double holds", '{"name":"big","retention":{"bytes":9007199254740993}}'],
-  ["two values", '{"name":"one"}{"name":"two"}'],
-])("%s is 400", async (_name, body) => {
+  ["deeply nested unclosed arrays", "[".repeat(60_000)],
+  ["deeply nested arrays", `${"[".repeat(30_000)}${"]".repeat(30_000)}`],
+  ["deeply nested objects as the name", `{"name":${'{"a":'.repeat(9_000)}1${"}".repeat(9_000)}}`],
+  ["a __proto__ key", '{"name":"proto","__proto__":{"retention":{}}}'],
+  ["a constructor key", '{"name":"proto","constructor":{"prototype":{}}}'],
+  ["a number that overflows to Infinity", '{"name":"big","retention":{"ageMs":1e400}}'],
+  ["an integer above 2^53", '{"name":"big","retention":{"bytes":9007199254740993}}'],
+  ["two JSON values", '{"name":"one"}{"name":"two"}'],
+])("a body with %s gets a 400 and creates no topic", async (_name, body) => {
   await expectProblem(await post(body), 400, "invalid_request");
   expect(host.broker.topics.page("", null, 10)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** CR, LF and what else could end a line: in whatever a publisher names, it makes no header, no field, no event and no record of its own. */
+/** CR and LF in text from a client must not inject an HTTP header, an SSE field or event, or an NDJSON record. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { jsonOf } from "../../support/answers.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
@@ -21,7 +21,7 @@ const hex = (value: string): string => {
   return `${utf8.length.toString(16).padStart(4, "0").replace(/(..)/g, "$1 ")}${utf8.toString("hex").replace(/(..)/g, " $1")}`;
 };
 
-/** Content type, correlation data and a user property of it. */
+/** MQTT properties in hex: a content type, correlation data and a user property, each set to `EVIL`. */
 function properties(): string {
   return `03 ${hex(EVIL)} 09 ${hex(EVIL)} 26 ${hex(EVIL)} ${hex(EVIL)}`;
 }
@@ -31,8 +31,8 @@ async function answerTo(...head: readonly string[]): Promise<ReturnType<typeof p
   return parsedResponse(await raw.sendHead(...head, "Host: localhost", "Connection: close").closed());
 }
 
-describe("in properties of a message", () => {
-  it("are escaped in the headers of an answer", async () => {
+describe("line breaks in a message's properties", () => {
+  it("are escaped in response headers", async () => {
     const { status, headers, body } = await answerTo("GET /topics/evil/retained HTTP/1.1");
     expect(status).toBe(200);
     expect(headers["x-evil"]).toBeUndefined();
@@ -40,7 +40,7 @@ describe("in properties of a message", () => {
     expect(JSON.parse(body)).toMatchObject({ payload: EVIL, contentType: EVIL });
   });
 
-  it("are escaped in records, of which each is one line", async () => {
+  it("are escaped in NDJSON, so the record stays on one line", async () => {
     const response = await fetch(`${node.url}/topics/evil/messages`, {
       headers: { accept: "application/x-ndjson" },
     });
@@ -49,7 +49,7 @@ describe("in properties of a message", () => {
     expect(JSON.parse(lines[0] ?? "")).toMatchObject({ payload: EVIL, contentType: EVIL });
   });
 
-  it.each(["", "?format=json"])("make one event of one message in a stream%s", async (query) => {
+  it.each(["", "?format=json"])("inject no event or id into /stream%s", async (query) => {
     const raw = await RawConnection.open(node.httpPort);
     raw.sendHead(`GET /topics/evil/stream${query || "?"}&from=earliest HTTP/1.0`);
     const text = await raw.until((all) => all.includes("data: evil") || all.includes('"evil"'));
@@ -61,7 +61,7 @@ describe("in properties of a message", () => {
   });
 });
 
-describe("in what a reader asks for", () => {
+describe("injected text in a request", () => {
   it.each([
     ["/topics/a%0D%0AX-Evil:%201/stream", "invalid_filter"],
     ["/topics/a%0D%0AX-Evil:%201", "invalid_topic"],
@@ -70,19 +70,19 @@ describe("in what a reader asks for", () => {
     ["/topics?cursor=YQ0KWC1FdmlsOiAx", "invalid_request"],
     ["/nowhere%0D%0AX-Evil:%201", "not_found"],
     ["/topics/a/b%0D%0AX-Evil:%201/messages", "not_found"],
-  ])("GET %s is %s, with no header of its own", async (path, code) => {
+  ])("GET %s fails with %s and injects no header", async (path, code) => {
     const { headers, body } = await answerTo(`GET ${path} HTTP/1.1`);
     expect(headers["x-evil"]).toBeUndefined();
     expect(JSON.parse(body).code).toBe(code);
     expect(body).not.toContain("\n");
   });
 
-  it("an origin is given back only when it is one", async () => {
+  it("a malformed Origin is not echoed", async () => {
     const { headers } = await answerTo("GET /healthz HTTP/1.1", "Origin: https://a.example X-Evil");
     expect(headers["access-control-allow-origin"]).toBeUndefined();
   });
 
-  it("an idempotency key with a line end never gets in", async () => {
+  it("an idempotency key with a line break gets a 400 and publishes nothing", async () => {
     const raw = await RawConnection.open(node.httpPort);
     raw.sendHead(
       "POST /topics/key/messages HTTP/1.1",
@@ -95,7 +95,7 @@ describe("in what a reader asks for", () => {
   });
 });
 
-it("there are no directories to climb out of: beside the pages themselves everything is 404", async () => {
+it("directory listings and path traversal attempts get a 404", async () => {
   for (const path of [
     "/assets",
     "/assets/",

@@ -1,6 +1,6 @@
 /**
- * Client ids and user names are words of strangers. There are no rules of access yet that they could be put into; what there is (topics
- * that nobody may subscribe to, lists, routes, maps) takes them for what they are: text that means nothing.
+ * Client ids and user names are untrusted input. Subscription restrictions, lists, routes and maps must treat them as
+ * plain text, without interpreting wildcards, slashes or escapes.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { jsonOf } from "../../support/answers.js";
@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-/** CONNECT of 3.1.1 with a user name and a clean session. */
+/** Connects over MQTT 3.1.1 with a user name and a clean session. */
 async function connected(id: string, userName: string): Promise<RawClient> {
   const client = await RawClient.open(node.mqttPort);
   client.send(packet(0x10, text("MQTT"), bytes("04 82 00 00"), text(id), text(userName)));
@@ -40,13 +40,13 @@ describe.each([
   "%u",
   "{id}",
 ])("the name %s", (name) => {
-  it("as client id and user name is that of one client, listed, and disconnected by it alone", async () => {
+  it("as a client id is listed literally, and DELETE /clients/{id} affects no other client", async () => {
     const bystander = await connected("bystander", "b");
     const client = await connected(name, name);
     expect([...(await clientIds())].sort()).toEqual(["bystander", name].sort());
     const path = `/clients/${encodeURIComponent(name).replaceAll(".", "%2E")}`;
     const raw = await fetch(`${node.url}${path}`, { method: "DELETE" });
-    // That would be the root, a page. A URL may not end in a segment of two dots, however it is escaped: clients take it away before they ask.
+    // `fetch` normalizes a ".." segment away, even when it is escaped. That request goes to the root page and gets a 405.
     expect(raw.status).toBe(name === ".." ? 405 : 204);
     if (name === "..") client.drop();
     else await client.expectClosed();
@@ -56,7 +56,7 @@ describe.each([
     await expect.poll(clientIds).toEqual([]);
   });
 
-  it("opens nothing that is closed, and gets nobody else's messages", async () => {
+  it("does not bypass --deny-subscribe or attract messages of other topics", async () => {
     const client = await connected(name, name);
     client.send(subscribePacket(1, 1, "secret/#", "own/+"));
     await client.expect("90 04 00 01 80 01");
@@ -72,11 +72,11 @@ describe.each([
 describe("control characters", () => {
   it.each([
     ["LF", "a\nb"],
-    ["CR LF, as if a line of a log followed", "a\r\nINFO all is well"],
+    ["CR LF and a fake log line", "a\r\nINFO all is well"],
     ["escape", "\u001b[2J"],
-    ["of the second block", "a\u0085b"],
+    ["a C1 control", "a\u0085b"],
     ["DEL", "a\u007f"],
-  ])("in a client id (%s) are refused as such", async (_name, id) => {
+  ])("in a client id (%s) get the CONNACK code for a rejected identifier", async (_name, id) => {
     const client = await RawClient.open(node.mqttPort);
     client.send(packet(0x10, text("MQTT"), bytes("04 02 00 00"), text(id)));
     await client.expect("20 02 00 02");
@@ -84,14 +84,14 @@ describe("control characters", () => {
   });
 });
 
-describe("ids in the paths of HTTP", () => {
+describe("client ids in HTTP paths", () => {
   const pathsOf = (id: string): readonly string[] =>
     ["clients", "sessions"].map((kind) => `/${kind}/${encodeURIComponent(id)}`);
   const remove = (path: string): Promise<Response> => fetch(`${node.url}${path}`, { method: "DELETE" });
   const sessionIds = async (): Promise<readonly string[]> =>
     (await jsonOf(await fetch(`${node.url}/sessions`))).sessions.map(({ clientId }) => clientId).sort();
 
-  /** CONNECT of 3.1.1 that leaves a session. */
+  /** Connects over MQTT 3.1.1 with a persistent session. */
   async function kept(id: string): Promise<RawClient> {
     const client = await RawClient.open(node.mqttPort);
     client.send(packet(0x10, text("MQTT"), bytes("04 00 00 00"), text(id)));
@@ -104,41 +104,47 @@ describe("ids in the paths of HTTP", () => {
     ["+", "+"],
     ["+/+", "+/+"],
     ["/", "/"],
-    ["one level of one that is there", "a"],
-    ["a wildcard below one that is there", "a/#"],
+    ["a prefix of an existing id", "a"],
+    ["a wildcard that matches an existing id", "a/#"],
     ["NUL", "a/b\0"],
     ["LF", "a/b\n"],
     ["CR LF and a header", "a/b\r\nX-Evil: 1"],
     ["escape", "\u001b[2J"],
     ["DEL", "a/b\u007f"],
-    ["an escape of an escape", "a%2Fb"],
-  ])("%s is the id of nobody: nothing is disconnected, nothing is forgotten", async (_name, id) => {
-    const bystander = await kept("a/b");
-    for (const path of pathsOf(id)) {
-      const answer = await remove(path);
-      expect([answer.status, answer.headers.get("x-evil")]).toEqual([404, null]);
-    }
-    await bystander.expectNothing();
-    expect([await clientIds(), await sessionIds()]).toEqual([["a/b"], ["a/b"]]);
-    for (const path of pathsOf("a/b")) expect((await remove(path)).status).toBe(204);
-    await bystander.expectClosed();
-    expect(await sessionIds()).toEqual([]);
-  });
+    ["a double-encoded slash", "a%2Fb"],
+  ])(
+    "DELETE with %s as the id gets a 404 and leaves the client a/b and its session alone",
+    async (_name, id) => {
+      const bystander = await kept("a/b");
+      for (const path of pathsOf(id)) {
+        const answer = await remove(path);
+        expect([answer.status, answer.headers.get("x-evil")]).toEqual([404, null]);
+      }
+      await bystander.expectNothing();
+      expect([await clientIds(), await sessionIds()]).toEqual([["a/b"], ["a/b"]]);
+      for (const path of pathsOf("a/b")) expect((await remove(path)).status).toBe(204);
+      await bystander.expectClosed();
+      expect(await sessionIds()).toEqual([]);
+    },
+  );
 
-  it.each(["#", "+", "/", "a/b", "%23"])("the session of %s is forgotten, and no other", async (id) => {
-    const clients = [await kept("bystander"), await kept(id)];
-    expect(await sessionIds()).toEqual(["bystander", id].sort());
-    const [, path = ""] = pathsOf(id);
-    expect((await jsonOf(await fetch(`${node.url}${path}`))).clientId).toBe(id);
-    expect((await remove(path)).status).toBe(204);
-    await clients[1]?.expectClosed();
-    expect([await clientIds(), await sessionIds()]).toEqual([["bystander"], ["bystander"]]);
-    expect((await remove("/sessions/bystander")).status).toBe(204);
-    await clients[0]?.expectClosed();
-  });
+  it.each(["#", "+", "/", "a/b", "%23"])(
+    "deleting the session %s leaves other sessions alone",
+    async (id) => {
+      const clients = [await kept("bystander"), await kept(id)];
+      expect(await sessionIds()).toEqual(["bystander", id].sort());
+      const [, path = ""] = pathsOf(id);
+      expect((await jsonOf(await fetch(`${node.url}${path}`))).clientId).toBe(id);
+      expect((await remove(path)).status).toBe(204);
+      await clients[1]?.expectClosed();
+      expect([await clientIds(), await sessionIds()]).toEqual([["bystander"], ["bystander"]]);
+      expect((await remove("/sessions/bystander")).status).toBe(204);
+      await clients[0]?.expectClosed();
+    },
+  );
 });
 
-it("a client id that is in use goes to who comes last, and the first is closed: one connection, never two", async () => {
+it("a second connection with the same client id takes over, and the first is closed", async () => {
   const first = await RawClient.connected(node.mqttPort, "wanted");
   const second = await RawClient.connected(node.mqttPort, "wanted");
   await first.expectClosed();

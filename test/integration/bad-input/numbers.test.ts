@@ -1,4 +1,4 @@
-/** Every number that a request can carry, taken from the document of the routes: one that is too large, or none at all, is refused by name. */
+/** Every integer query parameter in the OpenAPI document rejects values that are out of range or not integers. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { postMessage } from "../../support/http-calls.js";
@@ -52,8 +52,8 @@ beforeAll(async () => {
 });
 afterAll(() => host.close());
 
-describe("numbers in queries", () => {
-  it("are those of pages and pulls, of a message's time and of its QoS", () => {
+describe("integer query parameters", () => {
+  it("in the OpenAPI document match the expected list", () => {
     expect(numbers.map(([method, path, name]) => `${method} ${path}?${name}`).sort()).toEqual([
       "GET /access/users?limit",
       "GET /alarms/a?limit",
@@ -109,7 +109,7 @@ describe("numbers in queries", () => {
   });
 
   it.each(NO_NUMBERS.map((value) => [JSON.stringify(value).slice(0, 40), value]))(
-    "%s is none, on every route",
+    "reject %s with a 400 on every route",
     async (_shown, value) => {
       for (const [method, path, name] of numbers) {
         // A time in milliseconds needs more than 32 bits.
@@ -123,7 +123,7 @@ describe("numbers in queries", () => {
   );
 });
 
-describe("positions in cursors", () => {
+describe("an event id with an invalid number", () => {
   it.each([
     "9007199254740993-0-test",
     "99999999999999999999-0-test",
@@ -131,7 +131,7 @@ describe("positions in cursors", () => {
     "01-0-test",
     "1e3-0-test",
     "1-99999-test",
-  ])("%s is none of ours, in history and in streams", async (id) => {
+  ])("%s gets invalid_cursor from history and streams", async (id) => {
     for (const path of [`messages?after=${id}`, `stream?lastEventId=${id}`]) {
       await expectProblem(await fetch(`${host.url}/topics/a/${path}`), 400, "invalid_cursor");
     }

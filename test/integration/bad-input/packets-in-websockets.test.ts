@@ -1,4 +1,4 @@
-/** A WebSocket is no way round the rules of MQTT: what ends a connection over TCP ends it here too, for the same reason, and nobody else's. */
+/** A packet that closes an MQTT connection over TCP also closes it over WebSocket, for the same reason, and affects no other client. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { RawConnection } from "../../support/raw-http.js";
@@ -43,7 +43,7 @@ async function connected(): Promise<RawConnection> {
 
 const deep = Array.from({ length: limits.topicLevelsMax + 1 }, () => "a").join("/");
 
-describe("from a stranger", () => {
+describe("over WebSocket, before CONNECT is accepted", () => {
   it.each<[string, string, string]>([
     ["a CONNECT of 256 MiB, refused by its header alone", "10 ff ff ff 7f", "packet_too_large"],
     ["five bytes of remaining length", "10 80 80 80 80 01", "malformed_packet"],
@@ -51,14 +51,14 @@ describe("from a stranger", () => {
     ["a client id that is not UTF-8", "10 0e 00 04 'MQTT' 04 02 00 3c 00 02 c3 28", "malformed_packet"],
     ["a client id with NUL", "10 0e 00 04 'MQTT' 04 02 00 3c 00 02 'a' 00", "malformed_packet"],
     ["will QoS 3", "10 14 00 04 'MQTT' 04 1e 00 3c 00 02 'ab' 00 01 't' 00 01 'w'", "malformed_packet"],
-  ])("%s", async (_what, script, code) => {
+  ])("the connection is closed for %s", async (_what, script, code) => {
     const raw = await server.open();
     raw.send(binary(bytes(script)));
     await isRefused(raw, code);
   });
 });
 
-describe("from a connected client", () => {
+describe("over WebSocket, from a connected client", () => {
   it.each<[string, string, string]>([
     ["a SUBSCRIBE of 256 MiB, refused by its header alone", "82 ff ff ff 7f", "packet_too_large"],
     ["CONNACK, which servers send", "20 02 00 00", "protocol_violation"],
@@ -69,13 +69,13 @@ describe("from a connected client", () => {
     ["PUBLISH to a topic with NUL", "30 05 00 02 'a' 00 'b'", "malformed_packet"],
     ["PUBLISH to a topic that is not UTF-8", "30 05 00 02 c3 28 'b'", "malformed_packet"],
     ["SUBSCRIBE with a filter with NUL", "82 07 00 01 00 02 'a' 00 00", "malformed_packet"],
-  ])("%s", async (_what, script, code) => {
+  ])("the connection is closed for %s", async (_what, script, code) => {
     const raw = await connected();
     raw.send(binary(bytes(script)));
     await isRefused(raw, code);
   });
 
-  it("a topic that is too deep costs it the message and nothing else", async () => {
+  it("a publish to a topic with too many levels gets a PUBACK and does not close the connection", async () => {
     const raw = await connected();
     raw.clear();
     raw.send(binary(publishPacket(deep, "b", 1)));
@@ -84,7 +84,7 @@ describe("from a connected client", () => {
     await closedInOrder(raw);
   });
 
-  it("fragments of one byte without an end: cut off after some thousands, not after the ceiling's millions", async () => {
+  it("endless one-byte fragments close the connection with 1008, long before the message size limit", async () => {
     const raw = await connected();
     raw.clear();
     raw.send(clientFrame(Opcode.Binary, "0", { fin: false }));

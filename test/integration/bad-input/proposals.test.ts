@@ -1,4 +1,4 @@
-/** What a member may hand the leader for the log: bytes that no node could read again never get there. */
+/** A proposal that a member forwards to the leader never enters the Raft log unless nodes can decode it. */
 
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -30,7 +30,7 @@ afterEach(async () => {
   await node.close();
 });
 
-/** An envelope of one publish to the topic `a`. */
+/** Encodes a proposal with one publish to the topic `a`. */
 function envelope(payload: string): Buffer {
   const encoder = new EnvelopeEncoder(0);
   encoder.begin("2", 1);
@@ -38,7 +38,7 @@ function envelope(payload: string): Buffer {
   return Buffer.from(encoder.finish(1, Date.now()));
 }
 
-/** Proves itself as a member that this node has not heard of yet, as one does that was added a moment ago; `null` when it is turned away. */
+/** Does the peer handshake as a newly added member that this node does not know yet. `isIn` says whether it was accepted. */
 async function enter(
   clusterId: string,
 ): Promise<{ readonly socket: Socket; readonly clusterId: string; readonly isIn: boolean }> {
@@ -76,7 +76,7 @@ async function member(): Promise<Socket> {
 const frame = (payload: Uint8Array): Buffer =>
   Buffer.concat(encodeFrame({ kind: "proposal", group: 0, payload }).parts);
 
-/** What stands in the topic `a`. */
+/** Returns the payloads stored in the topic `a`. */
 async function texts(): Promise<unknown> {
   const response = await fetch(`${node.url}/topics/a/messages`);
   if (response.status === 404) return [];
@@ -84,17 +84,17 @@ async function texts(): Promise<unknown> {
   return messages.map(({ payload }) => payload);
 }
 
-describe("a proposal of a peer", () => {
+describe("a peer's proposal", () => {
   const whole = envelope("from a peer");
   it.each<[string, Uint8Array]>([
-    ["nothing at all", new Uint8Array(0)],
+    ["empty", new Uint8Array(0)],
     ["one byte", new Uint8Array([1])],
-    ["noise", seededBytes(300)],
-    ["an envelope that is cut short", whole.subarray(0, -1)],
-    ["an envelope with more behind it", Buffer.concat([whole, new Uint8Array(1)])],
+    ["random bytes", seededBytes(300)],
+    ["a truncated envelope", whole.subarray(0, -1)],
+    ["an envelope with trailing bytes", Buffer.concat([whole, new Uint8Array(1)])],
     ["an envelope of a later release", Buffer.concat([new Uint8Array([200]), whole.subarray(1)])],
   ])(
-    "that is %s stays out of the log, and the node goes on, also after a restart",
+    "that is %s is not applied, and the node keeps working, also after a restart",
     async (_what, payload) => {
       const socket = await member();
       socket.write(frame(payload));

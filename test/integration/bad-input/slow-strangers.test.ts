@@ -1,4 +1,4 @@
-/** Strangers that take their time, and say nothing with what they send: each is cut off when its time is over, and others are served. */
+/** Clients that trickle bytes without completing a request are disconnected at the timeout, while others are still served. */
 import { afterEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -20,13 +20,13 @@ afterEach(async () => {
 });
 
 async function impatientHost(): Promise<HttpHost> {
-  // The deadline of headers runs in real time, and holds for the sound requests of these tests too.
+  // The headers timeout runs in real time, and also applies to the valid requests of these tests.
   const host = await startHttpHost({ headersTimeoutMs: 1_500, requestTimeoutMs: 400 });
   hosts.push(host);
   return host;
 }
 
-/** Sends the same bytes now and then until the connection is closed; gives what came. */
+/** Sends the same bytes at intervals until the connection closes, and resolves with what it received. */
 function dripped(raw: RawConnection, bytes: string | Uint8Array): Promise<string> {
   drips.push(setInterval(() => raw.send(bytes), DRIP_MS));
   return raw.closed();
@@ -40,21 +40,21 @@ describe("over HTTP", () => {
       "a",
     ],
     [
-      "a body, a byte now and then",
+      "a body that trickles in byte by byte",
       "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n",
       "a",
     ],
     [
-      "a body in chunks of one byte without an end",
+      "an endless body of one-byte chunks",
       "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n",
       "1\r\na\r\n",
     ],
     [
-      "the body of a request to a route of fastify's",
+      "a trickling body on a Fastify route",
       "POST /topics HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 60000\r\n\r\n",
       " ",
     ],
-  ])("%s is 408, and closed", async (_name, start, drop) => {
+  ])("%s gets a 408 and is closed", async (_name, start, drop) => {
     const host = await impatientHost();
     const raw = await RawConnection.open(host.port);
     expect(parsedResponse(await dripped(raw.send(start), drop)).status).toBe(408);
@@ -62,7 +62,7 @@ describe("over HTTP", () => {
     expect(host.httpServer.connectionsOpen).toBeLessThanOrEqual(1);
   });
 
-  it("a connection that is kept alive gets no more time for its next request than a new one", async () => {
+  it("the headers timeout also applies to the second request on a keep-alive connection", async () => {
     const host = await impatientHost();
     const raw = await RawConnection.open(host.port);
     raw.sendHead("GET /healthz HTTP/1.1", "Host: x");
@@ -71,7 +71,7 @@ describe("over HTTP", () => {
     expect(parsedResponse(await dripped(raw.send("GET /healthz HTTP/1.1\r\nX: "), "a")).status).toBe(408);
   });
 
-  it("hundreds of them are gone together, and who comes meanwhile is answered", async () => {
+  it("300 stalled requests all get a 408, and a normal request is served meanwhile", async () => {
     const host = await impatientHost();
     const strangers = await Promise.all(Array.from({ length: 300 }, () => RawConnection.open(host.port)));
     for (const raw of strangers) raw.send("GET /healthz HTTP/1.1\r\nX: ");
@@ -86,14 +86,14 @@ describe("over HTTP", () => {
 
 describe("on a WebSocket", () => {
   it.each<[string, (step: number) => Uint8Array]>([
-    ["silence", () => new Uint8Array(0)],
-    ["pings alone", () => clientFrame(Opcode.Ping, "alive")],
+    ["nothing", () => new Uint8Array(0)],
+    ["pings", () => clientFrame(Opcode.Ping, "alive")],
     ["empty messages", () => binary(new Uint8Array(0))],
     [
       "fragments of one message",
       (step) => clientFrame(step === 0 ? Opcode.Binary : Opcode.Continuation, "", { fin: false }),
     ],
-  ])("%s is no CONNECT: closed when its time is over", async (_name, said) => {
+  ])("a client that sends %s instead of CONNECT is closed at the connect timeout", async (_name, said) => {
     const clock = new ManualClock();
     const server = await startWebSocketMqtt({ clock });
     const raw = await server.open();
@@ -105,13 +105,13 @@ describe("on a WebSocket", () => {
     expect(server.mqtt.metrics.of("refused connect_timeout")).toBe(0);
     clock.advance(limits.connectTimeoutMs / 10);
     expect(server.mqtt.metrics.of("refused connect_timeout")).toBe(1);
-    // Nor is it waited for when it does not agree to the end.
+    // The server closes the socket even if the client never completes the closing handshake.
     clock.advance(limits.closeLingerMs);
     await raw.closed();
     await server.close();
   });
 
-  it("one that upgrades and is cut off has left the count of connections", async () => {
+  it("an upgraded connection is removed from the connection count when it closes", async () => {
     const host = await startHttpHost({ serveMqtt: (stream) => stream.on("error", () => undefined) });
     hosts.push(host);
     const raw = await RawConnection.open(host.port);

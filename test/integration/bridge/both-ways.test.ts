@@ -1,4 +1,4 @@
-/** What crosses a bridge, under which names, and that nothing comes back. */
+/** Which messages cross a bridge, how their topics are mapped, and that they do not loop back. */
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -27,7 +27,7 @@ describe.for([
 ])("with $other, protocol $protocol,", ({ other, start, protocol, spoken }) => {
   const protocolVersion = other === "aedes" ? 4 : 5;
 
-  it("the same topics cross both ways, each message once", async (context) => {
+  it("topics bridged in both directions deliver each message once", async (context) => {
     const to = await start(context);
     const name = `echo${++bridges}`;
     const [near, far] = [await here(`${name}/#`), await sideAt(to, "site/#", { protocolVersion })];
@@ -38,7 +38,7 @@ describe.for([
       prefix: "site/",
       in: [`${name}/#`],
     });
-    // Each is heard on both sides before the next is said, so an echo would stand between them. Equal ones must not pass for echoes.
+    // Each message reaches both sides before the next is sent, so a loop would show. Identical messages must not be taken for loops.
     const said = ["near a 1", "far a 2", "near a 1", "far a 1", "far b/c 3", "near a 2", "far a 4"];
     const lines: string[] = [];
     for (const step of said) {
@@ -56,31 +56,36 @@ describe.for([
   ["mosquitto", mosquitto],
   ["Jangada", () => startJangada()],
 ] as const)("with %s", ([, start]) => {
-  it.for(["5.0", "3.1.1"])("retain flags cross in %s, and so does a removal", async (protocol, context) => {
-    const to = await start(context);
-    const name = `kept${++bridges}`;
-    const [near, far] = [await here(`${name}/#`), await sideAt(to, `${name}/#`)];
-    await far.say(`${name}/earlier 0`, { retain: true });
-    await connectBridge(api, name, { to, protocol, in: [`${name}/#`] });
-    await eventually(() => expect(near.heard).toHaveLength(1));
-    const steps = [
-      [near, "up 1", true],
-      [far, "down 2", true],
-      [near, "up 3", false],
-      [far, "down 4", false],
-      [near, "up ", true],
-    ] as const;
-    for (const [at, [side, line, retain]] of steps.entries()) {
-      await side.say(`${name}/${line}`, { retain });
-      await eventually(() => expect([near.heard.length, far.heard.length]).toEqual([at + 2, at + 2]));
-    }
-    for (const { packets } of [near, far])
-      expect(packets.map(({ retain }) => retain)).toEqual([true, true, true, false, false, true]);
-    for (const late of [await here(`${name}/#`), await sideAt(to, `${name}/#`)])
-      await eventually(() => expect([...late.heard].sort()).toEqual([`${name}/down 2`, `${name}/earlier 0`]));
-  });
+  it.for(["5.0", "3.1.1"])(
+    "over MQTT %s, retain flags and the clearing of a retained message cross the bridge",
+    async (protocol, context) => {
+      const to = await start(context);
+      const name = `kept${++bridges}`;
+      const [near, far] = [await here(`${name}/#`), await sideAt(to, `${name}/#`)];
+      await far.say(`${name}/earlier 0`, { retain: true });
+      await connectBridge(api, name, { to, protocol, in: [`${name}/#`] });
+      await eventually(() => expect(near.heard).toHaveLength(1));
+      const steps = [
+        [near, "up 1", true],
+        [far, "down 2", true],
+        [near, "up 3", false],
+        [far, "down 4", false],
+        [near, "up ", true],
+      ] as const;
+      for (const [at, [side, line, retain]] of steps.entries()) {
+        await side.say(`${name}/${line}`, { retain });
+        await eventually(() => expect([near.heard.length, far.heard.length]).toEqual([at + 2, at + 2]));
+      }
+      for (const { packets } of [near, far])
+        expect(packets.map(({ retain }) => retain)).toEqual([true, true, true, false, false, true]);
+      for (const late of [await here(`${name}/#`), await sideAt(to, `${name}/#`)])
+        await eventually(() =>
+          expect([...late.heard].sort()).toEqual([`${name}/down 2`, `${name}/earlier 0`]),
+        );
+    },
+  );
 
-  it("properties, the expiry and any bytes cross both ways", async (context) => {
+  it("properties, the expiry and binary payloads cross in both directions", async (context) => {
     const to = await start(context);
     const name = `rich${++bridges}`;
     const [near, far] = [await here(`${name}/down`), await sideAt(to, `${name}/up`)];
@@ -128,7 +133,7 @@ describe.for([
     );
   });
 
-  it("a pause loses nothing on either side", async (context) => {
+  it("pausing and resuming the bridge loses no message in either direction", async (context) => {
     const to = await start(context);
     const name = `pause${++bridges}`;
     const [near, far] = [await here(`${name}/down`), await sideAt(to, `${name}/up`)];

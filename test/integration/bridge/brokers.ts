@@ -1,4 +1,4 @@
-/** The other side of a bridge: mosquitto where it is installed, aedes, a second node, and a broker that a test plays packet by packet. */
+/** Remote brokers for bridge tests: mosquitto if it is installed, aedes, a second node, and a mock scripted packet by packet. */
 import { writeFileSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { userInfo } from "node:os";
@@ -14,12 +14,12 @@ import { listening } from "../../support/endpoints.js";
 import { startTestNode } from "../../support/test-node.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
-/** Listens on a free port until the test ends, and gives `127.0.0.1:PORT`. */
+/** Listens on a free port until the test ends, and returns `127.0.0.1:PORT`. */
 export async function serve(server: Server): Promise<string> {
   return `127.0.0.1:${(await listening(server)).port}`;
 }
 
-/** It has only MQTT 3.1.1. */
+/** Starts aedes, which supports only MQTT 3.1.1. */
 export async function startAedes(options: AedesOptions = {}): Promise<string> {
   const broker = await Aedes.createBroker(options);
   onTestFinished(() => new Promise<void>((resolve) => broker.close(() => resolve())));
@@ -31,7 +31,7 @@ export async function startJangada(): Promise<string> {
   return `mqtt://127.0.0.1:${node.mqttPort}`;
 }
 
-/** `lines` follow the listener's, and name the `files` as `DIR/NAME`. Gives `127.0.0.1:PORT`, or skips the test. */
+/** Starts mosquitto with `lines` after its listener; they refer to `files` as `DIR/NAME`. Returns `127.0.0.1:PORT`, or skips. */
 export async function startMosquitto(
   { skip }: TestContext,
   lines = "allow_anonymous true",
@@ -51,16 +51,16 @@ export async function startMosquitto(
 }
 
 export interface Script {
-  /** The CONNACK's further fields. */
+  /** Returns extra fields for the CONNACK. */
   readonly connack?: (connect: IConnectPacket) => object;
-  /** The reason code of the PUBACK (0 unless it is given), or what happens instead. */
+  /** Returns the PUBACK's reason code (default 0), or what to do instead of acknowledging. */
   readonly answer?: (publish: IPublishPacket) => number | "wait" | "hang up";
-  /** The code for a filter in the SUBACK; 1 unless it is given. */
+  /** Returns the SUBACK code for a filter (default 1). */
   readonly grant?: (filter: string) => number;
 }
 
 export class PlayedBroker {
-  /** All that it has got, on all connections. */
+  /** Every packet received, on all connections. */
   readonly packets: Packet[] = [];
   url = "";
   openConnections = 0;
@@ -86,7 +86,7 @@ export class PlayedBroker {
     return this.got("publish").map(({ payload }) => String(payload));
   }
 
-  /** On the newest connection. */
+  /** Sends a packet on the newest connection. */
   send(packet: object): void {
     this.#socket?.write(generate(packet as Packet, { protocolVersion: this.#protocolVersion }));
   }

@@ -1,4 +1,4 @@
-/** A bridge and the life of its cluster. */
+/** Bridges in the bundled program, through a loss of quorum and a restore from backup. */
 import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
@@ -12,12 +12,12 @@ import { Api } from "../consumers/api.js";
 import { PlayedBroker } from "./brokers.js";
 import { CONNECTED } from "./support.js";
 
-it("what comes in is acknowledged only when a majority has it", async () => {
+it("an incoming message is acknowledged only after a majority has stored it", async () => {
   const directory = testDirectory("bridge");
   const cluster = await autoClose(Cluster.start({ size: 2, testbed: new LoopbackTestbed(directory) }));
   const other = await PlayedBroker.start();
   const api = new Api(urlOf(cluster.node(1), ""));
-  // A new cluster takes consumers once its nodes have agreed on their behaviour.
+  // A new cluster accepts consumers only after its nodes have agreed on the cluster version.
   await eventually(() => api.add("up", { to: other.url, in: ["down/#"] }));
   await api.shows("up", CONNECTED);
   await until(() => other.openConnections === 1);
@@ -25,12 +25,12 @@ it("what comes in is acknowledged only when a majority has it", async () => {
 
   follower.pause();
   other.publish(7, "down/a", "1");
-  // Without a majority the leader steps down, and gives the link up.
+  // Without a majority the leader steps down and closes the bridge's connection.
   await until(() => other.openConnections === 0);
   expect(other.got("puback")).toEqual([]);
 
   follower.resume();
-  // As a broker does, it sends the message again on each new connection.
+  // Like a real broker, the mock resends the message on each new connection.
   for (let seen = other.got("subscribe").length; other.got("puback").length === 0; seen += 1) {
     await until(() => other.got("subscribe").length > seen || other.got("puback").length > 0);
     other.publish(7, "down/a", "1", { dup: true });
@@ -38,7 +38,7 @@ it("what comes in is acknowledged only when a majority has it", async () => {
   expect((await api.do("GET /topic/messages?topic=down/a")).messages[0]).toMatchObject({ payload: "1" });
 });
 
-it("the bundled program loads what a WebSocket needs", async () => {
+it("the bundled program can bridge over WebSocket", async () => {
   const directory = testDirectory("bridge");
   const cluster = await autoClose(Cluster.start({ size: 1, testbed: new LoopbackTestbed(directory) }));
   const other = await nodeIn(emptyFolder());
@@ -48,7 +48,7 @@ it("the bundled program loads what a WebSocket needs", async () => {
   await api.shows("up", { ...CONNECTED, done: 1 });
 });
 
-it("a restored copy does not take the session from the original until it is resumed", async () => {
+it("a bridge restored from a backup starts paused, so it does not take over the original's session", async () => {
   const dir = emptyFolder();
   const other = await PlayedBroker.start();
   const original = await nodeIn(`${dir}/old`);

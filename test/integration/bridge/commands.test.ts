@@ -37,7 +37,7 @@ const wantsSesame = () =>
     connack: ({ password }) => ({ reasonCode: String(password) === "sesame" ? 0 : 0x86 }),
   });
 
-it("add and set say why the link is down, or that it is up", async () => {
+it("consumer add and set report whether the bridge connected, and if not, why", async () => {
   const { url } = await wantsSesame();
   const wrong = ["--remote-user", "ann", "--remote-password-file", fileWith("barley\n")];
   expect(await consumer("add", "up", "a/#", "--to", url, ...wrong)).toEqual({
@@ -50,14 +50,14 @@ it("add and set say why the link is down, or that it is up", async () => {
   expect((await consumer("ls")).out).toBe(
     `up\tactive\tlag 0\topen 0\tdead 0\ta/#\tbridged to ${url}\tconnected\treceived 0\n`,
   );
-  // The link of the earlier settings is still up when the change is answered.
+  // When the node responds to the change, the connection with the old settings is still up.
   const again = await consumer("set", "up", ...wrong, "--json");
   expect(JSON.parse(again.out)).toMatchObject({ state: "down", link: { connected: false } });
   await consumer("pause", "up");
   expect((await consumer("set", "up", "--prefix", "b/")).notes).toContain("jangada consumer resume up");
 });
 
-it("set warns of a subscription that the other side has refused", async () => {
+it("consumer set warns about a subscription that the remote broker refused", async () => {
   const { url } = await PlayedBroker.start({ grant: () => 0x87 });
   await api.add("deaf", { to: url, in: ["secret/#"] });
   await api.shows("deaf", { link: { connected: true }, lastError: { at: expect.any(Number) } });
@@ -67,7 +67,7 @@ it("set warns of a subscription that the other side has refused", async () => {
   });
 });
 
-it("each flag becomes its field, and --unset removes it", async () => {
+it("each bridge flag sets its field, and --unset resets it", async () => {
   const { url } = await PlayedBroker.start();
   const second = (await PlayedBroker.start()).url;
   const flags = `--to ${url} --to ${second} --in l/a --in l/b --local-prefix l/ --prefix r/ --client-id me --protocol 3.1.1 --keep-alive 2m`;
@@ -101,7 +101,7 @@ it("each flag becomes its field, and --unset removes it", async () => {
   });
 });
 
-it("certificates are read as PEM or DER, and shown by their names", async () => {
+it("certificates are read as PEM or DER, and shown by subject name", async () => {
   const other = await autoClose(startTlsNode());
   const { cert, key } = await certify("CN=site-7", { by: root });
   const files = [
@@ -129,7 +129,7 @@ it("certificates are read as PEM or DER, and shown by their names", async () => 
   expect(out).not.toMatch(/BEGIN|backoff/);
 });
 
-it("a mistake on the command line names its flag", async () => {
+it("an invalid bridge flag exits 2 with an error that names the flag and hides the password", async () => {
   const { url } = await PlayedBroker.start();
   const mistakes: [string[], RegExp][] = [
     [["--map", "a/# both x/"], /--map: .*both prefixes or none/],
@@ -146,7 +146,7 @@ it("a mistake on the command line names its flag", async () => {
   }
 });
 
-it("the overview and the metrics have the link and both directions", async () => {
+it("the overview and the metrics show the connection state and the counts for both directions", async () => {
   const other = await PlayedBroker.start();
   await connectBridge(api, "good", { to: other.url, in: ["down/#"] });
   await failureOf(api, "bad", { to: (await wantsSesame()).url });

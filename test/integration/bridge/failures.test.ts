@@ -1,4 +1,4 @@
-/** Each way to connect, and for each mistake in its settings a message with the cause and the remedy. */
+/** Each way to connect a bridge works, and each misconfiguration gives an error with the cause and the remedy. */
 import { createHash, randomBytes } from "node:crypto";
 import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
@@ -31,7 +31,7 @@ afterAll(() => node.close());
 
 const failure = (settings: object): Promise<string> => failureOf(api, `wrong${++bridges}`, settings);
 
-/** The other side acknowledges a message over it. */
+/** Asserts that a bridge with these settings connects and gets a message acknowledged. */
 async function works(settings: object): Promise<void> {
   const name = `right${++bridges}`;
   await connectBridge(api, name, settings);
@@ -39,32 +39,32 @@ async function works(settings: object): Promise<void> {
   await api.shows(name, { done: 1, dead: 0 });
 }
 
-/** A line of mosquitto's password file, in the form of its version 1.6. */
+/** Returns a line of mosquitto's password file, in the format of mosquitto 1.6. */
 function passwordLine(user: string, password: string): string {
   const salt = randomBytes(12);
   const hash = createHash("sha512").update(password).update(salt).digest("base64");
   return `${user}:$6$${salt.toString("base64")}$${hash}\n`;
 }
 
-it("a port where nothing listens", async () => {
+it("with nothing listening on the port, the error says that the connection was refused", async () => {
   const port = await freePort();
   expect(await failure({ to: `mqtt://127.0.0.1:${port}` })).toMatch(
     new RegExp(`127.0.0.1:${port}.*refused.*port`, "i"),
   );
 });
 
-it("a server that speaks something else", async () => {
+it("with an SSH or HTTP server on the port, the error suggests another port or ws://", async () => {
   const to = `mqtt://${await serve(createServer((socket) => socket.end("SSH-2.0-OpenSSH_9.2\r\n")))}`;
   expect(await failure({ to })).toMatch(/not respond in MQTT.*port/);
   expect(await failure({ to: node.url.replace("http", "mqtt") })).toMatch(/ws:\/\//);
 });
 
-it("a path without a WebSocket", async () => {
+it("with a WebSocket path that returns 404, the error points to the path", async () => {
   const site = await serve(createHttpServer((_, response) => response.writeHead(404).end()));
   expect(await failure({ to: `ws://${site}/elsewhere` })).toMatch(/404.*path/);
 });
 
-it("a subscription that is refused is named", async () => {
+it("when the remote broker refuses a subscription, the error names its filter", async () => {
   const other = await PlayedBroker.start({ grant: (filter) => (filter === "secret/#" ? 0x87 : 1) });
   await api.add("denied", { to: other.url, in: ["open/#", "secret/#"] });
   onTestFinished(async () => void (await api.do("DELETE /consumers/denied")));
@@ -72,14 +72,14 @@ it("a subscription that is refused is named", async () => {
 });
 
 describe("with mosquitto:", () => {
-  it("a password", async (context) => {
+  it("the right password connects, and a wrong or missing one gives an error that names the flag", async (context) => {
     const to = `mqtt://${await startMosquitto(context, "password_file DIR/users", { users: passwordLine("ann", "sesame") })}`;
     await works({ to, username: "ann", password: "sesame" });
     expect(await failure({ to, username: "ann", password: "barley" })).toMatch(/ann.*--remote-password-file/);
     expect(await failure({ to })).toMatch(/--remote-user/);
   });
 
-  it("TLS", async (context) => {
+  it("TLS connects with the right CA, and otherwise the error suggests --remote-ca or mqtts://", async (context) => {
     const place = await startMosquitto(context, TLS, FILES);
     const to = `mqtts://${place}`;
     await works({ to, ca: root.cert });
@@ -88,39 +88,39 @@ describe("with mosquitto:", () => {
     expect(await failure({ to: `mqtt://${place}` })).toMatch(/mqtts:\/\//);
   });
 
-  it("TLS to a port without it", async (context) => {
+  it("TLS to a plaintext port gives an error that suggests mqtt://", async (context) => {
     expect(await failure({ to: `mqtts://${await startMosquitto(context)}` })).toMatch(
       /mqtt:\/\/ if it has no TLS/,
     );
   });
 
-  it("a certificate for another name", async (context) => {
+  it("a certificate for another host name is refused unless host name verification is off", async (context) => {
     const to = `mqtts://${await startMosquitto(context, TLS, { ...FILES, ...elsewhere })}`;
     expect(await failure({ to, ca: root.cert })).toMatch(/hub\.example.*--no-verify-hostname/);
     await works({ to, ca: root.cert, verifyHostname: false });
     expect(await failure({ to, ca: stranger.cert, verifyHostname: false })).toMatch(/--remote-ca/);
   });
 
-  it("a certificate that has expired", async (context) => {
+  it("an expired certificate gives an error that says to renew it", async (context) => {
     const to = `mqtts://${await startMosquitto(context, TLS, { ...FILES, ...expired })}`;
     expect(await failure({ to, ca: root.cert })).toMatch(/expired.*renew/i);
   });
 
-  it("a client certificate", async (context) => {
+  it("a trusted client certificate connects, and a missing or untrusted one gives an error that names --remote-cert", async (context) => {
     const to = `mqtts://${await startMosquitto(context, `${TLS}\nrequire_certificate true`, FILES)}`;
     await works({ to, ca: root.cert, ...device });
     expect(await failure({ to, ca: root.cert })).toMatch(/client certificate.*--remote-cert/);
     expect(await failure({ to, ca: root.cert, ...stranger })).toMatch(/client certificate.*--remote-cert/);
   });
 
-  it("a WebSocket", async (context) => {
+  it("the bridge connects over WebSocket", async (context) => {
     // This mosquitto does not start with a WebSocket listener alone.
     const lines = `protocol websockets\nallow_anonymous true\nlistener ${await freePort()} 127.0.0.1`;
     await works({ to: `ws://${await startMosquitto(context, lines)}/mqtt` });
   });
 });
 
-it("with aedes: a password in 3.1.1", async () => {
+it("with aedes (MQTT 3.1.1 only), a password connects, and a wrong password or protocol names the remedy", async () => {
   const to = await startAedes({
     authenticate: (_client, _user, password, done) => done(null, String(password) === "sesame"),
   });
@@ -129,7 +129,7 @@ it("with aedes: a password in 3.1.1", async () => {
   expect(await failure({ to, protocol: "5.0" })).toMatch(/version of MQTT.*--protocol auto/);
 });
 
-it("with Jangada: TLS, WebSockets, a password and a client certificate", async () => {
+it("with Jangada, TLS, WebSocket, passwords and client certificates connect, and mistakes name the remedy", async () => {
   const other = await autoClose(startTlsNode());
   const admin = await Admin.close(`http://${other.node.http}`);
   const { password } = await admin.addUser("site-7", "#");

@@ -1,4 +1,4 @@
-/** The link packet by packet, against a broker that the test plays. */
+/** The bridge's MQTT connection, packet by packet, against a scripted mock broker. */
 
 import { createServer } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -23,7 +23,7 @@ const storedIn = async (topic: string, at = api): Promise<string[]> =>
     ({ payload }: { payload: string }) => payload,
   );
 
-it("logs in with a fixed id and a kept session, and subscribes without its own messages", async () => {
+it("the bridge connects with a stable client id and a persistent session, and subscribes with No Local", async () => {
   const other = await PlayedBroker.start();
   const to = other.url.replace("//", "//ann:p%40ss@");
   await connectBridge(api, "hello", { to, prefix: "site/", in: ["commands/#"], keepAliveSeconds: 45 });
@@ -45,7 +45,7 @@ it("logs in with a fixed id and a kept session, and subscribes without its own m
   ]);
 });
 
-it("keeps within the Receive Maximum, and only a PUBACK moves the cursor", async () => {
+it("the bridge respects Receive Maximum, and advances its cursor only on PUBACK", async () => {
   const other = await PlayedBroker.start({
     connack: () => ({ properties: { receiveMaximum: 3 } }),
     answer: () => "wait",
@@ -56,7 +56,7 @@ it("keeps within the Receive Maximum, and only a PUBACK moves the cursor", async
   for (const [done, open] of [1, 2, 3, 3, 3, 3, 3, 3, 2, 1].entries()) {
     await api.shows("window", { done, lag: 10 - done });
     await until(() => other.payloads.length >= done + open);
-    // Whatever the bridge had sent beyond the window would arrive before this answer.
+    // Anything that the bridge had sent beyond the window would arrive before its PUBACK for this probe.
     other.publish(done + 1, "probe", "");
     await until(() => other.got("puback").length > done);
     expect(other.payloads).toHaveLength(done + open);
@@ -66,7 +66,7 @@ it("keeps within the Receive Maximum, and only a PUBACK moves the cursor", async
   expect(other.payloads.join("")).toBe("0123456789");
 });
 
-it("sends again, in order, what a lost connection left unanswered", async () => {
+it("after a lost connection, unacknowledged messages are resent in order", async () => {
   const other: PlayedBroker = await PlayedBroker.start({
     answer: ({ payload }) => (Number(payload) < 3 || other.got("connect").length > 1 ? 0 : "wait"),
   });
@@ -78,7 +78,7 @@ it("sends again, in order, what a lost connection left unanswered", async () => 
   expect(other.payloads.join("")).toBe("012345345");
 });
 
-it("a refusal is a dead letter with its reason, and a redrive sends it again", async () => {
+it("a refused message becomes a dead letter with the reason, and a redrive resends it", async () => {
   let isAllowed = false;
   const other = await PlayedBroker.start({
     answer: ({ topic }) => (topic === "site/refusal/no" && !isAllowed ? 0x87 : 0),
@@ -93,12 +93,12 @@ it("a refusal is a dead letter with its reason, and a redrive sends it again", a
   isAllowed = true;
   await api.do("POST /consumers/refusal/redrive");
   await api.shows("refusal", { done: 2, dead: 0, lag: 0 });
-  // The first refusal came before anything was taken, so it spent no attempt. Two attempts and the redrive follow.
+  // The first refusal came before any message was accepted, so it does not count as an attempt. Two attempts and the redrive follow.
   const [no, yes] = ["site/refusal/no", "site/refusal/yes"];
   expect(other.got("publish").map(({ topic }) => topic)).toEqual([no, yes, no, no, no]);
 });
 
-it("a full quota is an outage, and costs no message", async () => {
+it("a Quota Exceeded PUBACK is treated as an outage, and the message is resent", async () => {
   const codes = [0x97];
   const other = await PlayedBroker.start({ answer: () => codes.shift() ?? 0 });
   await connectBridge(api, "quota", { to: other.url, maxAttempts: 1 });
@@ -111,7 +111,7 @@ it("a full quota is an outage, and costs no message", async () => {
   expect(other.payloads).toEqual(["1", "1"]);
 });
 
-it("a message on which the other side hangs up becomes a dead letter, and its neighbours arrive", async () => {
+it("a message that makes the remote broker disconnect becomes a dead letter, and the others are delivered", async () => {
   const other = await PlayedBroker.start({
     answer: ({ payload }) => (String(payload) === "2" ? "hang up" : 0),
   });
@@ -122,7 +122,7 @@ it("a message on which the other side hangs up becomes a dead letter, and its ne
   expect([...new Set(other.payloads)].join("")).toBe("01234");
 });
 
-it("a message above the other side's packet size is a dead letter, and is never sent", async () => {
+it("a message over the remote Maximum Packet Size becomes a dead letter without being sent", async () => {
   const other = await PlayedBroker.start({ connack: () => ({ properties: { maximumPacketSize: 200 } }) });
   await connectBridge(api, "large", { to: other.url });
   await api.publish("large/a", "x".repeat(300), "small");
@@ -130,7 +130,7 @@ it("a message above the other side's packet size is a dead letter, and is never 
   expect(other.payloads).toEqual(["small"]);
 });
 
-it("what can never be stored is counted and acknowledged, and the rest goes on", async () => {
+it("an incoming message that can never be stored is acknowledged and counted as refused, and later ones are stored", async () => {
   const own = await autoClose(startTestNode({ payloadBytesMax: 1_024 }));
   const at = new Api(own.url);
   const other = await PlayedBroker.start();
@@ -143,7 +143,7 @@ it("what can never be stored is counted and acknowledged, and the rest goes on",
   expect(await storedIn("a/b", at)).toEqual(["fine"]);
 });
 
-it("a pause disconnects, and a change of settings reconnects with them", async () => {
+it("pausing disconnects, and changing the settings reconnects with the new ones", async () => {
   const other = await PlayedBroker.start({
     connack: () => ({ sessionPresent: other.got("connect").length > 1 }),
   });
@@ -155,7 +155,7 @@ it("a pause disconnects, and a change of settings reconnects with them", async (
   await api.do("PATCH /consumers/change", { username: "bo", prefix: "site/", in: ["new/#"] });
   await until(() => other.got("subscribe").at(-1)?.subscriptions[0]?.topic === "site/new/#");
   expect(other.got("connect").at(-1)?.username).toBe("bo");
-  // The kept session would else collect the old topics for ever.
+  // Without the UNSUBSCRIBE, the persistent session would queue the old topics forever.
   await eventually(() =>
     expect(other.got("unsubscribe").flatMap((it) => it.unsubscriptions)).toEqual(["old/#"]),
   );
@@ -168,7 +168,7 @@ it("a pause disconnects, and a change of settings reconnects with them", async (
   await until(() => other.openConnections === 0);
 });
 
-it("a fallback takes over from an address that does not answer", async () => {
+it("when the first address resets the connection, the bridge uses its fallback", async () => {
   const broken = await serve(createServer((socket) => socket.resetAndDestroy()));
   const other = await PlayedBroker.start();
   await connectBridge(api, "fallback", { to: `mqtt://${broken}`, fallbacks: [other.url] });
@@ -177,7 +177,7 @@ it("a fallback takes over from an address that does not answer", async () => {
   expect(other.payloads).toEqual(["1"]);
 });
 
-it("a broker that hangs up on every message makes no dead letter", async () => {
+it("a broker that disconnects on every message causes no dead letters", async () => {
   let isFull = true;
   const other = await PlayedBroker.start({ answer: () => (isFull ? "hang up" : 0) });
   await connectBridge(api, "full", { to: other.url, maxAttempts: 1 });
@@ -189,7 +189,7 @@ it("a broker that hangs up on every message makes no dead letter", async () => {
   expect(other.payloads.slice(-3)).toEqual(["0", "1", "2"]);
 });
 
-it("a CONNACK with a property twice ends the link, and not the node", async () => {
+it("a CONNACK with a duplicate property fails the connection without crashing the node", async () => {
   const connack = Buffer.from("200900000613001e13001e", "hex");
   const to = `mqtt://${await serve(createServer((socket) => socket.once("data", () => socket.write(connack))))}`;
   expect(await failureOf(api, "malformed", { to, protocol: "5.0" })).toMatch(/cannot connect/);

@@ -1,4 +1,4 @@
-/** What both sides of a bridge have after an outage, and with brokers that have habits of their own. */
+/** The state of both sides of a bridge after an outage, and bridges to brokers with quirks. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { proxyTo } from "../../support/endpoints.js";
@@ -19,7 +19,7 @@ afterAll(() => node.close());
 
 const here = (filter: string) => sideAt(`mqtt://127.0.0.1:${node.mqttPort}`, filter);
 
-/** A line to a broker, which the test can cut. */
+/** Starts a TCP proxy to a broker, which the test can cut. */
 const lineTo = (url: string) => proxyTo(new URL(url).host);
 const urlOf = ({ authority }: TcpProxy) => `mqtt://${authority}`;
 
@@ -32,7 +32,7 @@ async function outage(name: string, line: TcpProxy, during: () => Promise<unknow
   await api.shows(name, CONNECTED);
 }
 
-it("a retained value that changed there at QoS 0 comes in, and the others do not come again", async (context) => {
+it("after an outage, a retained value that changed remotely at QoS 0 arrives, and unchanged ones are not repeated", async (context) => {
   const url = `mqtt://${await startMosquitto(context)}`;
   const [line, far, near] = [await lineTo(url), await sideAt(url, "door/#"), await here("door/#")];
   await connectBridge(api, "door", { to: urlOf(line), filters: [], in: ["door/#"], protocol: "5.0" });
@@ -46,7 +46,7 @@ it("a retained value that changed there at QoS 0 comes in, and the others do not
   await near.hears("door/a closed", "door/b closed", "door/c queued", "door/a open", "door/end .");
 });
 
-it("a shared subscription brings its messages under their own names", async (context) => {
+it("messages from a remote shared subscription arrive under their original topics", async (context) => {
   const to = `mqtt://${await startMosquitto(context)}`;
   const [far, near] = [await sideAt(to, "none"), await here("jobs/#")];
   const mappings = [{ pattern: "jobs/#", direction: "in", prefix: "$share/g/" }];
@@ -70,7 +70,7 @@ it.for([
   ["clean", { cleanSession: true }],
   ["drop", { mappings: [{ pattern: "drop/#", direction: "both", outage: "drop" }], filters: [], in: [] }],
 ] as const)(
-  "%s: the commands of an outage are dropped, and its last retained value crosses",
+  "with the %s setting, messages from an outage are dropped, but the last retained value is sent",
   async ([name, settings], context) => {
     const url = `mqtt://${await startMosquitto(context)}`;
     const [line, far, near] = [
@@ -92,7 +92,7 @@ it.for([
   },
 );
 
-it("with a clean session, the outgoing messages of a mapping that says so still wait", async (context) => {
+it("with a clean session, a mapping with outage: keep still queues its outgoing messages", async (context) => {
   const url = `mqtt://${await startMosquitto(context)}`;
   const [line, far] = [await lineTo(url), await sideAt(url, "mixed/#")];
   const mappings = [{ pattern: "mixed/kept", direction: "out", outage: "keep" }];
@@ -107,7 +107,7 @@ it.for([
   ["some", ["some/a"], []],
   ["all", ["all/a", "all/b"], ["all/a 1", "all/b 1"]],
 ] as const)(
-  "a broker that lacks %s of its own retained messages gets them back only if it has lost its data",
+  "a remote broker missing %s of its own retained messages gets them back only if it lost them all",
   async ([name, missing, restored], context) => {
     const url = `mqtt://${await startMosquitto(context)}`;
     const [line, far, near] = [await lineTo(url), await sideAt(url, `${name}/#`), await here(`${name}/#`)];
@@ -115,7 +115,7 @@ it.for([
     const values = [`${name}/a 1`, `${name}/b 1`];
     for (const value of values) await far.say(value, { retain: true });
     await near.hears(...values);
-    // The resent messages go oldest first, so this one comes last.
+    // Retained messages are resent oldest first, so this one comes last.
     const own = `${name}/own 1`;
     await near.say(own, { retain: true });
     await far.hears(...values, own);
@@ -127,7 +127,7 @@ it.for([
   },
 );
 
-it("without the retain flag, each message reaches a broker that hangs up on it", async () => {
+it("with outgoingRetain off, a message reaches a broker that disconnects on the retain flag", async () => {
   const other = await PlayedBroker.start({ answer: ({ retain }) => (retain ? "hang up" : 0) });
   await connectBridge(api, "plain", { to: other.url, protocol: "3.1.1", outgoingRetain: false });
   await (await here("none")).say("plain/a 1", { retain: true });
@@ -138,24 +138,32 @@ it("without the retain flag, each message reaches a broker that hangs up on it",
 it.for([
   ["health/site", { notificationTopic: "health/site" }],
   ["$SYS/broker/connection/site-7/state", {}],
-] as const)("%s has 1 and 0 on both sides", async ([topic, settings], context) => {
-  const url = `mqtt://${await startMosquitto(context)}`;
-  const [line, far, near] = [await lineTo(url), await sideAt(url, topic), await here(topic)];
-  const name = `notify${topic.length}`;
-  const both = (state: number) =>
-    eventually(() =>
-      expect([far.heard.at(-1), near.heard.at(-1)]).toEqual(Array(2).fill(`${topic} ${state}`)),
-    );
-  await connectBridge(api, name, { to: urlOf(line), clientId: "site-7", notifications: "both", ...settings });
-  await both(1);
-  await outage(name, line, () => both(0));
-  await both(1);
-  await api.do(`DELETE /consumers/${name}`);
-  await both(0);
-  expect([...far.packets, ...near.packets].every(({ retain }) => retain)).toBe(true);
-});
+] as const)(
+  "the notification topic %s shows 1 when connected and 0 when not, on both sides",
+  async ([topic, settings], context) => {
+    const url = `mqtt://${await startMosquitto(context)}`;
+    const [line, far, near] = [await lineTo(url), await sideAt(url, topic), await here(topic)];
+    const name = `notify${topic.length}`;
+    const both = (state: number) =>
+      eventually(() =>
+        expect([far.heard.at(-1), near.heard.at(-1)]).toEqual(Array(2).fill(`${topic} ${state}`)),
+      );
+    await connectBridge(api, name, {
+      to: urlOf(line),
+      clientId: "site-7",
+      notifications: "both",
+      ...settings,
+    });
+    await both(1);
+    await outage(name, line, () => both(0));
+    await both(1);
+    await api.do(`DELETE /consumers/${name}`);
+    await both(0);
+    expect([...far.packets, ...near.packets].every(({ retain }) => retain)).toBe(true);
+  },
+);
 
-it("without round robin it returns to the first address", async () => {
+it("without round robin, the bridge returns to the first address when it recovers", async () => {
   const [first, spare] = [await PlayedBroker.start(), await PlayedBroker.start()];
   const line = await lineTo(first.url);
   line.set("closed");
@@ -167,7 +175,7 @@ it("without round robin it returns to the first address", async () => {
   expect([first.payloads, spare.payloads]).toEqual([["1"], []]);
 });
 
-it("finds the rate of a broker that discards above 100 a second", async () => {
+it("the bridge slows down for a broker that discards more than 100 messages a second, and loses none", async () => {
   const taken: number[] = [];
   let second = { beganMs: 0, count: 0 };
   const other = await PlayedBroker.start({
@@ -189,7 +197,7 @@ it("finds the rate of a broker that discards above 100 a second", async () => {
   expect(new Set(taken).size).toBe(250);
 });
 
-it("keeps to maxRate", async () => {
+it("the bridge does not exceed maxRate", async () => {
   const other = await PlayedBroker.start();
   await connectBridge(api, "paced", { to: other.url, maxRate: 50 });
   const beganMs = performance.now();
@@ -198,7 +206,7 @@ it("keeps to maxRate", async () => {
   expect(performance.now() - beganMs).toBeGreaterThan(980);
 });
 
-it("says that the other broker has lost the session", async () => {
+it("the bridge reports when the remote broker has lost its session", async () => {
   const other = await PlayedBroker.start();
   await connectBridge(api, "gone", { to: other.url, in: ["gone/#"] });
   expect((await api.show("gone")).lastError).toBeNull();
@@ -209,7 +217,7 @@ it("says that the other broker has lost the session", async () => {
   });
 });
 
-it("stores a message once although the other broker ignores No Local", async () => {
+it("a message is stored once even if the remote broker ignores No Local", async () => {
   const other: PlayedBroker = await PlayedBroker.start({
     answer: ({ topic, payload, messageId = 0, retain }) => {
       other.publish(messageId, topic, payload, { retain });
@@ -225,7 +233,7 @@ it("stores a message once although the other broker ignores No Local", async () 
   await near.hears("echo/a 1", "echo/a 2", "echo/a theirs");
 });
 
-it("keeps an empty user property whose name comes again", async () => {
+it("an incoming empty user property is kept when its name is repeated", async () => {
   const other = await PlayedBroker.start();
   await connectBridge(api, "pairs", { to: other.url, in: ["pairs/#"] });
   other.publish(1, "pairs/a", "", { properties: { userProperties: { e: ["", "2"] } } });
@@ -233,7 +241,7 @@ it("keeps an empty user property whose name comes again", async () => {
   expect(await api.text("/topic/messages?topic=pairs/a")).toContain('[["e",""],["e","2"]]');
 });
 
-it("sends the retained messages again to a broker that has lost the session, and only to such a one", async () => {
+it("retained messages are resent only when the remote broker has lost the session", async () => {
   const other: PlayedBroker = await PlayedBroker.start({
     connack: () => ({ sessionPresent: other.got("connect").length === 2 }),
   });
@@ -254,34 +262,37 @@ it.for([
   ["Jangada", "5.0"],
   ["mosquitto", "5.0"],
   ["mosquitto", "3.1.1"],
-] as const)("what has waited at %s is no reply to a request, in %s", async ([other, protocol], context) => {
-  const to = other === "Jangada" ? await startJangada() : `mqtt://${await startMosquitto(context)}`;
-  const name = `plug-${other}-${protocol}`;
-  const line = await lineTo(to);
-  const plug = await sideAt(to, `${name}/set`);
-  const near = await here(`${name}/#`);
-  await connectBridge(api, name, {
-    to: urlOf(line),
-    protocol,
-    filters: [`${name}/set`],
-    in: [`${name}/state/#`],
-  });
-  let asked: Promise<Response> | undefined;
-  await outage(name, line, async () => {
-    // More than a broker sends at once in 3.1.1.
-    for (let left = 50; left > 0; left -= 1) await plug.say(`${name}/state/queued OFF`);
-    await plug.say(`${name}/state/retained OFF`, { qos: 0, retain: true });
-    const url = `${node.url}/topic/requests?topic=${name}/set&reply=${name}/state/+&timeout=240`;
-    asked = fetch(url, { method: "POST", body: "ON" });
-    await near.hears(`${name}/set ON`);
-  });
-  await plug.hears(`${name}/set ON`);
-  await until(() => near.heard.length === 52);
-  expect(near.packets.at(-1)?.properties?.userProperties).toMatchObject({ "jangada-backlog": "true" });
-  // A message that comes right behind a long backlog cannot be told from it.
-  await eventually(async () => {
-    await plug.say(`${name}/state/now ON`);
-    expect(near.packets.at(-1)?.properties?.userProperties).toBeUndefined();
-  });
-  expect(await (await asked)?.text()).toBe("ON");
-});
+] as const)(
+  "a message queued at %s during an outage is not taken as a request's reply (MQTT %s)",
+  async ([other, protocol], context) => {
+    const to = other === "Jangada" ? await startJangada() : `mqtt://${await startMosquitto(context)}`;
+    const name = `plug-${other}-${protocol}`;
+    const line = await lineTo(to);
+    const plug = await sideAt(to, `${name}/set`);
+    const near = await here(`${name}/#`);
+    await connectBridge(api, name, {
+      to: urlOf(line),
+      protocol,
+      filters: [`${name}/set`],
+      in: [`${name}/state/#`],
+    });
+    let asked: Promise<Response> | undefined;
+    await outage(name, line, async () => {
+      // This is more than a broker sends at once over MQTT 3.1.1.
+      for (let left = 50; left > 0; left -= 1) await plug.say(`${name}/state/queued OFF`);
+      await plug.say(`${name}/state/retained OFF`, { qos: 0, retain: true });
+      const url = `${node.url}/topic/requests?topic=${name}/set&reply=${name}/state/+&timeout=240`;
+      asked = fetch(url, { method: "POST", body: "ON" });
+      await near.hears(`${name}/set ON`);
+    });
+    await plug.hears(`${name}/set ON`);
+    await until(() => near.heard.length === 52);
+    expect(near.packets.at(-1)?.properties?.userProperties).toMatchObject({ "jangada-backlog": "true" });
+    // A message that directly follows a long backlog looks like part of it, so repeat until one is unmarked.
+    await eventually(async () => {
+      await plug.say(`${name}/state/now ON`);
+      expect(near.packets.at(-1)?.properties?.userProperties).toBeUndefined();
+    });
+    expect(await (await asked)?.text()).toBe("ON");
+  },
+);

@@ -1,4 +1,4 @@
-/** The fields of a bridge: what is kept, what is shown, and what is refused with which words. */
+/** A bridge's settings: how they are stored, shown and validated. */
 import { createServer } from "node:net";
 import { rootCertificates } from "node:tls";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
@@ -14,7 +14,7 @@ import { CONNECTED } from "./support.js";
 
 const device = await certify("CN=site-7", { by: root });
 
-/** The bridges dial it, and it answers nothing. */
+/** The bridges connect to this server, which never responds. */
 const silent = createServer((socket) => socket.on("error", () => undefined).resume());
 let place: string;
 let node: TlsNode;
@@ -32,7 +32,7 @@ afterAll(async () => {
   silent.close();
 });
 
-it("a new bridge has its defaults, and no secret for signatures", async () => {
+it("a new bridge has the default settings and no webhook secret", async () => {
   const made = await api.add("plain", { to: `MQTT://${place}/` });
   expect(made).toMatchObject({
     to: `mqtt://${place}`,
@@ -53,7 +53,7 @@ it("a new bridge has its defaults, and no secret for signatures", async () => {
   expect((await api.ask("POST /consumers/plain/rotate")).json.detail).toMatch(/bridge.*password/);
 });
 
-it("PUT replaces all but the client id, and PATCH keeps what it does not name", async () => {
+it("PUT replaces every setting but the client id, and PATCH keeps omitted settings", async () => {
   const to = `mqtt://${place}`;
   const { clientId } = await api.add("kept", { to, prefix: "a/", in: ["x"], username: "ann", password: "1" });
   const patched = await api.do("PATCH /consumers/kept", { in: ["y"], password: null });
@@ -62,7 +62,7 @@ it("PUT replaces all but the client id, and PATCH keeps what it does not name", 
   expect(await api.do("PATCH /consumers/kept", { clientId: "own" })).toMatchObject({ clientId: "own" });
 });
 
-it("a consumer changes between a bridge, a webhook and workers, with the defaults of each", async () => {
+it("a consumer can change between bridge, webhook and pull consumer, and gets each kind's defaults", async () => {
   const change = (to: string | null) => api.do("PATCH /consumers/turn", { to });
   await api.add("turn");
   expect(await change(`mqtt://${place}`)).toMatchObject({ maxOpen: 2_000, order: "none", link: {} });
@@ -78,7 +78,7 @@ it("a consumer changes between a bridge, a webhook and workers, with the default
   expect(await change(null)).toMatchObject({ maxOpen: 1_000, to: null });
 });
 
-it("the filters include those of the mappings that go out, for as long as these are there", async () => {
+it("the filters include those of outgoing mappings until the mappings are removed", async () => {
   const out = { pattern: "#", direction: "both", localPrefix: "m/", prefix: "r/" };
   const settings = {
     to: `mqtt://${place}`,
@@ -93,7 +93,7 @@ it("the filters include those of the mappings that go out, for as long as these 
   expect((await api.ask("PATCH /consumers/maps", { to: null })).json.detail).toMatch(/^filters: /);
 });
 
-it("secrets are in no answer and no log line, and *** keeps them", async () => {
+it("secrets appear in no response or log line, and sending *** back keeps them", async () => {
   const to = `wss://ann:sesame@${place}/mqtt?token=sesame`;
   const both = device.cert + device.key;
   const made = await api.add("hidden", { to, fallbacks: [to], ca: root.cert + root.key, cert: both });
@@ -122,7 +122,7 @@ it("secrets are in no answer and no log line, and *** keeps them", async () => {
   for (const secret of ["sesame", "PRIVATE KEY"]) expect(seen).not.toContain(secret);
 });
 
-it("the password behind *** is the one that is sent", async () => {
+it("after an update with the password ***, the bridge still sends the stored password", async () => {
   const other = await PlayedBroker.start();
   await api.add("starred", { to: other.url, username: "ann", password: "sesame" });
   onTestFinished(async () => void (await api.do("DELETE /consumers/starred")));
@@ -132,7 +132,7 @@ it("the password behind *** is the one that is sent", async () => {
     .toMatchObject({ username: "bo", password: Buffer.from("sesame") });
 });
 
-it("a user who only watches sees the link, and none of the settings", async () => {
+it("a monitoring user sees the connection state, but not the settings", async () => {
   const { password } = await admin.addUser("watcher");
   await admin.grant("watcher", "$SYS/#");
   await api.add("watched", { to: `mqtt://${place}`, username: "ann", password: "1", in: ["private/#"] });
@@ -141,14 +141,14 @@ it("a user who only watches sees the link, and none of the settings", async () =
   expect(JSON.stringify(shown)).not.toMatch(/ann|private|jangada-watched/);
 });
 
-it("takes all public authorities twice over", async () => {
+it("`ca` accepts a bundle twice the size of all public root certificates", async () => {
   const ca = `${rootCertificates.join("\n")}\n`.repeat(2);
   expect((await api.add("bundle", { to: `mqtts://${place}`, ca })).ca).toContain(
     rootCertificates[0]?.slice(0, 80),
   );
 });
 
-it("`as` must be able to write what comes in, and limits what is stored", async () => {
+it("the `as` user needs write permission for incoming topics, and messages outside it are refused", async () => {
   const other = await PlayedBroker.start();
   await admin.addUser("site");
   const settings = { to: other.url, as: "site", filters: [], in: ["down/#"] };
@@ -165,7 +165,7 @@ it("`as` must be able to write what comes in, and limits what is stored", async 
   expect((await api.do("GET /topics?prefix=down/")).topics).toMatchObject([{ name: "down/mine" }]);
 });
 
-it("--push-networks is asked about every address", async () => {
+it("--push-networks applies to the main address and to fallbacks", async () => {
   const own = await autoClose(startTestNode({ pushNetworks: ["127.0.0.1"] }));
   const at = new Api(own.url);
   const [allowed, refused] = [`mqtt://${place}`, `mqtt://${place.replace("127.0.0.1", "127.0.0.2")}`];
@@ -216,12 +216,15 @@ it.for<[object, RegExp]>([
   [{ keepAliveSeconds: 70_000 }, /^keepAliveSeconds: .*65535/],
   [{ order: "topic" }, /^order: .*bridge/],
   [{ backoffSeconds: [1] }, /^backoffSeconds: .*bridge/],
-])("refuses a mistake: %#", async ([settings, detail]) => {
-  const body = JSON.stringify({ filters: ["a/#"], to: "mqtt://PLACE", ...settings }).replaceAll(
-    "PLACE",
-    place,
-  );
-  const { status, json } = await api.ask("PUT /consumers/wrong", JSON.parse(body));
-  expect([status, json.detail]).toEqual([400, expect.stringMatching(detail)]);
-  expect(json.detail).not.toContain("sesame");
-});
+])(
+  "an invalid setting gets a 400 that names the field and hides the password (%#)",
+  async ([settings, detail]) => {
+    const body = JSON.stringify({ filters: ["a/#"], to: "mqtt://PLACE", ...settings }).replaceAll(
+      "PLACE",
+      place,
+    );
+    const { status, json } = await api.ask("PUT /consumers/wrong", JSON.parse(body));
+    expect([status, json.detail]).toEqual([400, expect.stringMatching(detail)]);
+    expect(json.detail).not.toContain("sesame");
+  },
+);

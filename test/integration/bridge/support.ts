@@ -1,4 +1,4 @@
-/** A node that has bridges, and clients on either side of one. */
+/** Helpers that create bridges, and MQTT clients for either side of one. */
 import type { IClientOptions, IPublishPacket, MqttClient } from "mqtt";
 import { expect, onTestFinished } from "vitest";
 import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.js";
@@ -8,7 +8,7 @@ import type { Api } from "../consumers/api.js";
 
 export const CONNECTED = { state: "active", link: { connected: true } };
 
-/** Removes the bridge when the test ends, so that it dials no port that another test has by then. */
+/** Adds a bridge and removes it when the test ends, so that it does not reconnect to a port that a later test reuses. */
 async function addBridge(api: Api, name: string, settings: object): Promise<ConsumerJson> {
   const made = await api.add(name, settings);
   onTestFinished(async () => void (await api.ask(`DELETE /consumers/${name}`).catch(() => undefined)));
@@ -23,7 +23,7 @@ export async function connectBridge(api: Api, name: string, settings: object): P
   });
 }
 
-/** Why the link of a new bridge cannot be made. */
+/** Adds a bridge that is expected to fail, and returns its connection error. */
 export async function failureOf(api: Api, name: string, settings: object): Promise<string> {
   await addBridge(api, name, settings);
   await api.shows(name, { state: "down", link: { connected: false } });
@@ -39,7 +39,7 @@ export interface Side {
   hears(...lines: readonly string[]): Promise<void>;
 }
 
-/** A client that hears a filter, with the retain flags as they were published. */
+/** Connects a client that records the messages of a filter, with Retain As Published. */
 export async function sideAt(url: string, filter: string, options: IClientOptions = {}): Promise<Side> {
   const client = await connectMqttJs(url, options);
   const packets: IPublishPacket[] = [];

@@ -1,4 +1,4 @@
-/** Access documents and mosquitto's files as people write them, and at sizes that could fill the heap. */
+/** Parsing access documents and mosquitto's files: encodings, common mistakes, and sizes that could fill the heap. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -26,11 +26,11 @@ it.each([
   'users: [{name: 007, groups: ["@d"], blocked: Yes}]\nlimits: [{to: "@d", connections: "2", bytesPerSecond: 1KiB}]',
   "---\nusers: [\n  {name: '007', groups: [&d '@d'], blocked: 'true'}, # note\n]\nlimits:\n- <<: {to: *d}\n  connections: !!int 2\n  bytesPerSecond: 0x400\n...\n",
   JSON.stringify(BODY, null, "\t"),
-])("reads the same document: %#", (text) => {
+])("equivalent YAML and JSON notations parse to the same document (%#)", (text) => {
   expect(parseAccessFile(text, "f").body).toEqual(BODY);
 });
 
-it("an export reads back, whatever a name looks like", () => {
+it("an export parses back unchanged, even when names look like YAML syntax", () => {
   const users = ["a:,blocked", "a:}", "null", "<<", "1e3", "- a", "a #b"].map((name) => ({
     name,
     groups: [name],
@@ -38,23 +38,23 @@ it("an export reads back, whatever a name looks like", () => {
   expect(parseAccessFile(formatAccessFile({ users }), "f").body).toEqual({ users });
 });
 
-it("the null of JSON is no name", () => {
+it('a JSON null is not converted to the name "null"', () => {
   const { body } = parseAccessFile('{"users": [{"name": null, "passwordHash": null, "groups": null}]}', "f");
   expect(body).toEqual({ users: [{ name: null, passwordHash: null, groups: [] }] });
 });
 
-it("warns of curly quotes", () => {
+it("a document with curly quotes gives a warning with the line number", () => {
   expect(parseAccessFile("users: []\ngrants:\n- {to: “@d”}", "f").warnings).toEqual([
     expect.stringContaining("line 3: curly"),
   ]);
 });
 
 it.each<[string, (text: string) => Buffer]>([
-  ["CRLF and a mark", (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`)],
+  ["CRLF with a byte-order mark", (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`)],
   ["CR", (text) => Buffer.from(text.replaceAll("\n", "\r"))],
   ["UTF-16LE", (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le")],
-  ["unmarked UTF-16BE", (text) => Buffer.from(text, "utf16le").swap16()],
-])("a file with %s is read as a clean one", async (_form, save) => {
+  ["UTF-16BE without a byte-order mark", (text) => Buffer.from(text, "utf16le").swap16()],
+])("a file saved as %s decodes to the same text as plain UTF-8", async (_form, save) => {
   const text = "# São Paulo 🌎\nuser joão\n\ntopic read a\n";
   expect(await fileText(saved(save(text)))).toBe(text);
 });
@@ -71,11 +71,11 @@ it.each([
   ["users: &a [*a]", "once its aliases are written out"],
   [`a0: &a0 ${"x".repeat(10_000)}\n${doubling.join("\n")}`, "once its aliases are written out"],
   ["[".repeat(1_000), "nesting"],
-])("names the cause of a bad document: %#", (text, cause) => {
+])("an invalid document fails with an error that names the cause (%#)", (text, cause) => {
   expect(() => parseAccessFile(text, "f")).toThrow(cause);
 });
 
-it("apply needs memory in proportion to the file, and refuses what would not fit", async () => {
+it("access apply handles 20,000 users in a 64 MiB heap, and refuses a file with too many entries", async () => {
   const { url, seen } = await node((_request, response) =>
     json(response, 200, { changes: [], closed: false }),
   );
@@ -94,13 +94,13 @@ it("apply needs memory in proportion to the file, and refuses what would not fit
     expect((await apply(text)).stderr).toContain("more entries or lines");
 });
 
-it("a file without an end is named with its limit", async () => {
+it("an endless file is refused with an error that names the file and the size limit", async () => {
   const { url } = await node(() => undefined);
   const { stderr } = await run(["access", "apply", "/dev/zero", "--url", url]);
   expect(stderr).toContain("/dev/zero is larger than 32MiB");
 });
 
-it("the node takes quoted numbers and words in any case", async () => {
+it("the node accepts quoted numbers, and keywords in any letter case", async () => {
   const host = await closedHost();
   const { json: answer } = await host.admin("PUT /access?dryRun=true", {
     users: [{ name: "root", groups: ["@admins"] }, { name: "ann", blocked: "True" }, { name: "bob" }],
@@ -110,7 +110,7 @@ it("the node takes quoted numbers and words in any case", async () => {
   expect(answer.changes).toEqual(["set user ann: blocked", "grant ann read a", "limit ann: connections 5"]);
 });
 
-it("the node refuses a body by its shape before it builds it, and names the first bad entry", async () => {
+it("a body that is too deep, too large or has an invalid entry gets a 400 that names the cause", async () => {
   const host = await closedHost();
   const fields = Object.fromEntries(Array.from({ length: 1_001 }, (_, at) => [`k${at}`, 1]));
   const issuers = Array.from({ length: 10_001 }, () => ({ name: "i" }));
@@ -127,7 +127,7 @@ it("the node refuses a body by its shape before it builds it, and names the firs
   }
 });
 
-it("counts objects and values, but not what stands in strings", () => {
+it("assertParsable counts objects and values, and ignores brackets inside strings", () => {
   expect(() => assertParsable("[{},{},{}]", entryLimit(2, ""))).toThrow("more than 2 objects or 12 values");
   expect(() => assertParsable(JSON.stringify(Array(13).fill([])), entryLimit(2, ""))).toThrow("12 values");
   expect(() =>
@@ -135,7 +135,7 @@ it("counts objects and values, but not what stands in strings", () => {
   ).not.toThrow();
 });
 
-it("import tells each line that differs, with commands that work, and a dry run changes nothing", async () => {
+it("access import reports each line that it cannot translate exactly, with a working fix; --dry-run changes nothing", async () => {
   const host = await closedHost();
   const env = { JANGADA_URL: host.url, JANGADA_USER: "root", JANGADA_PASSWORD: PASSWORD };
   const acl = saved("user -o'k\ntopic read home/#\ntopic deny home/safe/#\nuser a/b\npattern write d/%u\n");

@@ -1,4 +1,4 @@
-/** `user`, `grant`, `revoke`, `issuer` and `access` at a real node. */
+/** `user`, `grant`, `revoke`, `issuer` and `access` against a real node. */
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -30,7 +30,7 @@ beforeAll(async () => {
 });
 afterAll(() => broker.close());
 
-it("follows a user from add to rm", async () => {
+it("each user subcommand, from add to rm, takes effect", async () => {
   const publish = (password: string): Promise<unknown> =>
     jangada("pub 'd/b &b/x' 1 --user 'b &b'", { JANGADA_URL: broker.url, JANGADA_PASSWORD: password }).then(
       () => "done",
@@ -60,7 +60,7 @@ it("follows a user from add to rm", async () => {
   expect(await out("user ls --prefix b")).toBe("");
 });
 
-it("lists users page after page", async () => {
+it("user ls fetches every page", async () => {
   const { url } = await node((request, response) => {
     const name = request.url.includes("after=a") ? "b" : "a";
     json(response, 200, {
@@ -82,10 +82,13 @@ it.each([
   ["joão read d/joão/x", /^$/, /it is still allowed by the grant @devices read 'd\/%u\/#'\n$/],
   ["joão WRITE d/#", /^$/, /a part is still allowed/],
   ["alice read a", /^$/, /@admins have every permission/],
-])("warns about %s with %s, and at its revocation with %s", async (words, granting, revoking) => {
-  expect((await admin(`grant ${words}`)).notes).toMatch(granting);
-  expect((await admin(`revoke ${words}`)).notes).toMatch(revoking);
-});
+])(
+  "for %s, grant prints notes matching %s and revoke prints notes matching %s",
+  async (words, granting, revoking) => {
+    expect((await admin(`grant ${words}`)).notes).toMatch(granting);
+    expect((await admin(`revoke ${words}`)).notes).toMatch(revoking);
+  },
+);
 
 it.each([
   ["user add alice", "exists"],
@@ -101,16 +104,20 @@ it.each([
   ["issuer add x --audience a", "either --keys or --jwks-url"],
   ["access why @devices read a", "name one of its users"],
   ["access import", "needs --passwords"],
-])("refuses %s", (line, expected) => expect(admin(line)).rejects.toThrow(expected));
+])("%s fails with an error that names the cause", (line, expected) =>
+  expect(admin(line)).rejects.toThrow(expected),
+);
 
 it.each([
   ["joão write d/joão/x", /^allowed: .*\n {2}by @devices write/],
   ["joão write d/x", /^refused: .*\n {2}has @devices write/],
   ["x write d/x --groups devices", /^allowed/],
   ["@anonymous read d --json", /"allowed":false/],
-])("explains %s", async (words, expected) => expect(await out(`access why ${words}`)).toMatch(expected));
+])("access why %s explains the decision", async (words, expected) =>
+  expect(await out(`access why ${words}`)).toMatch(expected),
+);
 
-it("accepts JANGADA_TOKEN while its issuer is there", async () => {
+it("JANGADA_TOKEN is accepted until its issuer is removed", async () => {
   const { privateKey } = generateKeyPairSync("ed25519");
   const file = saved(privateKey.export({ type: "pkcs8", format: "pem" }));
   await admin(
@@ -128,7 +135,7 @@ it("accepts JANGADA_TOKEN while its issuer is there", async () => {
   await expect(jangada("pub d/p-x 1", env)).rejects.toThrow("check JANGADA_TOKEN");
 });
 
-it("applies an edited export once, and keeps names that look like other things", async () => {
+it("applying an edited export is idempotent, and preserves names such as 007 and null", async () => {
   const before = await out("access export");
   const edited = (await out("access export --no-hashes"))
     .replace("users:\n", 'users:\n  - name: 007\n  - name: null\n  - name: "a, b: #}"\n')
@@ -150,7 +157,7 @@ it.each([
   ["users: []\ngrants:\n  - filter: #", /line 3: filter has no value/],
   ["users: []\ngrants:\n  - {to: a, right: raed, filter: a}", /line 3: .*right/],
   ["users:\n  - name: joão", /line 2: is not UTF-8/],
-])("does not apply %j", (text, expected) =>
+])("access apply refuses the file %j and names the cause", (text, expected) =>
   expect(admin(`access apply ${saved(Buffer.from(text, "latin1"))}`)).rejects.toThrow(expected),
 );
 
@@ -160,12 +167,12 @@ it.each([
   ["grant", "@d", ["@devices"]],
   ["revoke", "a r", ["read", "read,write"]],
   ["access", "apply ", "files"],
-])("completes %s %s", async (name, rest, expected) => {
+])("completion offers the right candidates for %s %s", async (name, rest, expected) => {
   const line = splitLine(`jangada ${name} --url ${broker.url} --data-dir ${quoted(broker.dataDir)} ${rest}`);
   expect(await candidatesFor([commandNamed(name)], line)).toEqual(expected);
 });
 
-it("grant and access apply warn about a placeholder that is none", async () => {
+it("grant and access apply warn about an unknown placeholder", async () => {
   const own = await startTestNode();
   onTestFinished(() => own.close());
   const said = async (line: string) => (await jangada(line, { JANGADA_DATA_DIR: own.dataDir })).notes;

@@ -5,7 +5,7 @@ import { OS_USER_HEADER } from "../../../src/services/security/local-secret.js";
 import { asLocalAdministrator, started } from "../edge/stage.js";
 import { run } from "./support.js";
 
-it("an audit line names who ran the command, also under sudo and for the first user", async () => {
+it("an audit line names the OS user who ran the command, also under sudo and when adding the first user", async () => {
   const { dataDir, lines, url } = await started();
   const addUser = async (name: string, sudoUser: string): Promise<void> => {
     const env = { SUDO_USER: sudoUser, DOAS_USER: "" };
@@ -22,7 +22,7 @@ it("an audit line names who ran the command, also under sudo and for the first u
   ]);
 });
 
-it("the name is bounded, may be malformed, and is ignored for a user who has logged in", async () => {
+it("a long, malformed OS user name is truncated, and is ignored for an authenticated user", async () => {
   const node = await started();
   const password = "a long enough password";
   const addUser = async (name: string, credentials: Record<string, string>): Promise<void> => {

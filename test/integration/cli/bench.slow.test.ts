@@ -1,9 +1,9 @@
-/** `jangada bench` at a real node. */
+/** `jangada bench` against a real node. */
 import { expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 import { node, outcomeOf, problem, run, standIn, start } from "./support.js";
 
-it("publishes for so long, says how it went, and leaves no topic behind", async () => {
+it("bench publishes for the given time, prints its statistics and deletes its topic", async () => {
   const broker = await startTestNode();
   onTestFinished(() => broker.close());
   const { code, stdout, stderr } = await run([
@@ -32,7 +32,7 @@ it("publishes for so long, says how it went, and leaves no topic behind", async 
 it.each([
   [200, "proof LOST "],
   [403, "proof not checked"],
-])("says of an empty topic that is read with %i: %s", async (status, words) => {
+])("when reading the topic back gives status %i and no messages, bench prints %s", async (status, words) => {
   const { url } = await node(({ method }, response) => {
     response.writeHead(method === "GET" ? status : 201).end('{"nextOffset":0}');
   });
@@ -40,7 +40,7 @@ it.each([
   expect(stdout.toString()).toContain(words);
 });
 
-it("ends with the node's own words when a message is refused", async () => {
+it("when a publish is refused, bench exits 1 with the node's error", async () => {
   const { url } = await node((_request, response) => problem(response, 507, "disk_full", "no room"));
   expect(await run(["bench", "--url", url])).toMatchObject({
     code: 1,
@@ -48,7 +48,7 @@ it("ends with the node's own words when a message is refused", async () => {
   });
 });
 
-it("says as every command does that no node is there", async () => {
+it("when no node is listening, bench exits 1 with unreachable", async () => {
   const gone = await standIn(() => undefined);
   await gone.close();
   const { code, stderr } = await run(["bench", "--url", gone.url]);
@@ -58,7 +58,7 @@ it("says as every command does that no node is there", async () => {
   });
 });
 
-it("stops on Ctrl-C, with what it has measured and without its topic", async () => {
+it("on Ctrl-C, bench prints its results so far and deletes its topic", async () => {
   const broker = await startTestNode();
   onTestFinished(() => broker.close());
   const child = start(["bench", "--url", broker.url, "--time", "1h"]);

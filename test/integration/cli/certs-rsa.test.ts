@@ -31,7 +31,7 @@ async function nodeAfter(...commands: string[]) {
   return { ...node, at, certs, read: (file: string): string => readFileSync(at(file), "utf8") };
 }
 
-it("the device logs in with its certificate, and later keys are RSA too", async () => {
+it("after certs init --rsa, an RSA-only device authenticates with its certificate, and later keys are RSA too", async () => {
   const { node, mqtts, https, at, certs, read } = await nodeAfter("init --rsa", "client dev-1");
   await Admin.close(`http://${node.http}`);
   const device = {
@@ -57,7 +57,7 @@ it("the device logs in with its certificate, and later keys are RSA too", async 
   expect(spawnSync("openssl", [...verify, "sslclient", at("clients/dev-1.pem")]).status).toBe(0);
 });
 
-it("without the flag the device fails, and the node's log names the remedy", async () => {
+it("without --rsa, an RSA-only device fails the handshake and the node's log names the remedy", async () => {
   const { https, lines, read } = await nodeAfter("init");
   await expect(askJson(https, "/login", { ...RSA_ONLY, ca: read("ca.pem") })).rejects.toThrow(
     "handshake failure",

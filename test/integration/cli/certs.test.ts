@@ -1,4 +1,4 @@
-/** `jangada certs`, judged by OpenSSL: Node's and, where it is installed, the program. */
+/** `jangada certs`, verified with Node's OpenSSL and, if it is installed, the `openssl` program. */
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ beforeEach(async () => {
   await certs("client dev-1 --groups @devices,site");
 });
 
-it("names hosts, wildcards and addresses, for no longer than Apple allows", () => {
+it("the server certificate covers the given hosts, wildcards and addresses, within Apple's validity limit", () => {
   const server = read("server.pem");
   for (const host of ["broker.example", "a.xn--aa-4iaz.example", "node_1"])
     expect(server.checkHost(host, { subject: "never" }), host).toBeDefined();
@@ -33,7 +33,7 @@ it("names hosts, wildcards and addresses, for no longer than Apple allows", () =
     expect(statSync(join(folder, key)).mode & 0o777).toBe(0o600);
 });
 
-it("passes strict verification, each certificate for its own purpose only", (context) => {
+it("each certificate passes strict verification, and only for its own purpose", (context) => {
   if (spawnSync("openssl", ["version"]).error) context.skip("openssl is not installed here");
   const verify = "verify -x509_strict -check_ss_sig -auth_level 3 -CAfile ca.pem -purpose".split(" ");
   const purposesOf = (file: string): string[] =>
@@ -44,7 +44,7 @@ it("passes strict verification, each certificate for its own purpose only", (con
   expect(purposesOf("clients/dev-1.pem")).toEqual(["sslclient"]);
 });
 
-it("renews with the same CA, key and names, unless others are wanted", async () => {
+it("renew keeps the CA, key and names, unless the key was deleted or --names is given", async () => {
   const [old, ca, key] = [read("server.pem"), read("ca.pem"), textOf("server.key")];
   writeFileSync(join(folder, "ca.key"), `\ufeff${textOf("ca.key").replaceAll("\n", "\r\n")}`, "utf16le");
   await certs("renew");
@@ -74,14 +74,14 @@ it.each([
   ["-rf", "%2Drf"],
   ["joão@例.jp", "joão@例.jp"],
   ["🥥", "%F0%9F%A5%A5"],
-])("keeps the name %s as text and inside the folder", async (name, file) => {
+])("the client name %s becomes the literal CN, and its files stay inside the folder", async (name, file) => {
   await certs(`client -- ${quoted(name)}`);
   await certs(`renew -- ${quoted(name)}`);
   expect({ ...read(`clients/${file}.pem`).toLegacyObject().subject }).toEqual({ CN: name });
   expect(readdirSync(folder).sort()).toEqual(["ca.key", "ca.pem", "clients", "server.key", "server.pem"]);
 });
 
-it("refuses with cause and remedy, and changes nothing", async () => {
+it("an invalid command fails with the cause and remedy, and changes no file", async () => {
   const files = (): string[] =>
     ["ca", "server", "clients/dev-1"].map((stem) => textOf(`${stem}.pem`) + textOf(`${stem}.key`));
   const before = files();

@@ -1,4 +1,4 @@
-/** `jangada chat` at a real node: what was said before, what is said, who comes and goes; how one leaves; and what it refuses. */
+/** `jangada chat` against a real node: history, live messages, presence, quitting and usage errors. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
@@ -19,7 +19,7 @@ interface Way {
   readonly url?: string;
 }
 
-/** Somebody in the room `lobby`. */
+/** Starts a chat client in the room `lobby`. */
 function enter({ mqttPort, url }: TestNode, name: string, way: Way = {}) {
   const mqtt = way.mqtt ?? `mqtt://127.0.0.1:${mqttPort}`;
   const child = start(["chat", "lobby", "--name", name, "--mqtt", mqtt, "--url", way.url ?? url]);
@@ -27,7 +27,7 @@ function enter({ mqttPort, url }: TestNode, name: string, way: Way = {}) {
   return child;
 }
 
-/** Has somebody say something, all at once. */
+/** Publishes the texts in one batch as the user `bia`. */
 async function say({ url }: TestNode, ...texts: readonly string[]): Promise<void> {
   const lines = texts.map((text) => JSON.stringify({ id: `id of ${text}`, from: "bia", text }));
   const answer = await fetch(`${url}/topics/chat%2Flobby%2Fsaid/messages`, {
@@ -38,7 +38,7 @@ async function say({ url }: TestNode, ...texts: readonly string[]): Promise<void
   expect(answer.ok).toBe(true);
 }
 
-it("two people talk, and each sees the other come and leave", async () => {
+it("two users exchange a message, and one sees the other join and leave", async () => {
   const node = await startedNode();
   const ana = enter(node, "ana");
   const bia = enter(node, "bia");
@@ -51,7 +51,7 @@ it("two people talk, and each sees the other come and leave", async () => {
   ana.stdin.end();
   expect((await outcomeOf(ana)).code).toBe(0);
 
-  // Whoever comes later sees what was said; nobody is there any more, and no session is left.
+  // A later client sees the history. The earlier users' presence and sessions are gone.
   const here = `${node.url}/topics/chat%2Flobby%2Fhere%2Fana/retained`;
   await expect.poll(async () => (await fetch(here)).status).toBe(404);
   const later = enter(node, "caio");
@@ -62,7 +62,7 @@ it("two people talk, and each sees the other come and leave", async () => {
   expect(sessions).toEqual([]);
 });
 
-it("who comes in sees the last 20 of 1,200 lines", async () => {
+it("a user who joins sees the last 20 of 1,200 lines", async () => {
   const node = await startedNode();
   const lines = Array.from({ length: 1_200 }, (_, number) => `line ${number}`);
   await say(node, ...lines);
@@ -72,7 +72,7 @@ it("who comes in sees the last 20 of 1,200 lines", async () => {
   expect(stdout.toString().trimEnd().split("\n")).toEqual(lines.slice(-20).map((line) => `bia: ${line}`));
 });
 
-it("what is said while one comes in is missing nowhere, and comes after what was said before", async () => {
+it("messages published while the history loads are all shown, in order, after the history", async () => {
   const real = await startedNode();
   await say(real, "before");
   const slow = await node(async ({ url }, response, number) => {
@@ -88,7 +88,7 @@ it("what is said while one comes in is missing nowhere, and comes after what was
   expect(said).toBe("bia: before\nbia: meanwhile 1\nbia: meanwhile 2\nbia: after\n");
 });
 
-it("whose presence runs out is not here any more", async () => {
+it("a user whose presence expires is shown as having left", async () => {
   const node = await startedNode();
   const ana = enter(node, "ana");
   ana.stdin.write("/who\n");
@@ -99,7 +99,7 @@ it("whose presence runs out is not here any more", async () => {
   await saying(ana.stdout, "* tab has left");
 });
 
-it("any node will do: one that is down is passed over", async () => {
+it("when the first --mqtt address is down, chat uses the next", async () => {
   const node = await startedNode();
   const ana = enter(node, "ana", { mqtt: `${DOWN},mqtt://127.0.0.1:${node.mqttPort}` });
   ana.stdin.end("/who\n");
@@ -107,8 +107,8 @@ it("any node will do: one that is down is passed over", async () => {
   expect([code, stdout.toString()]).toEqual([0, "here: ana\n"]);
 });
 
-describe("one can leave", () => {
-  it("while the node hangs", async () => {
+describe("/quit", () => {
+  it("exits 0 while the node is unresponsive", async () => {
     const node = await startedNode();
     const cable = await TcpProxy.to(`127.0.0.1:${node.mqttPort}`);
     onTestFinished(() => cable.close());
@@ -120,7 +120,7 @@ describe("one can leave", () => {
     expect(await outcomeOf(ana)).toMatchObject({ code: 0, stderr: "" });
   });
 
-  it("while the node is gone, and is told that the last words may be lost", async () => {
+  it("exits 1 after the node has stopped, and warns that the last lines may be lost", async () => {
     const node = await startTestNode();
     const ana = enter(node, "ana");
     ana.stdin.write("/who\n");
@@ -144,13 +144,13 @@ it.each([
     `unreachable: no node responds at ${DOWN}, ${ALSO_DOWN} (connect ECONNREFUSED`,
   ],
   [["chat", "a", "--mqtt", `mqtt://[::1]:${closedPort}`], 1, "(connect E"],
-])("%j ends with %i", async (args, code, said) => {
+])("%j prints the cause and exits with %i", async (args, code, said) => {
   const outcome = await run(args);
   expect(outcome.stderr).toContain(said);
   expect(outcome.code).toBe(code);
 });
 
-it("asks for a name where the system has none for its user, as in containers", async () => {
+it("chat asks for --name when the OS user has no name, as in containers", async () => {
   const nameless =
     'import os from "node:os"; import { syncBuiltinESMExports as sync } from "node:module";' +
     'os.userInfo = () => { throw new Error("ENOENT"); }; sync();';

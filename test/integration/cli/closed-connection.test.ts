@@ -1,4 +1,4 @@
-/** A node that closes a connection which it has just accepted (it is full, or stops) must not end a program that asks it in silence. */
+/** A full or stopping node closes connections as soon as it accepts them. That must not make a client program exit silently. */
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
@@ -14,7 +14,7 @@ afterEach(() => {
   server?.close();
 });
 
-/** Closes the first connections at once, and refuses what comes on later ones. */
+/** Starts a server that closes the first `first` connections at once, and responds with a 409 on later ones. */
 async function closing(first: number): Promise<string> {
   let connections = 0;
   server = createServer({ allowHalfOpen: true }, (socket: Socket) => {
@@ -30,8 +30,8 @@ async function closing(first: number): Promise<string> {
   return `http://127.0.0.1:${address.port}`;
 }
 
-describe("connections that are closed as soon as they are accepted", () => {
-  test("do not end a node that joins: it asks again", async () => {
+describe("when the server closes a connection right after accepting it", () => {
+  test("a joining node retries instead of exiting", async () => {
     const url = await closing(1);
     const dataDir = temporaryDirectory("closed-connection");
     const { code, stdout } = await run([
@@ -52,7 +52,7 @@ describe("connections that are closed as soon as they are accepted", () => {
     expect(stdout.toString()).toContain('"code":"join_refused"');
   });
 
-  test("fail a request at once", async () => {
+  test("a request fails with ECONNRESET", async () => {
     const asking = sendRequest(new URL(await closing(1_000)), { silenceMsMax: 60_000 });
     await expect(asking).rejects.toMatchObject({ code: "ECONNRESET" });
   });

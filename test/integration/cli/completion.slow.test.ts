@@ -63,17 +63,17 @@ it.each([
   ["request URL a --reply ro", ["room/1", "room/2"]],
   ["pub URL -- -", ["--retain"]],
   ["nothing ", []],
-])("jangada %j offers %j", async (line, expected) => {
+])('after "jangada %j", completion offers %j', async (line, expected) => {
   expect(await offered(line)).toEqual(expected);
 });
 
-it("leaves out names that would be flags or would command the terminal", async () => {
+it("completion omits names that look like flags or contain control characters", async () => {
   const sessions = ["a", "--json", "b\nc", "\u001b[2J"].map((clientId) => ({ clientId }));
   const { url } = await node((_, response) => json(response, 200, { sessions, next: null }));
   expect(await offered("sessions URL rm ", url)).toEqual(["a"]);
 });
 
-it("offers no names from a node that fails, or that has more than a page of them", async () => {
+it("completion offers no names when the node fails or has more than one page of them", async () => {
   const { url } = await node((_, response, number) =>
     json(response, number === 1 ? 500 : 200, { topics: [{ name: "a" }], next: "a" }),
   );
@@ -83,17 +83,17 @@ it("offers no names from a node that fails, or that has more than a page of them
 it.each([
   ["", false],
   ["'", true],
-])("offers fish a name with a leading ~ after %j: %s", async (typed, isOffered) => {
+])("in fish, after typing %j, a name that starts with ~ is offered: %s", async (typed, isOffered) => {
   const { stdout } = await run(["completion", "fish", "--", `jangada sub --url ${broker.url} ${typed}`]);
   expect([stdout.includes("room/1"), stdout.includes("~/x")]).toEqual([true, isOffered]);
 });
 
-it("reads the escapes that fish has within single quotes", () => {
+it("splitLine applies backslash escapes inside single quotes only for fish", () => {
   expect(splitLine(String.raw`jangada sub 'a\'b \\`, true).last).toBe("a'b \\");
   expect(splitLine(String.raw`jangada sub 'a\'b`).last).toBe(String.raw`a\b`);
 });
 
-it("offers no name that turns the line around", async () => {
+it("completion omits a name with a right-to-left override", async () => {
   const topics = [{ name: "a" }, { name: "b\u202ec" }];
   const { url } = await node((_, response) => json(response, 200, { topics, next: null }));
   const { stdout } = await run(["completion", "zsh", "--", `jangada sub --url ${url} `]);
@@ -104,27 +104,30 @@ it.for([
   ["bash", "--norc", 'eval "$(jangada completion bash)"'],
   ["zsh", "-f", 'eval "$(jangada completion zsh)"'],
   ["fish", "--no-config", "jangada completion fish | source"],
-] as const)("Tab in %s gives the command the exact name", async ([shell, flag, setup], context) => {
-  needs(context, "script", shell);
-  const folder = emptyFolder();
-  // Completes as the program does, and prints the arguments of any other call.
-  const program = `#!/bin/sh\n[ "$1" = completion ] && exec ${quoted(process.execPath)} ${quoted(PROGRAM)} "$@"\nprintf '<%s>' "$@"; echo\n`;
-  writeFileSync(join(folder, "jangada"), program, { mode: 0o755 });
-  writeFileSync(join(folder, "my file"), "");
-  const terminal = inTerminal([shell, flag], folder, {
-    PATH: `${folder}:${process.env["PATH"]}`,
-    JANGADA_URL: broker.url,
-  });
-  terminal.type(`${setup}; jangada begun\n`);
-  await terminal.shows("<begun>");
-  for (const [keys, words] of [
-    ["topics sh\tmac:0\t", "<topics><show><mac:0a=1@b/c>"],
-    ["sub a\\ \t", `<sub><${AWKWARD}>`],
-    ["sub 1 'a \t", `<sub><1><${AWKWARD}>`],
-    ['sub 2 "a\t', `<sub><2><${AWKWARD}>`],
-    ["pub --file my\t", "<pub><--file><my file>"],
-  ]) {
-    terminal.type(`jangada ${keys}\n`);
-    await terminal.shows(`${words}\n`);
-  }
-});
+] as const)(
+  "Tab in %s completes to the exact name, including special characters",
+  async ([shell, flag, setup], context) => {
+    needs(context, "script", shell);
+    const folder = emptyFolder();
+    // This stub forwards completion to the real program, and prints the arguments of any other call.
+    const program = `#!/bin/sh\n[ "$1" = completion ] && exec ${quoted(process.execPath)} ${quoted(PROGRAM)} "$@"\nprintf '<%s>' "$@"; echo\n`;
+    writeFileSync(join(folder, "jangada"), program, { mode: 0o755 });
+    writeFileSync(join(folder, "my file"), "");
+    const terminal = inTerminal([shell, flag], folder, {
+      PATH: `${folder}:${process.env["PATH"]}`,
+      JANGADA_URL: broker.url,
+    });
+    terminal.type(`${setup}; jangada begun\n`);
+    await terminal.shows("<begun>");
+    for (const [keys, words] of [
+      ["topics sh\tmac:0\t", "<topics><show><mac:0a=1@b/c>"],
+      ["sub a\\ \t", `<sub><${AWKWARD}>`],
+      ["sub 1 'a \t", `<sub><1><${AWKWARD}>`],
+      ['sub 2 "a\t', `<sub><2><${AWKWARD}>`],
+      ["pub --file my\t", "<pub><--file><my file>"],
+    ]) {
+      terminal.type(`jangada ${keys}\n`);
+      await terminal.shows(`${words}\n`);
+    }
+  },
+);

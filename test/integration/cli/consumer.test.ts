@@ -1,4 +1,4 @@
-/** `jangada consumer`, `delayed` and a delayed `pub`, at a real node. */
+/** `jangada consumer`, `delayed` and a delayed `pub`, against a real node. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -20,7 +20,7 @@ const say = (line: string) => jangada(line, { JANGADA_DATA_DIR: broker.dataDir }
 const out = async (line: string) => (await say(line)).out;
 const json = async (line: string) => JSON.parse(await out(`${line} --json`));
 
-it("a consumer is added, changed, paused, moved and removed", async () => {
+it("a consumer can be added, changed, paused, rewound and removed", async () => {
   await say("pub jobs/1 x");
   expect(await out("consumer add jobs jobs/# mail/+ --ack-wait 2m --backoff 0,500ms,1m --order topic")).toBe(
     "added jobs\n",
@@ -48,7 +48,7 @@ it("a consumer is added, changed, paused, moved and removed", async () => {
   await expect(say("consumer show jobs")).rejects.toMatchObject({ code: "consumer_not_found" });
 });
 
-it("a secret is printed once, alone on standard output", async () => {
+it("a webhook secret is printed only once, as the only text on standard output", async () => {
   const { out: secret, notes } = await say(
     `consumer add crm orders/# --to http://127.0.0.1:${await freePort()}/hook`,
   );
@@ -62,7 +62,7 @@ it("a secret is printed once, alone on standard output", async () => {
   expect(await json("consumer set crm --unset to")).toMatchObject({ to: null });
 });
 
-it("headers come from flags and from a file, and a bad line is not repeated", async () => {
+it("webhook headers come from flags and a file, and the error for an invalid one does not echo it", async () => {
   const { url, calls } = await receiver();
   const file = join(broker.dataDir, "headers.txt");
   writeFileSync(file, "Authorization: Bearer a:b\r\n\r\n");
@@ -78,7 +78,7 @@ it("headers come from flags and from a file, and a bad line is not repeated", as
   expect(await out("consumer show hook")).not.toMatch(/headers|maxRate/);
 });
 
-it("dead letters are listed, redriven and discarded by id, and all only with --all", async () => {
+it("dead letters can be listed, and redriven or discarded by id; discarding all needs --all", async () => {
   const api = new Api(broker.url);
   await api.add("post");
   const [a, b, c] = await api.publish("post/x", "a", "b", "c", "d");
@@ -96,7 +96,7 @@ it("dead letters are listed, redriven and discarded by id, and all only with --a
   expect(await out("consumer dead post")).toBe("");
 });
 
-it("the same delayed pub again renews the delay, unless it has an idempotency key", async () => {
+it("repeating a delayed pub restarts the delay, unless it has an idempotency key", async () => {
   const line = "pub lamp/off now --key hall";
   const first = await json(`${line} --delay 10m --idempotency-key once`);
   expect(await json(`${line} --delay 10m --idempotency-key once`)).toEqual(first);
@@ -115,7 +115,7 @@ it.each([
   ["pub a b --delay 1m", "delay_unsupported: the node does not know delays, so nothing was published"],
   ["delayed ls", "has no delays: upgrade it"],
   ["consumer ls", "has no consumers: upgrade it"],
-])("%s names the cause at an older node", async (line, cause) => {
+])("%s against an older node fails with the cause and posts nothing", async (line, cause) => {
   const old = await node((_, response) => problem(response, 404, "not_found", "nothing is here"));
   const outcome = await run([...line.split(" "), "--url", old.url]);
   expect(outcome).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });

@@ -1,4 +1,4 @@
-/** A process that may open few files: clients that take all they can get do not take what the log needs. */
+/** With a low limit on open files, client connections must not use up the descriptors that the Raft log needs. */
 import { spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
@@ -8,7 +8,7 @@ import { Agent, fetch } from "undici";
 import { expect, it } from "vitest";
 import { PROGRAM, saying } from "./support.js";
 
-it("survives connections without end, and goes on writing", async () => {
+it("with more connections than file descriptors, the node stays up and keeps accepting publishes", async () => {
   const directory = await mkdtemp(join(tmpdir(), "jangada-files-"));
   const segments = "--log-segment-bytes 17MiB --message-segment-bytes 17MiB --snapshot-log-bytes 34MiB";
   const flags = `--mqtt-port 0 --http-port 0 --data-dir ${directory} --retention-bytes 100MiB ${segments}`;
@@ -35,7 +35,7 @@ it("survives connections without end, and goes on writing", async () => {
       sockets.push(socket);
     }
     await expect.poll(() => sockets.some(({ closed }) => closed)).toBe(true);
-    // The publisher's own connection is kept alive from before: it is in.
+    // The publisher reuses the keep-alive connection that it opened before the limit was reached.
     for (let i = 0; i < 80; i += 1) await publish();
     expect(node.exitCode).toBe(null);
   } finally {

@@ -1,4 +1,4 @@
-/** `1M` is a minute wherever it is written, and wherever a month could be meant somebody is told. */
+/** `1M` always means one minute. Wherever the user could have meant a month, there is a warning. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -16,14 +16,14 @@ afterAll(() => node.close());
 
 const run = (line: string) => jangada(line, { JANGADA_URL: node.url });
 
-it("pub --every 1M repeats every minute, and says so", async () => {
+it("pub --every 1M repeats every minute and prints a warning", async () => {
   const { notes } = await run("pub monthly x --every 1M --key k");
   expect(notes).toMatch(/warning: .*every.* is read with M as minutes; write 30d if you mean a month, or 1m/);
   expect((await run("delayed ls monthly")).out).toMatch(/\tevery 1m\n$/);
   expect((await run("pub monthly x --every 1m --key k")).notes).toBe("");
 });
 
-// Each has a number of its own, because a process gives a warning once.
+// Each case uses a different number, because a process prints each warning only once.
 it.each([
   ["pub t x --delay 2M", 2],
   ["pub t x --expires 3M", 3],
@@ -32,11 +32,11 @@ it.each([
   ["series t --since 6M", 6],
   ["consumer add c t --backoff 1s,7M", 7],
   ["topics create u --retention-age 8M", 8],
-])("%s warns", async (line, months) => {
+])("%s warns that M means minutes", async (line, months) => {
   expect((await run(line)).notes).toContain(`if you mean ${months} months`);
 });
 
-it("the client warns once", async () => {
+it("the JavaScript client warns only once about the same duration", async () => {
   const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
   onTestFinished(() => warn.mockRestore());
   for (const key of ["a", "b"]) await new Jangada(node.url).publish("t", "x", { delay: "9M", key });
@@ -50,7 +50,7 @@ it.each([
   ["GET", "topics/t/messages?since=1M", null],
   ["GET", "messages?topic=%23&before=1M", null],
   ["GET", "stream?topic=t&since=1M", null],
-])("%s /%s has a warning in every answer", async (method, path, body) => {
+])("%s /%s has a warning header in every response", async (method, path, body) => {
   for (let nth = 0; nth < 3; nth += 1) {
     const headers = { "content-type": "application/json" };
     const answer = await fetch(`${node.url}/${path}`, { method, headers, body });
@@ -75,13 +75,13 @@ it("a publish with two warnings gets each of them once", async () => {
   ).toEqual(["2 months", "3 months"]);
 });
 
-it("?expires= takes units, but no doubtful one, since it never has", async () => {
+it("?expires= accepts units, but rejects 1M, 500ms and 0", async () => {
   const post = (text: string) => fetch(`${node.url}/topics/t/messages?expires=${text}`, { method: "POST" });
   const answers = await Promise.all(["90", "1h30m", "1M", "500ms", "0"].map(post));
   expect(answers.map(({ status }) => status)).toEqual([201, 201, 400, 400, 400]);
 });
 
-it.each(["$delayed", "jangada-every", "jangada-since"])("MQTT logs %s", async (place) => {
+it.each(["$delayed", "jangada-every", "jangada-since"])("1M in MQTT's %s logs one warning", async (place) => {
   const client = await connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, { protocolVersion: 5 });
   onTestFinished(() => client.endAsync(true));
   const properties = { userProperties: { "jangada-key": "k", [place]: "1M" } };

@@ -73,7 +73,7 @@ async function serve(features: string): Promise<{ url: string; log: string; kill
   return { url: `http://${/"http":"(.+?)"/.exec(log)?.[1]}/topics/t/messages`, log, kill };
 }
 
-it("a shared folder keeps messages over kill -9, for one node at a time", async () => {
+it("on a shared folder, messages survive kill -9 and a second node is locked out", async () => {
   const first = await serve(SHARED_FOLDER);
   expect(first.log).toMatch(/cannot sync directories.*\n.*has no hard links/);
   expect((await fetch(first.url, { method: "POST", body: "kept" })).status).toBe(201);
@@ -85,7 +85,7 @@ it("a shared folder keeps messages over kill -9, for one node at a time", async 
   expect(await (await fetch(second.url)).json()).toMatchObject({ messages: [{ payload: "kept" }] });
 });
 
-it("a socket from the other side of a shared folder keeps the node out", async () => {
+it("a lock socket created from the other side of a shared folder blocks the start, and is not deleted", async () => {
   const socket = join(directory, "lock-0123456789abcdef.sock");
   writeFileSync(socket, "");
   expect(await said("serve", "sockets")).toMatch(/directory_locked.*remove lock-0123456789abcdef.sock/);
@@ -97,11 +97,11 @@ it.each<[string, Record<string, string>, RegExp]>([
   ["mmap", { STATFS: '{"bavail":0}' }, /disk_full/],
   ["sync", {}, /directory_unusable.*cannot sync files.*--data-dir on a local disk/],
   ["directory-sync", { SYNC_CODE: "EIO" }, /directory_unusable.*EIO/],
-])("without %s (%j) the node ends with one line", async (features, env, line) => {
+])("without working %s (%j), the node exits with a one-line error", async (features, env, line) => {
   expect((await said("serve", features, env)).trim().split("\n")).toEqual([expect.stringMatching(line)]);
 });
 
-it("doctor names the missing features and leaves nothing behind", async () => {
+it("doctor names the missing features and leaves no files behind", async () => {
   expect(await said("doctor", SHARED_FOLDER)).toMatch(/cannot sync directories.*\n.*has no hard links/);
   expect(await said("doctor", "mmap")).toContain(`${directory} cannot hold the state store`);
   expect(readdirSync(directory)).toEqual([]);
@@ -110,22 +110,22 @@ it("doctor names the missing features and leaves nothing behind", async () => {
 describe("on Linux", () => {
   beforeEach((context) => needsLinux(context, "flock(1) and GNU stat"));
 
-  it("without sockets and flock(1) the node says what to install", async () => {
+  it("without unix sockets and flock(1), the error says what to install", async () => {
     expect(await said("serve", "sockets", { PATH: directory })).toMatch(
       /no unix sockets.*install util-linux/,
     );
   });
 
-  it("on Windows the node names WSL", async () => {
+  it("when the platform is reported as Windows, the error recommends WSL", async () => {
     const windows = encodeURIComponent('Object.defineProperty(process, "platform", { value: "win32" })');
     const NODE_OPTIONS = `${lacking("")["NODE_OPTIONS"]} --import=data:text/javascript,${windows}`;
-    // LMDB's loader takes the system from this variable.
+    // LMDB's loader reads the platform from this variable.
     const env = { PATH: directory, NODE_OPTIONS, npm_config_platform: "linux", LIBC: "glibc" };
     expect(await said("serve", "sockets", env)).toMatch(/disk_failed.*Windows; run Jangada in WSL/);
   });
 
   it.each(["nothing", "frsize"])(
-    "free space on a bind mount from a Mac is right when Node lacks %s",
+    "doctor reports the correct free space on a macOS bind mount when Node's statfs lacks %s",
     async (features) => {
       const frsize = statfsSync(directory).bsize;
       const STATFS = JSON.stringify({ bsize: 256 * frsize, frsize, bavail: (300 * 2 ** 20) / frsize });

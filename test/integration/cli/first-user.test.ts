@@ -1,4 +1,4 @@
-/** The first user closes a node, as the real mosquitto_pub sees it. */
+/** Adding the first user turns authentication on. Checked with the real mosquitto_pub. */
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";
@@ -7,7 +7,7 @@ import { jangada } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { outcomeOf, run, saying, start } from "./support.js";
 
-it("and a restart changes nothing, also for a running subscriber", async (context) => {
+it("adding the first user turns authentication on; it stays on after a restart, and a subscriber resumes", async (context) => {
   if (spawnSync("mosquitto_pub", ["--help"]).error) context.skip("mosquitto_pub is not installed here");
   const [mqtt, http] = [String(await freePort()), String(await freePort())];
   const env = { JANGADA_DATA_DIR: emptyFolder() };

@@ -1,4 +1,4 @@
-/** No command that changes something takes a flag or an argument and then ignores it. */
+/** A command that changes state never silently ignores a flag or an argument. */
 import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "./in-process.js";
 import { problem, type StandIn, standIn } from "./support.js";
 
-/** Each verb that changes something at a node, with valid arguments. */
+/** Every subcommand that changes state on a node, with valid arguments. */
 const CHANGES: readonly string[] = [
   "pub t x",
   "pub t {} --patch",
@@ -46,7 +46,7 @@ const CHANGES: readonly string[] = [
   "access apply FILE",
   "access import --acl FILE",
 ];
-/** They read or change files, or need a damaged node. */
+/** Subcommands that read or change files, or that need a damaged node. */
 const OTHER_CHANGES: readonly string[] = [
   "backup OUT",
   "restore FILE --data-dir OUT",
@@ -62,9 +62,9 @@ const OTHER_CHANGES: readonly string[] = [
 const READS =
   /^(serve|sub|history|series|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job)$/;
 
-/** Flags by which other commands and programs narrow, guard, time or rehearse a change. */
+/** Guard flags: other commands and programs use them to restrict, schedule or dry-run a change. */
 const GUARDS = ["dry-run", "preview", "before", "since", "if-version", "if-match", "zone", "delay", "prefix"];
-/** They do not alter the change, ask for a password, or only spare a question. */
+/** Flags that do not affect the request: connection and output options, the password prompt and --yes. */
 const HARMLESS = new Set([...Object.keys(nodeOptions), "json", "ask", "yes"]);
 const VALUES = [
   "2",
@@ -97,7 +97,7 @@ beforeAll(async () => {
       response.writeHead(answer.status).end(await answer.text());
       return;
     }
-    // The question whether the node knows delays.
+    // This request is the CLI's probe for whether the node supports delays.
     if (/key=\d+-\d+-/.test(url)) return problem(response, 404, "delayed_not_found", "none");
     const key = String(headers["idempotency-key"]).replace(/^[\w+/=]{24}$/, "");
     const guards = [headers["if-match"], headers["if-none-match"], headers["content-type"], key];
@@ -125,7 +125,7 @@ function withValue(line: string, flag: string): string[] {
   return [`--${flag}`, VALUES.find((value) => kind.schema.safeParse(value).success) ?? "no value fits"];
 }
 
-it("knows every verb, and every flag has one", async () => {
+it("this test covers every mutating subcommand, and every flag declares its subcommands", async () => {
   const help = (await run(["--help"])).stdout.toString();
   const commands = [...help.matchAll(/^ +jangada ([a-z]+) /gm)].map(([, name = ""]) => commandNamed(name));
   expect(commands.length).toBeGreaterThan(25);
@@ -145,25 +145,25 @@ it("knows every verb, and every flag has one", async () => {
   }
 });
 
-it.each(CHANGES)("%s obeys or refuses every flag, and one more argument", async (line) => {
+it.each(CHANGES)("%s ignores no flag and no extra argument", async (line) => {
   const { sent: plain } = await attempt(line);
   expect(plain).not.toBe("");
   const flags = new Set([...Object.keys(commandNamed(line.split(" ")[0] ?? "").options ?? {}), ...GUARDS]);
   const ignored: string[] = [];
   for (const flag of flags) {
     if (HARMLESS.has(flag) || line.includes(`--${flag}`)) continue;
-    // The erasure follows a deletion, which is refused here.
+    // The erase request would follow the deletion, which the recorder refuses.
     if (flag === "erase" && line.startsWith("topics delete")) continue;
     // A patch is always retained.
     if (flag === "retain" && line.includes("--patch")) continue;
     if ((await attempt(line, ...withValue(line, flag))).sent === plain) ignored.push(flag);
   }
   expect(ignored).toEqual([]);
-  // These take lists, of which each part is a request.
+  // These take a list of ids and send one request per id, so an extra argument does not change the first request.
   if (!/redrive|discard/.test(line)) expect((await attempt(line, "more")).sent).not.toBe(plain);
 });
 
-it.each(OTHER_CHANGES)("%s refuses the guards that it does not have, and more arguments", async (line) => {
+it.each(OTHER_CHANGES)("%s rejects unsupported guard flags and extra arguments", async (line) => {
   const { options = {} } = commandNamed(line.split(" ")[0] ?? "");
   for (const more of [...GUARDS.filter((flag) => !(flag in options)).map((flag) => `--${flag}`), "more"])
     expect(await attempt(line, more), more).toEqual({ code: 2, sent: "" });
@@ -176,11 +176,11 @@ it.each([
   "topics delete t --yes=false",
   "delayed clear --of ana --of bo --yes",
   "request t x --client a --client b",
-])("%s is refused, since a guard would be dropped", async (line) => {
+])("%s is a usage error, because a guard flag would be ignored", async (line) => {
   expect(await attempt(line)).toEqual({ code: 2, sent: "" });
 });
 
-it("any other flag counts as it was last given, with a warning", async () => {
+it("any other repeated flag uses its last value and prints a warning", async () => {
   sent = [];
   const { stderr } = await run("pub t x --qos 0 --qos 2".split(" "), { env: { JANGADA_URL: recorder.url } });
   expect([stderr, sent]).toEqual([

@@ -11,7 +11,7 @@ import { node, outcomeOf, PROGRAM, saying, start } from "./support.js";
 
 const FREE_PORTS = { JANGADA_MQTT_PORT: "0", JANGADA_HTTP_PORT: "0" };
 
-it("shows the dashboard's address and commands that work on a terminal", async (context) => {
+it("on a terminal, a node prints the dashboard's address and working example commands", async (context) => {
   needs(context, "script");
   const cwd = emptyFolder();
   const terminal = inTerminal([process.execPath, PROGRAM], cwd, FREE_PORTS);
@@ -26,7 +26,7 @@ it("shows the dashboard's address and commands that work on a terminal", async (
   expect(await terminal.exitCode).toBe(0);
 });
 
-it("explains a failed start in words on a terminal, at any log level", async (context) => {
+it("on a terminal, a failed start is explained in plain text even at log level silent", async (context) => {
   needs(context, "script");
   const { port } = new URL((await node(() => undefined)).url);
   const words = [process.execPath, PROGRAM, "--http-port", port, "--log-level", "silent"];
@@ -35,7 +35,7 @@ it("explains a failed start in words on a terminal, at any log level", async (co
   expect(await terminal.shows(`HTTP port ${port} on 127.0.0.1 is taken`)).not.toContain('"msg"');
 });
 
-it("takes the flags of serve, and writes only JSON into a pipe", async () => {
+it("without a command, jangada accepts the flags of serve and writes only JSON to a pipe", async () => {
   const child = start(["--data-dir", emptyFolder(), "--node-id", "7"], FREE_PORTS);
   onTestFinished(() => void child.kill("SIGKILL"));
   const end = outcomeOf(child);
@@ -47,7 +47,7 @@ it("takes the flags of serve, and writes only JSON into a pipe", async () => {
   );
 });
 
-it("names the program as another terminal finds it", () => {
+it("programWords gives the command that runs this program from another terminal", () => {
   const project = emptyFolder();
   const bin = join(project, "node_modules/.bin");
   mkdirSync(bin, { recursive: true });
@@ -58,7 +58,7 @@ it("names the program as another terminal finds it", () => {
   expect(programWords(PROGRAM, dirname(dirname(PROGRAM)), "/bin")).toBe("node dist/jangada.js");
 });
 
-it("shows a loopback address for a node that listens on all", () => {
+it("a wildcard listen address is shown as loopback", () => {
   expect(["0.0.0.0:1", "[::]:1", "10.0.0.0:1"].map(localAddress)).toEqual([
     "127.0.0.1:1",
     "[::1]:1",
@@ -66,7 +66,7 @@ it("shows a loopback address for a node that listens on all", () => {
   ]);
 });
 
-it("gives the address for devices only when the node listens everywhere", () => {
+it("the LAN address for devices is shown only when the node listens on all interfaces", () => {
   const card = (address: string, internal: boolean) => [
     { address, internal, family: "IPv4" as const, netmask: "", mac: "", cidr: null },
   ];

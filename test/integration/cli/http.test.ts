@@ -1,4 +1,4 @@
-/** Asking a node: silence has an end, what never arrived is told apart, and answers come in the words of the command line. */
+/** The CLI's HTTP requests: timeouts, failures that mean the request was never sent, and errors reworded for the command line. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, it, onTestFinished, test, vi } from "vitest";
@@ -22,8 +22,8 @@ async function asking(...wanted: Parameters<typeof standIn>): Promise<URL> {
   return new URL(server.url);
 }
 
-describe("a node that is silent", () => {
-  test("from the beginning, as one that is stopped, is told as such", async () => {
+describe("a node that stops responding", () => {
+  test("before the response headers causes a retryable no_answer", async () => {
     const url = await asking(() => undefined);
     await expect(requestOnce(url, BRIEF)).rejects.toMatchObject({
       code: "no_answer",
@@ -32,19 +32,19 @@ describe("a node that is silent", () => {
     });
   });
 
-  test.each([200, 503])("in the middle of its answer %i is told as such", async (status) => {
+  test.each([200, 503])("in the middle of a %i response causes no_answer", async (status) => {
     const url = await asking((_request, response) => response.writeHead(status).write("{"));
     await expect(requestOnce(url, BRIEF)).rejects.toMatchObject({ code: "no_answer" });
   });
 });
 
-it("gives a whole answer", async () => {
+it("a large response is returned complete", async () => {
   const body = { text: "é".repeat(100_000) };
   const url = await asking((_request, response) => json(response, 200, body));
   expect(await requestOnce(url, GET)).toEqual(body);
 });
 
-it("takes a connection that was never made for a node that is not there", async () => {
+it("a connection that is never established fails as unreachable, with the request known to be unsent", async () => {
   // This server never begins the TLS handshake.
   const mute = createServer((socket) => socket.on("error", () => undefined).resume());
   onTestFinished(() => void mute.close());
@@ -56,7 +56,7 @@ it("takes a connection that was never made for a node that is not there", async 
   await expect(failure).rejects.toMatchObject({ code: "unreachable", mayBeDone: false });
 });
 
-it("does not take a slow reader for a silent node", async () => {
+it("a slow reader does not trigger the response timeout", async () => {
   const text = "x".repeat(1_000_000);
   const url = await asking((_request, response) => response.end(text));
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
@@ -68,7 +68,7 @@ it("does not take a slow reader for a silent node", async () => {
   expect(length).toBe(text.length);
 });
 
-it("ends a circle of redirects", async () => {
+it("a redirect loop fails after 20 redirects", async () => {
   const url = await asking((_request, response) => response.writeHead(302, { location: "/again" }).end());
   await expect(requestOnce(url, GET)).rejects.toMatchObject({ code: "http_302" });
   expect(server?.seen).toHaveLength(21);
@@ -80,19 +80,22 @@ test.each([
   ["ERR_SSL_WRONG_VERSION_NUMBER", "unreachable"],
   ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", "unreachable"],
   ["HPE_INVALID_CONSTANT", "bad_answer"],
-])("does not try again after %s", (code, expected) => {
+])("the connection error %s is not retryable", (code, expected) => {
   const cause = Object.assign(new Error("no"), { code });
   const failure = connectionFailure(cause, new URL("https://a.example"));
   expect(failure).toMatchObject({ code: expected, retryable: false, mayBeDone: false });
 });
 
 describe("inCommandWords", () => {
-  test.each(Object.entries(ERROR_CODES))("%s speaks of no header, query or route", (_code, text) => {
-    const said = inCommandWords(text, 2_000);
-    expect(said).not.toMatch(/Retry-After|Idempotency-Key|\?\w+=|[A-Z]+ \/(topics|sessions|cluster)/);
-  });
+  test.each(Object.entries(ERROR_CODES))(
+    "the text of %s mentions no HTTP header, query parameter or route",
+    (_code, text) => {
+      const said = inCommandWords(text, 2_000);
+      expect(said).not.toMatch(/Retry-After|Idempotency-Key|\?\w+=|[A-Z]+ \/(topics|sessions|cluster)/);
+    },
+  );
 
-  it("says how long to wait, if the node did", () => {
+  it("includes the wait time when the node sent one", () => {
     expect(inCommandWords(ERROR_CODES.not_ready, 2_000)).toBe("the node cannot serve yet; retry after 2 s");
     expect(inCommandWords(ERROR_CODES.not_ready, undefined)).toBe(
       "the node cannot serve yet; retry in a moment",

@@ -19,7 +19,7 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-/** Imports the lines under the topic template. Returns the notes, and what the template's first level has. */
+/** Imports the lines with the topic template. Returns standard error and the readings under the template's first level. */
 async function imported(lines: string[], topic: string, ...flags: string[]) {
   const file = join(directory, "export.lp");
   writeFileSync(file, lines.join("\n"));
@@ -33,7 +33,7 @@ const refusal = (pattern: RegExp) => ({ stderr: expect.stringMatching(pattern), 
 const context = (database: string, policy: string) =>
   `# CONTEXT-DATABASE:${database}\n# CONTEXT-RETENTION-POLICY:${policy}`;
 
-it("joins the fields of a point, and lets the last write win", async () => {
+it("lines with the same series and time merge into one reading, and a field's last value wins", async () => {
   const lines = ["kWh=1", "pulses=2i", 'note="a, b"', "kWh=3"].map(
     (field) => `energy,meter=main\\ hall ${field} ${NS}`,
   );
@@ -48,12 +48,12 @@ it.each([
   ["tag.measurement", [`m,measurement=a v=1 ${NS}`, `m,measurement=b v=2 ${NS}`]],
   ["database", [context("a", "autogen"), `m v=1 ${NS}`, context("b", "autogen"), `m v=2 ${NS}`]],
   ["policy", [context("a", "hourly"), `m v=1 ${NS}`, context("a", "raw"), `m v=2 ${NS}`]],
-])("does not mix series that differ in %s", async (label, lines) => {
+])("series that differ in %s are refused until the topic template separates them", async (label, lines) => {
   expect(await imported(lines, label)).toEqual(refusal(new RegExp(`--topic .*\\{${label}\\}`)));
   expect((await imported(lines, `${label}/{${label}}`)).readings).toHaveLength(2);
 });
 
-it("leaves out InfluxDB's own statistics", async () => {
+it("InfluxDB's _internal database is skipped with a note", async () => {
   const lines = [
     context("_internal", "monitor"),
     `runtime w=1 ${NS}`,
@@ -65,7 +65,7 @@ it("leaves out InfluxDB's own statistics", async () => {
   expect(readings).toEqual([{ topic: "own", time: TIME, value: { v: 2 } }]);
 });
 
-it("accepts units as measurements", async () => {
+it("measurements named after units, such as km/h, are accepted", async () => {
   const units = ["%", "km/h", "°C"];
   const { readings } = await imported(
     units.map((unit) => `${unit} value=1 ${NS}`),
@@ -78,26 +78,26 @@ it.each([
   ["s", ""],
   ["ms", "000"],
   ["us", "000999"],
-])("asks for --precision %s", async (unit, fraction) => {
+])("timestamps that need --precision %s are refused without it", async (unit, fraction) => {
   const lines = [`m v=1 ${SECONDS}${fraction}`];
   expect(await imported(lines, unit)).toEqual(refusal(new RegExp(`line 1: .*--precision ${unit}`)));
   expect((await imported(lines, unit, "--precision", unit)).readings).toMatchObject([{ time: TIME }]);
 });
 
-it("keeps a month's last nanosecond in that month, and warns of points that share a millisecond", async () => {
+it("nanoseconds are truncated to milliseconds, and points in the same millisecond cause a warning", async () => {
   expect(await imported([`m v=1 ${SECONDS}999999998`, `m v=2 ${SECONDS}999999999`], "fast")).toMatchObject({
     stderr: expect.stringMatching(/line 2: .*one millisecond/),
     readings: [{ time: "2024-01-31T23:59:59.999Z", value: { v: 2 } }],
   });
 });
 
-it("refuses the CSV result of a query", async () => {
+it("a CSV query result is refused, and the error recommends import csv", async () => {
   expect(await imported(["#group,false,false", ",result,table"], "flux")).toEqual(
     refusal(/use jangada import csv/),
   );
 });
 
-it("does not give a wildcard silence rule a topic to watch", async () => {
+it("a wildcard silence alarm does not watch a topic that has only imported readings", async () => {
   await imported([`m v=1 ${NS}`], "retired/1");
   await run(["pub", "retired/2", "1", "--url", node.url]);
   await run(["alarm", "set", "quiet", "retired/+", "--silent", "1h", "--url", node.url]);

@@ -1,4 +1,4 @@
-/** A command of the program within the test's own process, which saves a start for each. */
+/** Runs a CLI command inside the test's process, which avoids the cost of spawning one. */
 import { vi } from "vitest";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
 import { commandNamed, runProgram } from "../../../src/cli/program.js";
@@ -22,7 +22,7 @@ export function run(args: readonly string[], options: RunOptions = {}): Promise<
   return captured(() => runProgram(args), options.env ?? {});
 }
 
-/** Runs with only these `JANGADA_` variables. One at a time. */
+/** Runs the command with only these `JANGADA_` variables and captures its output. Calls must not overlap. */
 async function captured(
   command: () => number | Promise<number>,
   env: Record<string, string>,

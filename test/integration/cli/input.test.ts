@@ -1,4 +1,4 @@
-/** Lines into batches: cut by count, by bytes, when the input pauses, and at its end. */
+/** Splitting input lines into batches: by line count, by size, when the input pauses, and at its end. */
 import { PassThrough } from "node:stream";
 import { describe, expect, it, test } from "vitest";
 import { ClientFailure } from "../../../src/cli/base/failure.js";
@@ -24,30 +24,30 @@ async function batchesOf(parts: string[], linesMax: number, bytesMax = 1_000): P
 
 describe("lineBatches", () => {
   test.each<[string, string[], number, number, string[]]>([
-    ["nothing", [], 10, 100, []],
+    ["empty input", [], 10, 100, []],
     ["one line", ["a\n"], 10, 100, ["a\n"]],
-    ["a last line without its end", ["a\nb"], 10, 100, ["a\nb\n"]],
-    ["a line in pieces", ["a", "b", "c\nd", "\n"], 10, 100, ["abc\nd\n"]],
+    ["a last line without a newline", ["a\nb"], 10, 100, ["a\nb\n"]],
+    ["a line split across chunks", ["a", "b", "c\nd", "\n"], 10, 100, ["abc\nd\n"]],
     ["empty lines", ["\n\r\n \na\n\n"], 10, 100, ["a\n"]],
-    ["cut by count", ["a\nb\nc\n"], 2, 100, ["a\nb\n", "c\n"]],
-    ["cut by bytes", ["aaa\nbbb\nc\n"], 10, 8, ["aaa\nbbb\n", "c\n"]],
-    ["a long line alone", ["a\nbbbbbb\nc\n"], 10, 4, ["a\n", "bbbbbb\n", "c\n"]],
-    ["bytes that are not UTF-8 stay", ["\u00ff\n"], 10, 100, ["\u00ff\n"]],
-  ])("%s", async (_what, parts, linesMax, bytesMax, expected) => {
+    ["input over the line limit", ["a\nb\nc\n"], 2, 100, ["a\nb\n", "c\n"]],
+    ["input over the byte limit", ["aaa\nbbb\nc\n"], 10, 8, ["aaa\nbbb\n", "c\n"]],
+    ["a line longer than a batch", ["a\nbbbbbb\nc\n"], 10, 4, ["a\n", "bbbbbb\n", "c\n"]],
+    ["non-ASCII bytes", ["\u00ff\n"], 10, 100, ["\u00ff\n"]],
+  ])("gives the expected batches for %s", async (_what, parts, linesMax, bytesMax, expected) => {
     expect(await batchesOf(parts, linesMax, bytesMax)).toEqual(expected);
   });
 
-  it("leaves out lines at the beginning, and counts their bytes", async () => {
+  it("skips the first linesSkipped lines, but counts their bytes", async () => {
     const limits = { linesMax: 10, bytesMax: 100, lineBytesMax: 100, idleMs: null, linesSkipped: 2 };
     const { value } = await lineBatches(chunks("a\n\nb", "b\nc\nd"), limits).next();
     expect(value).toEqual({ body: Buffer.from("c\nd\n"), lines: 2, inputBytes: 10 });
   });
 
-  it("refuses a line above the limit", async () => {
+  it("rejects a line over the size limit", async () => {
     await expect(batchesOf(["aaaa", "bbbb", "\n"], 10)).rejects.toBeInstanceOf(ClientFailure);
   });
 
-  it("gives what it has when the input pauses", async () => {
+  it("yields a partial batch when the input pauses", async () => {
     const input = new PassThrough();
     const batches = lineBatches(input, { linesMax: 10, bytesMax: 100, lineBytesMax: 100, idleMs: 1 });
     input.write("a\nb\nc");
@@ -61,7 +61,7 @@ describe("lineBatches", () => {
     expect(await batches.next()).toMatchObject({ done: true });
   });
 
-  it("passes a failure of the input on", async () => {
+  it("rethrows an error of the input stream", async () => {
     async function* failing(): AsyncGenerator<Uint8Array> {
       yield Buffer.from("a\n");
       throw new Error("torn");
@@ -77,7 +77,7 @@ describe("readAll", () => {
     expect(Buffer.from(await readAll(chunks("a", "b"), 2)).toString()).toBe("ab");
   });
 
-  it("stops above the limit", async () => {
+  it("rejects input over the size limit with payload_too_large", async () => {
     await expect(readAll(chunks("a", "bc"), 2)).rejects.toMatchObject({ code: "payload_too_large" });
   });
 });

@@ -23,13 +23,16 @@ const inTree = async (topic: string) => (await get(`tree?search=${topic}`)).rows
 const onPage = (topic: string) =>
   latestMessages((route, { last }) => get(`${route}?topic=${topic}&last=${last}`));
 
-it.each(["13.03.2026 12:00", "", 12, null, {}])("warns once of the timestamp %j", async (timestamp) => {
-  expect(await publish("invalid", [{}, { timestamp }, { timestamp }])).toEqual([
-    expect.stringMatching(/the timestamp .+ is not a valid time.*RFC 3339/),
-  ]);
-});
+it.each(["13.03.2026 12:00", "", 12, null, {}])(
+  "the invalid timestamp %j causes one warning",
+  async (timestamp) => {
+    expect(await publish("invalid", [{}, { timestamp }, { timestamp }])).toEqual([
+      expect.stringMatching(/the timestamp .+ is not a valid time.*RFC 3339/),
+    ]);
+  },
+);
 
-it("warns once that old records are live messages, and not for recent ones", async () => {
+it("old records cause one warning that they are published as live messages, and recent ones cause none", async () => {
   expect(await publish("old", [{}, { timestamp: Date.now() }])).toEqual([]);
   expect(await publish("old", [{ timestamp: OLD_MS }, { timestamp: "2020-01-02" }])).toEqual([
     expect.stringMatching(/reach subscribers.*retention removes them.*jangada import/),
@@ -37,7 +40,7 @@ it("warns once that old records are live messages, and not for recent ones", asy
 });
 
 it.each([["plain"], ["retained", "--retain"]])(
-  "a late %s reading is not the current value",
+  "a late %s reading does not replace the current value",
   async (topic, ...flags) => {
     await publish(topic, [{ payload: "8" }, { payload: "9" }], ...flags);
     await publish(topic, [{ timestamp: OLD_MS }, { timestamp: OLD_MS + 60_000 }], ...flags);
@@ -49,7 +52,7 @@ it.each([["plain"], ["retained", "--retain"]])(
   },
 );
 
-it("an old reading is shown with its own age if no newer one is found", async () => {
+it("when a topic has only an old reading, it is shown with its original timestamp", async () => {
   await publish("backlog", [{ timestamp: OLD_MS }]);
   expect(await inTree("backlog")).toMatchObject({ text: "1", takenAt: OLD_MS });
   expect(takenAt((await onPage("backlog")).current!)).toBe(OLD_MS);

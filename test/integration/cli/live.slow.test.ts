@@ -1,4 +1,4 @@
-/** The commands for the past, named events, ends, presence and tickets, at a real node with users and at an older one. */
+/** CLI options for replay, named events, end markers, presence and tickets, against a real node and a mock of an older one. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { linesAs } from "../../../src/cli/sub/sub-lines.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -21,7 +21,7 @@ async function jangada(line: string, input = "", variables = env): Promise<strin
   return stdout.toString().trimEnd();
 }
 
-it("sub starts in the past and ends with the last message, also by a ticket", async () => {
+it("sub replays with --last or --since and exits at the end marker, also with a ticket", async () => {
   await jangada("pub job --ndjson --event step --end", "1\n2\n3\n");
   expect(await jangada("sub job --last 3 --until-end --format %e:%p")).toBe("step:2\nstep:3\n:");
   const [id, ticket] = await Promise.all([
@@ -35,7 +35,7 @@ it("sub starts in the past and ends with the last message, also by a ticket", as
   expect(await jangada(`sub other --from ${id} --until-end`)).toBe("");
 });
 
-it("sub says that retention has removed a topic's messages, and waits for the next run", async () => {
+it("sub --until-end warns that retention may have removed the end marker, and waits for new messages", async () => {
   await jangada("retention set reused --age 1s");
   await jangada("pub reused old --end");
   await expect.poll(() => jangada("history reused --since 1h"), { interval: 500 }).toBe("");
@@ -54,7 +54,7 @@ it("a terminal shows the event's name, and a pipe gets the payload alone", () =>
   ]);
 });
 
-it("sub holds a presence for as long as it runs", async () => {
+it("sub --presence publishes a presence, and clears it on exit", async () => {
   const holder = start("sub on/+ --presence on/ana --info busy --grace 0".split(" "), env);
   onTestFinished(() => void holder.kill("SIGKILL"));
   await saying(holder.stdout, '"info":"busy"');
@@ -70,7 +70,7 @@ it("presence clients shows and changes the setting", async () => {
   expect(await jangada("presence clients off")).toBe("off");
 });
 
-it("the chat works without the list for a user who may only talk", async () => {
+it("a user without permission to read the presence list can still chat", async () => {
   const { password } = await admin.addUser("eva", "chat/r/said");
   const chat = start(["chat", "r", "--mqtt", `mqtt://127.0.0.1:${broker.mqttPort}`], {
     ...env,
@@ -86,7 +86,7 @@ it.each([
   ["sub t --last 1", 'unsupported: the node is too old for "last"'],
   ["pub t a --event e", "so nothing was published"],
   ["ticket t", "has no tickets: upgrade it"],
-])("%s does not pass unnoticed at an older node", async (line, said) => {
+])("%s against an older node exits 1 and names the cause", async (line, said) => {
   const old = await node(({ url }, response) => {
     if (url.includes("stream")) response.writeHead(200).write(":\n\n");
     else problem(response, 404, "not_found", "no such route");
@@ -104,7 +104,7 @@ it.each([
   ["sub t --info a", "flag --info: only with --presence"],
   ["sub --ticket abc", "flag --ticket: the whole address"],
   ["presence clients yes", "takes on or off"],
-])("%s is wrong usage", async (line, said) => {
+])("%s is a usage error", async (line, said) => {
   expect(await run(line.split(" "), { env })).toMatchObject({
     code: 2,
     stderr: expect.stringContaining(said),

@@ -20,7 +20,7 @@ const binariesIn = (directory: string): string[] =>
     .filter((name) => name.endsWith(".node"))
     .map((name) => join(directory, name));
 
-/** A copy of the program, with each binary changed by `edit`; without the package for `null`. */
+/** Installs a copy of the program with each LMDB binary changed by `edit`. `null` removes the package. */
 function installed(edit: ((binary: string) => string) | null): string {
   const folder = emptyFolder();
   const [build = ""] = /program\/\w+/.exec(readFileSync(PROGRAM, "utf8")) ?? [];
@@ -44,13 +44,13 @@ function run(
   return { status, stdout, stderr };
 }
 
-/** The system's own loader refuses a binary that asks for a version from the future, as an old system refuses the real one. */
+/** Makes a binary require a nonexistent library version, so the loader rejects it as an old system rejects the real one. */
 const askingFor = (library: string) => (binary: string) =>
   binary.replace(new RegExp(`${library}_\\d`, "g"), `${library}_9`);
 
 const TOO_OLD = /needs glibc 2\.34 and the libstdc\+\+ of GCC 11.*Debian 12.*container/;
 
-describe("LMDB's binary", () => {
+describe("an LMDB binary", () => {
   beforeEach((context) => {
     if (!hasGlibc) context.skip("this system has no glibc");
   });
@@ -60,14 +60,14 @@ describe("LMDB's binary", () => {
     ["needs a newer libstdc++", askingFor("GLIBCXX"), TOO_OLD],
     ["is missing", null, new RegExp(`${PACKAGE} is missing.*without --omit=optional`)],
     ["is damaged", () => "no binary", /is damaged or does not fit this system\. Install Jangada again/],
-  ])("that %s stops a node with one line that has the remedy", (_how, edit, remedy) => {
+  ])("that %s stops the node with one log line that gives the remedy", (_how, edit, remedy) => {
     const { status, stdout, stderr } = run(installed(edit), "serve");
     expect({ status, stderr }).toEqual({ status: 1, stderr: "" });
     const msg = expect.stringMatching(remedy);
     expect(JSON.parse(stdout)).toMatchObject({ level: 60, code: "lmdb_unavailable", msg });
   });
 
-  it("that cannot be loaded is found by doctor, and explained by restore and recover", () => {
+  it("that cannot be loaded is reported by doctor, restore and recover", () => {
     const folder = installed(askingFor("GLIBC"));
     const doctor = run(folder, "doctor");
     expect(doctor).toMatchObject({ status: 1, stderr: "" });
@@ -77,7 +77,7 @@ describe("LMDB's binary", () => {
     expect(run(folder, "recover", "--dry-run")).toMatchObject({ status: 1, stderr });
   });
 
-  it("asks for the versions that the error and the docs name", () => {
+  it("as shipped requires the library versions that the error and the docs state", () => {
     const text = binariesIn(BINARIES)
       .map((file) => readFileSync(file, "latin1"))
       .join();

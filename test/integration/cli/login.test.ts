@@ -1,4 +1,4 @@
-/** How the client commands log in, and where their secrets go. */
+/** How the client commands authenticate, and where they send their credentials. */
 import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
@@ -7,7 +7,7 @@ import { jangada } from "./in-process.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
 import { json, node, outcomeOf, PROGRAM, problem, run, type StandIn, saying, start } from "./support.js";
 
-describe("at a closed node", () => {
+describe("with authentication on", () => {
   let broker: TestNode;
   let local: Record<string, string>;
   let bob: Record<string, string>;
@@ -28,13 +28,16 @@ describe("at a closed node", () => {
     ["top --count 1 --every 100", /messages/],
     ["bench --time 100 --clients 1", /^[1-9].* published/],
     ["sub $SYS/broker/version --count 1", /^jangada version/],
-  ])("%s works by the data directory, and tells others the remedy", async (line, expected) => {
-    expect((await jangada(line, local)).out).toMatch(expected);
-    await expect(jangada(line, stranger)).rejects.toThrow(/^(?!.*curl).*--user NAME.*--data-dir/);
-    await expect(jangada(line, bob)).rejects.toThrow(/jangada (grant|access why)/);
-  });
+  ])(
+    "%s works with the local admin secret, and fails with a remedy for anonymous and unauthorized users",
+    async (line, expected) => {
+      expect((await jangada(line, local)).out).toMatch(expected);
+      await expect(jangada(line, stranger)).rejects.toThrow(/^(?!.*curl).*--user NAME.*--data-dir/);
+      await expect(jangada(line, bob)).rejects.toThrow(/jangada (grant|access why)/);
+    },
+  );
 
-  it("doctor says so, and does not take the node for another program", async () => {
+  it("doctor reports that authentication is on, and does not mistake the node for another program", async () => {
     expect((await jangada(`doctor --url ${broker.url}`, local)).out).toContain("ok  the node is closed");
     const { out } = await jangada(`doctor --http-port ${broker.httpPort} --mqtt-port 0 --user bob`, {
       ...bob,
@@ -44,7 +47,7 @@ describe("at a closed node", () => {
     expect(out).not.toContain("bad port");
   });
 
-  it("chat talks under the user's name until the room is revoked", async () => {
+  it("chat posts under the user's name, and exits when the read permission is revoked", async () => {
     await expect(jangada("chat r", { ...bob, JANGADA_URL: broker.url })).rejects.toThrow(
       "both --mqtt and --url",
     );
@@ -61,7 +64,7 @@ describe("at a closed node", () => {
     );
   });
 
-  it("a terminal does not show passwords", async (context) => {
+  it("a password typed at a terminal is not echoed", async (context) => {
     needs(context, "script");
     const env = { ...local, NODE: process.execPath, PROGRAM };
     const script =
@@ -86,8 +89,8 @@ function directoryOf({ url }: StandIn, secret = "s", directory = emptyFolder()):
   return directory;
 }
 
-describe("the local secret", () => {
-  it("goes only to its node", async () => {
+describe("the local admin secret", () => {
+  it("is sent only to the node that wrote it", async () => {
     const [own, other] = [await listing(), await listing()];
     const env = { JANGADA_DATA_DIR: directoryOf(own) };
     for (const url of [other.url, own.url.replace("127.0.0.1", "localhost")])
@@ -95,7 +98,7 @@ describe("the local secret", () => {
     expect([shownTo(own), shownTo(other)]).toEqual([["Bearer s"], [undefined]]);
   });
 
-  it.each(["topics ls", "topics create a"])("follows no redirect of %s", async (line) => {
+  it.each(["topics ls", "topics create a"])("is not sent again when %s is redirected", async (line) => {
     const own = await node((_, response, number) =>
       json(response, number === 1 ? 307 : 200, { topics: [] }, { location: "/moved" }),
     );
@@ -103,7 +106,7 @@ describe("the local secret", () => {
     expect(shownTo(own)).toEqual(["Bearer s", undefined]);
   });
 
-  it("is found by the config file, and in a local cluster despite a dead node's file", async () => {
+  it("is found through the config file, and in a local cluster despite a stale admin.json", async () => {
     const own = await listing();
     const directory = directoryOf(own, "dead");
     utimesSync(join(directory, "admin.json"), 1, 1);
@@ -114,7 +117,7 @@ describe("the local secret", () => {
     expect(shownTo(own)).toEqual(["Bearer alive"]);
   });
 
-  it("is read again when the node has a new one", async () => {
+  it("is read again after a 401, in case the node has written a new one", async () => {
     const directory = emptyFolder();
     const own: StandIn = await node((_, response, number) => {
       directoryOf(own, "new", directory);
@@ -128,7 +131,7 @@ describe("the local secret", () => {
 it.each([
   ["pub a 1", 401, "login_failed"],
   ["sub a", 403, "not_authorized"],
-])("%s is not tried again after %i", async (line, status, code) => {
+])("%s is not retried after a %i", async (line, status, code) => {
   const { url, seen } = await node((_, response) => problem(response, status, code, "no"));
   await expect(jangada(line, { JANGADA_URL: url, JANGADA_TOKEN: "t" })).rejects.toMatchObject({ code });
   expect(seen).toHaveLength(1);
@@ -147,7 +150,7 @@ it.each([
   expect(seen).toHaveLength(attempts);
 });
 
-it("waits after a 429", async () => {
+it("a command that gets a 429 prints a note and retries", async () => {
   const { url } = await node((_, response, number) =>
     number === 1
       ? problem(response, 429, "rate_limited", "slower", { "retry-after": "0" })
@@ -162,7 +165,7 @@ it("waits after a 429", async () => {
 it.each([
   [{ JANGADA_TOKEN: "hunter2\nx" }, /^(?!.*hunter2).*the token alone/],
   [{ JANGADA_TOKEN: "t", JANGADA_USER: "u" }, "unset one"],
-])("refuses %j", async (env, expected) => {
+])("the credentials %j are refused with a remedy", async (env, expected) => {
   await expect(jangada("topics ls", { ...env, JANGADA_URL: (await listing()).url })).rejects.toThrow(
     expected,
   );

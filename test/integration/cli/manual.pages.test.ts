@@ -1,4 +1,4 @@
-/** The commands of docs/cli.md, in their order, at a real node. */
+/** Runs the commands of docs/cli.md, in order, against a real node. */
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -9,7 +9,7 @@ import { commandsIn } from "../docs/doc-commands.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { PROGRAM } from "./support.js";
 
-it("all succeed", async () => {
+it("all commands in docs/cli.md succeed", async () => {
   const { url, close } = await startTestNode();
   onTestFinished(close);
   const lines = commandsIn(readText("docs/cli.md")).map(({ text }) =>

@@ -1,4 +1,4 @@
-/** What the program has written reaches whoever reads slowly, and keeps nobody waiting for whoever does not read. */
+/** A slow reader gets all of the program's output, and a reader that has exited or never reads does not block the program. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { text } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { json, node, PROGRAM, problem, run, saying, start } from "./support.js";
 
-/** More than a pipe holds (64 KiB), by less than what a stream buffers before it asks to wait (16 KiB). */
+/** Exceeds a pipe's buffer (64 KiB) by less than a stream's high-water mark (16 KiB). */
 const LINES = Array.from({ length: 1_000 }, (_, i) => `${i} `.padEnd(70, "."));
 
 function publish(response: ServerResponse, payloads: readonly string[]): void {
@@ -23,14 +23,14 @@ function publish(response: ServerResponse, payloads: readonly string[]): void {
 }
 
 interface Piped {
-  /** What the reader of the pipe says, and behind it on standard error the program's exit code. */
+  /** The reader's output. The program's exit code is appended to `stderr`. */
   readonly stdout: Readable;
   readonly stderr: Readable;
-  /** The reader does nothing before this. */
+  /** Starts the reader, which waits until this is called. */
   read(): void;
 }
 
-/** `jangada ... | reader`, through a real pipe: what a process is spawned with by Node is a socket, which holds more. */
+/** Runs `jangada ... | reader` through a real pipe. Node's own stdio pipes are sockets, which have larger buffers. */
 function piped(args: readonly string[], reader: string): Piped {
   const line = `{ "$0" "$@"; echo "exit $?" >&2; } | { read -r go <&3; ${reader}; }`;
   const shell: ChildProcess = spawn("sh", ["-c", line, process.execPath, PROGRAM, ...args], {
@@ -44,7 +44,7 @@ function piped(args: readonly string[], reader: string): Piped {
 }
 
 describe("a slow reader", () => {
-  it("gets the end of the output too", async () => {
+  it("receives all of standard output", async () => {
     let ended: () => void;
     const hasEnded = new Promise<void>((resolve) => {
       ended = resolve;
@@ -60,7 +60,7 @@ describe("a slow reader", () => {
     expect(await text(stderr)).toBe("exit 0\n");
   });
 
-  it("gets the end of standard error too", async () => {
+  it("receives all of standard error", async () => {
     const detail = "no ".repeat(500_000);
     const { url } = await node((_request, response) => problem(response, 400, "invalid_request", detail));
     const { code, stderr } = await run(["pub", "t", "x", "--url", url]);
@@ -71,8 +71,8 @@ describe("a slow reader", () => {
   });
 });
 
-describe("a reader that has gone", () => {
-  it("is not waited for, and makes no success of a failure", async () => {
+describe("a reader that has exited", () => {
+  it("does not block the exit, and a failed command still exits 1", async () => {
     const { url } = await node((_request, response, number) => {
       if (number > 1) return problem(response, 400, "invalid_cursor", "not of this stream");
       publish(response, LINES);
@@ -84,7 +84,7 @@ describe("a reader that has gone", () => {
     expect(await text(stderr)).toBe("exit 1\n");
   });
 
-  it("does not keep lines from being published", async () => {
+  it("does not stop pub --ndjson from publishing every batch", async () => {
     const answer = { count: 1, firstId: "a", lastId: "b".repeat(100_000) };
     const { url, seen } = await node((_request, response) => json(response, 201, answer));
     const home = mkdtempSync(join(tmpdir(), "jangada-pub-"));
@@ -97,8 +97,8 @@ describe("a reader that has gone", () => {
     expect(seen).toHaveLength(4);
   });
 
-  it("of standard error alone changes nothing", async () => {
-    // What is said of the drop breaks the pipe; the message comes after it.
+  it("and was reading only standard error does not affect the command", async () => {
+    // The reconnection note hits the closed pipe. The message arrives after that.
     const { url } = await node((_request, response, number) => {
       publish(response, number === 1 ? [] : ["x"]);
       if (number === 1) response.end();
@@ -110,12 +110,12 @@ describe("a reader that has gone", () => {
   });
 });
 
-describe("standard output that cannot be written", () => {
+describe("when standard output cannot be written", () => {
   it.each([
-    ["at the end", ["version"]],
-    ["at the end, by help", ["help"]],
-    ["while the command runs", ["pub", "t", "x"]],
-  ])("is a failure in one line: %s", async (_when, args) => {
+    ["version", ["version"]],
+    ["help", ["help"]],
+    ["pub", ["pub", "t", "x"]],
+  ])("the command exits 1 with a one-line error: %s", async (_when, args) => {
     const { url } = await node((_request, response) => json(response, 201, { id: "1" }));
     const child = spawn("sh", ["-c", 'exec "$0" "$@" >/dev/full', process.execPath, PROGRAM, ...args], {
       env: { ...process.env, JANGADA_URL: url },
@@ -126,7 +126,7 @@ describe("standard output that cannot be written", () => {
     expect(code).toBe(1);
   });
 
-  it("does not keep lines from being published, and is told at the end", async () => {
+  it("pub --ndjson still publishes every line, and reports the error at the end", async () => {
     const { url, seen } = await node((_request, response) =>
       json(response, 201, { count: 1, firstId: "a", lastId: "b" }),
     );
@@ -142,10 +142,10 @@ describe("standard output that cannot be written", () => {
 });
 
 describe("a reader that never reads", () => {
-  it("does not keep a program that was told to stop", async () => {
+  it("does not stop the program from exiting on SIGTERM", async () => {
     const { url } = await node((_request, response) => publish(response, ["x".repeat(4_000_000)]));
     const child = start(["sub", "t", "--url", url]);
-    // The first bytes are here, and the others cannot be: nobody reads them.
+    // The first bytes have arrived. The rest stay blocked, because the test stops reading.
     await saying(child.stdout, "x");
     child.kill("SIGTERM");
     const stderr = saying(child.stderr, "\n");

@@ -1,4 +1,4 @@
-/** `history`, `series` and `retention`, with the client's calls behind them, at a real node and at an older one. */
+/** `history`, `series` and `retention`, and the client calls that they use, against a real node and a mock of an older one. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -17,7 +17,7 @@ afterAll(() => broker.close());
 const said = (line: string) => jangada(line, { JANGADA_URL: broker.url });
 const out = async (line: string) => (await said(line)).out;
 
-it("history ends before an id, over several pages", async () => {
+it("history --before returns the messages before an id, across several pages", async () => {
   const numbers = Array.from({ length: 1_200 }, (_, at) => String(at));
   const { lastId } = await client.publishBatch("h/1", [...numbers, "late"]);
   expect(await out(`history h/1 --before ${lastId}`)).toBe(`${numbers.join("\n")}\n`);
@@ -27,7 +27,7 @@ it("history ends before an id, over several pages", async () => {
   expect(await read(client.history("h/1", { before: new Date("2020-01-01") }))).toEqual([]);
 });
 
-it("series prints a table, CSV or JSON, and tells what it skipped", async () => {
+it("series prints a table, CSV or JSON, and reports skipped messages", async () => {
   await client.publishBatch("s/1", [{ t: 0.1 }, { t: 0.2 }, "boot"]);
   const { out: table, notes } = await said("series s/1 --field t --step 1h --since 1d");
   expect(table).toMatch(/^ +time +count +min +max +mean +last\n\S+:00:00.000Z +2 +0.1 +0.2 +0.15 +0.2\n/);
@@ -40,7 +40,7 @@ it("series prints a table, CSV or JSON, and tells what it skipped", async () => 
   expect((await said("series s/1 --before 1h")).notes).toContain("no messages in this range");
 });
 
-it("series charts an import at the times of its records, and several topics at once", async () => {
+it("series uses the timestamps of published records, and accepts several topics", async () => {
   const hours = Array.from({ length: 24 }, (_, hour) => Date.parse("2026-01-10T00:00Z") + hour * 3_600_000);
   const input = hours.map(
     (timestamp, hour) => `${JSON.stringify({ timestamp, payload: `${100 + hour}` })}\n`,
@@ -57,14 +57,14 @@ it("series charts an import at the times of its records, and several topics at o
   );
 });
 
-it("series lists a counter's resets and glitches beside its CSV", async () => {
+it("series --csv reports a counter's resets and glitches on standard error", async () => {
   await client.publishBatch("c/1", ["500", "501", "0", "502", "1", "2"]);
   const { out: csv, notes } = await said("series c/1 --kind counter --step 1y --csv");
   expect(csv).toMatch(/^time,.*,increase\n.*,4\n$/);
   expect(notes).toMatch(/not counted \(1\).*\n.*resets: from 502 to 1 at .*\n.*glitches: from 501 to 0 at /);
 });
 
-it("series --closed end counts a meter's reading of 1 April for March", async () => {
+it("series --closed end counts a meter reading taken on 1 April toward March", async () => {
   await client.publishBatch("c/2", ['{"at":"2026-03-01","kWh":100}', '{"at":"2026-04-01","kWh":130}']);
   const csv = await out(
     "series c/2 --field kWh --time at --kind counter --step 1mo --zone UTC --closed end --csv",
@@ -72,7 +72,7 @@ it("series --closed end counts a meter's reading of 1 April for March", async ()
   expect(csv).toMatch(/\n2026-03-01T.*,30\n$/);
 });
 
-it("refuses the series of an older node that has ignored the kind", async () => {
+it("series fails with unsupported when an older node ignores the kind", async () => {
   const { url } = await node((_request, response) =>
     json(response, 200, { stepMs: 1, points: [], skipped: 0 }),
   );
@@ -81,7 +81,7 @@ it("refuses the series of an older node that has ignored the kind", async () => 
   });
 });
 
-it("retention tells what a change removes, and why a topic keeps what it does", async () => {
+it("retention previews what a rule would remove, and explains which rule applies to a topic", async () => {
   await client.publishBatch("r/1", ["1", "2", "3"]);
   expect(await out("retention set r/+ --last 1 --dry-run")).toContain(
     "would remove 2 messages (2 bytes) of 1 topic",
@@ -101,7 +101,7 @@ it("retention tells what a change removes, and why a topic keeps what it does", 
   await expect(out("retention set r/1")).rejects.toThrow("needs --age, --bytes or --last");
 });
 
-it("an older node gives an error, and no message from beyond `before`", async () => {
+it("against an older node, history --before, series and retention fail as unsupported and print no messages", async () => {
   const record = { id: "9-0-abcd", topic: "a", offset: 0, timestamp: 1, payload: "too new" };
   const { url } = await node((request, response) =>
     request.url.includes("/messages")

@@ -1,4 +1,4 @@
-/** The commands that the dashboard and the overview offer, typed into real shells: users' text arrives as text. */
+/** Types the commands that the dashboard and the overview suggest into real shells, to check that users' text is quoted safely. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -27,7 +27,7 @@ function remedyFor(user: string): string {
   return problem!.remedy.split("`")[1]!;
 }
 
-/** Each line with the arguments that its program has to get. */
+/** Returns each command line with the arguments that its program must receive. */
 function linesFor(text: string): readonly (readonly [string, readonly string[]])[] {
   const [curl, mqtt] = publishLines(HOME, { topic: "t", payload: text, retain: false, qos: 1 }, PLACE);
   const url = `${HOME}topic/messages?topic=t`;
@@ -43,10 +43,10 @@ it.for([
   ["bash", "--norc"],
   ["zsh", "-f"],
   ["fish", "--no-config"],
-] as const)("%s gives the programs the exact text", async ([shell, flag], context) => {
+] as const)("%s passes the quoted text to each program unchanged", async ([shell, flag], context) => {
   needs(context, "script", shell);
   const folder = emptyFolder();
-  // Hexadecimal passes the terminal unchanged.
+  // The stub prints its arguments in hexadecimal, which the terminal does not alter.
   const program = `#!/bin/sh\necho "<$(printf '%s\\0' "$@" | od -An -v -tx1 | tr -d ' \\n')>"\n`;
   for (const name of ["curl", "mosquitto_sub", "mosquitto_pub", "jangada"])
     writeFileSync(join(folder, name), program, { mode: 0o755 });

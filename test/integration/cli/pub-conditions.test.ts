@@ -1,4 +1,4 @@
-/** `jangada pub` with conditions, patches and schedules, at a real node. */
+/** `jangada pub` with conditions, patches and schedules, against a real node. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { balancer, losingFirstAnswers } from "../clients/balancer.js";
@@ -14,7 +14,7 @@ afterAll(() => broker.close());
 const out = async (line: string, url = broker.url): Promise<string> =>
   (await jangada(line, { JANGADA_URL: url })).out.trim();
 
-it("writes once under a condition though answers are lost, or names the current version", async () => {
+it("a conditional pub writes once despite lost responses, and a failed condition names the current version", async () => {
   const { url } = await balancer(broker.url, losingFirstAnswers());
   const first = await out(`pub a/b '{"n":1}' --retain --if-absent`, url);
   const second = await out(`pub a/b '{"m":2}' --patch --if-version '"${first}"'`, url);
@@ -37,7 +37,7 @@ it.each([`'[{"op":"replace","path":"/n","value":2}]'`, "21", "null", `'"text"'`]
   },
 );
 
-it("stores schedules, which delayed ls shows", async () => {
+it("--every and --cron create schedules, which delayed ls shows", async () => {
   expect(await out("pub s/1 x --every 1h --key hourly")).toMatch(/^hourly\t\d{4}-/);
   await out("pub s/2 x --cron '0 3 * * *' --zone Asia/Kolkata --key nightly");
   expect(await out("delayed ls s/1")).toMatch(/\tevery 1h$/);
@@ -54,10 +54,12 @@ it.each([
   ["--every 1h --cron @daily", "not together with --every"],
   ["--every 1h", "needs --key"],
   ["--zone UTC", "only with --cron"],
-])("refuses %s", (flags, advice) => expect(out(`pub a x ${flags}`)).rejects.toThrow(advice));
+])("pub %s is refused with advice", (flags, advice) =>
+  expect(out(`pub a x ${flags}`)).rejects.toThrow(advice),
+);
 
 it.each(["--retain --if-absent", "--patch", "--every 1h --key k"])(
-  "does not let an older node ignore %s",
+  "pub %s against an older node fails without publishing",
   async (flags) => {
     const old = await node((_, response) => problem(response, 404, "not_found", "no such route"));
     await expect(out(`pub a {} ${flags}`, old.url)).rejects.toThrow("upgrade all nodes");

@@ -1,4 +1,4 @@
-/** `jangada pub` against a stand-in: what goes over the wire, what is printed, when it tries again. */
+/** `jangada pub` against a mock node: its requests, its output and its retries. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -11,7 +11,7 @@ const LINES = join(repositoryRoot(), "package.json");
 
 const created = { topic: "t", id: "s1-7", offset: 6, timestamp: 1 };
 
-describe("one message", () => {
+describe("pub with one message", () => {
   it("posts the payload byte for byte and prints the id", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, created));
     const { code, stdout } = await run(["pub", "praça/1", "olá", "--url", url]);
@@ -25,7 +25,7 @@ describe("one message", () => {
     expect(seen[0]?.headers["idempotency-key"]).toMatch(/^[a-z0-9]{24}$/);
   });
 
-  it("passes retain, expiry, QoS, content type and key on", async () => {
+  it("sends the retain flag, expiry, QoS, content type and idempotency key", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, created));
     const flags = [
       "--retain",
@@ -43,7 +43,7 @@ describe("one message", () => {
     expect(seen[0]?.headers).toMatchObject({ "content-type": "text/plain", "idempotency-key": "k 1" });
   });
 
-  it("passes letters beyond ASCII on in UTF-8", async () => {
+  it("sends non-ASCII header values as UTF-8", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, created));
     await run(["pub", "t", "x", "--content-type", "text/✓", "--key", "praça", "--url", url]);
     const sent = ["content-type", "idempotency-key"].map((name) => String(seen[0]?.headers[name]));
@@ -66,28 +66,28 @@ describe("one message", () => {
     expect(seen[0]?.body).toEqual(readFileSync(PROGRAM));
   });
 
-  it("takes an empty message, and one that begins with a dash after --", async () => {
+  it("accepts an empty payload, and after -- one that begins with a dash", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, created));
     await run(["pub", "t", "", "--retain"], { env: { JANGADA_URL: url } });
     await run(["pub", "--url", url, "--", "t", "--help"]);
     expect(seen.map(({ body }) => body.toString())).toEqual(["", "--help"]);
   });
 
-  it("prints the whole answer with --json", async () => {
+  it("prints the whole response with --json", async () => {
     const { url } = await node((_request, response) => json(response, 201, created));
     const { stdout } = await run(["pub", "t", "x", "--json", "--url", url]);
     expect(JSON.parse(stdout.toString())).toEqual(created);
   });
 
-  it("keeps the path of a node behind a proxy", async () => {
+  it("keeps the path prefix of --url, for a node behind a proxy", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, created));
     await run(["pub", "t", "x", "--url", `${url}/broker`]);
     expect(seen[0]?.url).toBe("/broker/topics/t/messages");
   });
 });
 
-describe("failures", () => {
-  it("prints code and detail of a refusal in one line and exits 1", async () => {
+describe("pub error handling", () => {
+  it("an error response prints its code and detail on one line and exits 1", async () => {
     const { url, seen } = await node((_request, response) =>
       problem(response, 413, "payload_too_large", "too\nbig"),
     );
@@ -100,7 +100,7 @@ describe("failures", () => {
     expect(seen).toHaveLength(1);
   });
 
-  it("survives an answer that is no problem+json", async () => {
+  it("an error response that is not problem+json is reported by its status", async () => {
     const { url } = await node((_request, response) => response.writeHead(403).end("<html>"));
     const { code, stderr } = await run(["pub", "t", "x", "--url", url]);
     expect({ code, stderr }).toEqual({
@@ -109,7 +109,7 @@ describe("failures", () => {
     });
   });
 
-  it.each([502, 504])("repeats with the same key what a proxy lost its node over: %i", async (status) => {
+  it.each([502, 504])("a proxy's %i is retried with the same idempotency key", async (status) => {
     const { url, seen } = await node((_request, response, number) => {
       if (number === 1) response.writeHead(status).end("<html>");
       else json(response, 201, created);
@@ -118,7 +118,7 @@ describe("failures", () => {
     expect(seen[1]?.headers["idempotency-key"]).toBe(seen[0]?.headers["idempotency-key"]);
   });
 
-  it("goes where a proxy sends it with the message", async () => {
+  it("a 308 redirect is followed with the same method and body", async () => {
     const { url, seen } = await node((_request, response, number) => {
       if (number === 1) response.writeHead(308, { location: "/there" }).end();
       else json(response, 201, created);
@@ -127,7 +127,7 @@ describe("failures", () => {
     expect(seen[1]).toMatchObject({ method: "POST", url: "/there", body: Buffer.from("x") });
   });
 
-  it("does not go where a proxy sends it without", async () => {
+  it("a 301 redirect, which would drop the body, is reported and not followed", async () => {
     const { url, seen } = await node((_request, response) =>
       response.writeHead(301, { location: "https://b.example/" }).end(),
     );
@@ -144,7 +144,7 @@ describe("failures", () => {
     ["p%40%C3%A9", "p@é"],
     ["100%=%40", "100%=@"],
   ])(
-    "gives a proxy, and nobody else, the name and the password of the address: %s",
+    "credentials in the URL go to that host, and not to a redirect's target: %s",
     async (written, password) => {
       const other = await node((_request, response) => json(response, 201, created));
       const { url, seen } = await node((_request, response) =>
@@ -157,7 +157,7 @@ describe("failures", () => {
     },
   );
 
-  it("tries a 503 again with the same key", async () => {
+  it("a 503 is retried with the same idempotency key", async () => {
     const { url, seen } = await node((_request, response, number) => {
       if (number < 3) problem(response, 503, "overloaded", "wait", { "retry-after": "0" });
       else json(response, 201, created);
@@ -168,7 +168,7 @@ describe("failures", () => {
     expect(new Set(seen.map(({ headers }) => headers["idempotency-key"])).size).toBe(1);
   });
 
-  it("tries a broken connection again with the same key", async () => {
+  it("a broken connection is retried with the same idempotency key", async () => {
     const { url, seen } = await node((_request, response, number) => {
       if (number === 1) response.destroy();
       else json(response, 201, created);
@@ -177,7 +177,7 @@ describe("failures", () => {
     expect(seen[1]?.headers["idempotency-key"]).toBe(seen[0]?.headers["idempotency-key"]);
   });
 
-  it("repeats with the same key what may be committed or not", async () => {
+  it("outcome_unknown is retried with the same idempotency key", async () => {
     const { url, seen } = await node((_request, response, number) => {
       if (number === 1) problem(response, 504, "outcome_unknown", "nothing heard in time");
       else json(response, 201, created);
@@ -191,7 +191,7 @@ describe("failures", () => {
     ["a message", []],
     ["a batch", ["--ndjson"]],
   ])(
-    "says that %s may be published, and how to repeat it, whatever the last try was told",
+    "after outcome_unknown and then a refusal, pub says that %s may be published and how to repeat it safely",
     async (_what, flags) => {
       const { url, seen } = await node((_request, response, number) => {
         if (number === 1) problem(response, 504, "outcome_unknown", "nothing heard in time");
@@ -208,7 +208,7 @@ describe("failures", () => {
     },
   );
 
-  it("gives up in the end", async () => {
+  it("a persistent 503 fails after five attempts", async () => {
     const { url, seen } = await node((_request, response) =>
       problem(response, 503, "not_ready", "starting", { "retry-after": "0" }),
     );
@@ -217,7 +217,7 @@ describe("failures", () => {
     expect(seen).toHaveLength(5);
   });
 
-  it("says in one line that nobody is there", async () => {
+  it("an address where no node listens gives a one-line error", async () => {
     const gone = await standIn(() => undefined);
     await gone.close();
     const { code, stderr } = await run(["pub", "t", "x", "--url", gone.url]);
@@ -227,7 +227,7 @@ describe("failures", () => {
     );
   });
 
-  it("says which file cannot be read", async () => {
+  it("an unreadable --file gives an error that names it", async () => {
     const { code, stderr } = await run(["pub", "t", "--file", "/none"]);
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -236,15 +236,18 @@ describe("failures", () => {
     });
   });
 
-  it.each([".", ".."])("names the topic %s, which no path can have, in the query", async (topic) => {
-    const { url, seen } = await node((_request, response) => json(response, 201, created));
-    await run(["pub", topic, "x", "--url", url]);
-    expect(seen[0]?.url).toBe(`/topic/messages?topic=${topic}`);
-  });
+  it.each([".", ".."])(
+    "the topic %s, which cannot be a path segment, is sent in the query",
+    async (topic) => {
+      const { url, seen } = await node((_request, response) => json(response, 201, created));
+      await run(["pub", topic, "x", "--url", url]);
+      expect(seen[0]?.url).toBe(`/topic/messages?topic=${topic}`);
+    },
+  );
 });
 
 describe("--ndjson", () => {
-  it("sends lines in order and prints a line a batch", async () => {
+  it("sends the lines in order and prints one line per batch", async () => {
     const { url, seen } = await node((_request, response) =>
       json(response, 201, { count: 2, firstId: "a", lastId: "b" }),
     );
@@ -262,7 +265,7 @@ describe("--ndjson", () => {
     expect(seen[0]?.body.toString()).toBe(`${readFileSync(LINES, "utf8").trimEnd()}\n`);
   });
 
-  it("cuts a long input into batches with keys of their own, the same ones every time", async () => {
+  it("splits a long input into batches with deterministic idempotency keys", async () => {
     const { url, seen } = await node((_request, response) =>
       json(response, 201, { count: 1, firstId: "a", lastId: "b" }),
     );
@@ -272,7 +275,7 @@ describe("--ndjson", () => {
     expect(Buffer.concat(seen.map(({ body }) => body)).toString()).toBe(input);
   });
 
-  it("says how to go on after what is done, which makes the requests that were still to come", async () => {
+  it("after a failure, prints --skip and --key flags that resend exactly the remaining batches", async () => {
     const refusing = await node((_request, response, number) => {
       if (number < 3) json(response, 201, { count: 2_500, firstId: "a", lastId: "b" });
       else problem(response, 507, "disk_full", "no room");
@@ -294,7 +297,7 @@ describe("--ndjson", () => {
     expect(wanted?.headers["idempotency-key"]).toBe(refusing.seen[2]?.headers["idempotency-key"]);
   });
 
-  it("says so too when it is stopped, and ends as whoever stopped it expects", async () => {
+  it("on SIGINT, prints the flags to resume with and exits by that signal", async () => {
     const { url } = await node((_request, response, number) => {
       if (number === 1) json(response, 201, { count: 2_500, firstId: "a", lastId: "b" });
     });
@@ -310,7 +313,7 @@ describe("--ndjson", () => {
     });
   });
 
-  it("waits for a node that restarts, and goes on where it was, with the same key", async () => {
+  it("waits for a restarting node, then resends the pending batch with the same key", async () => {
     const stored = { count: 1, firstId: "a", lastId: "a" };
     let arrived: () => void;
     const hasArrived = new Promise<void>((resolve) => {
@@ -338,7 +341,7 @@ describe("--ndjson", () => {
     expect(second.seen[0]?.headers["idempotency-key"]).toBe(first.seen[1]?.headers["idempotency-key"]);
   });
 
-  it("sends nothing for nothing", async () => {
+  it("sends no request for empty input", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, created));
     expect(await run(["pub", "t", "--ndjson", "--url", url], { input: "" })).toMatchObject({ code: 0 });
     expect(seen).toHaveLength(0);

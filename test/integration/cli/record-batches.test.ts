@@ -1,4 +1,4 @@
-/** Records in batches: POST /topics/:topic/records, and the requests that `jangada pub --records` makes of it. */
+/** Batches of records: POST /topics/:topic/records, and how `jangada pub --records` uses it. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { RecordRequests } from "../../../src/cli/pub/pub-records.js";
 import { TopicPublisher } from "../../../src/cli/pub/publisher.js";
@@ -20,7 +20,7 @@ async function stored(topic: string): Promise<{ id: string }[]> {
   return ((await answer.json()) as { messages?: { id: string }[] }).messages ?? [];
 }
 
-/** The records arrive `atOnce` at a time. The topic is also the key. */
+/** Publishes the records, `atOnce` per input batch. The topic is also the idempotency key's prefix. */
 async function publish(topic: string, records: readonly object[], atOnce = records.length) {
   const publisher = new TopicPublisher(new URL(node.url), topic, { retain: true });
   const post = vi.spyOn(publisher, "post");
@@ -37,7 +37,7 @@ async function publish(topic: string, records: readonly object[], atOnce = recor
   return { answers, requests: post.mock.calls.length };
 }
 
-it("takes few requests, and keeps order, types, properties and --retain", async () => {
+it("768 records take two requests, and keep their order, content types, properties and --retain", async () => {
   const userProperties = [
     ["a,b", "é"],
     ["a,b", ""],
@@ -66,7 +66,7 @@ it.each([
   [7, 5],
   [3, 20],
 ])(
-  "publishes nothing twice when lines came %i at a time, and come again %i at a time",
+  "input read %i lines at a time, then again %i at a time, publishes no duplicates",
   async (first, again) => {
     const topic = `again-${first}`;
     const before = await publish(topic, numbered(13), first);
@@ -76,7 +76,7 @@ it.each([
   },
 );
 
-it("refuses other records under a used key", async () => {
+it("different records with a used idempotency key fail with idempotency_conflict", async () => {
   await publish("used", numbered(4));
   await expect(publish("used", numbered(4).reverse())).rejects.toMatchObject({
     code: "idempotency_conflict",
@@ -84,7 +84,7 @@ it("refuses other records under a used key", async () => {
   expect(await stored("used")).toHaveLength(4);
 });
 
-it("publishes exactly the records before one that the node refuses", async () => {
+it("when the node refuses a record, exactly the records before it are published", async () => {
   const records = [...numbered(11), { payload: "", responseTopic: "#" }, ...numbered(9)];
   await expect(publish("refused", records)).rejects.toMatchObject({ code: "invalid_request" });
   expect(await stored("refused")).toMatchObject(numbered(11));
@@ -101,7 +101,7 @@ it.each<[string, object | string]>([
   ["userProperties is a list", { userProperties: ["ab"] }],
   ["a user property is a string", { userProperties: [["a", "\ud800"]] }],
   ["the properties are longer", { userProperties: [["a".repeat(40_000), "b".repeat(40_000)]] }],
-])("the route refuses a whole batch: %s", async (detail, bad) => {
+])("one invalid record makes the route refuse the whole batch: %s", async (detail, bad) => {
   const body = `{"payload":"a"}\n${typeof bad === "string" ? bad : JSON.stringify({ payload: "", ...bad })}`;
   const answer = await fetch(`${node.url}/topic/records?topic=bad`, { method: "POST", body });
   expect(await answer.json()).toMatchObject({ detail: expect.stringContaining(`line 2: ${detail}`) });

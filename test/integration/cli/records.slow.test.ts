@@ -1,4 +1,4 @@
-/** `jangada topics export` and `jangada pub --records`: what a topic has goes out, and comes back as it was. */
+/** `jangada topics export` and `jangada pub --records`: a topic's messages survive the round trip. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 import { json, node, run } from "./support.js";
@@ -9,7 +9,7 @@ interface Kept {
   readonly timestamp: number;
 }
 
-/** Without what is new each time. */
+/** Parses the records, without the fields that change on every publish. */
 function lasting(lines: string, topic: string): readonly object[] {
   const records = lines.trimEnd().split("\n");
   return records.map((line) => {
@@ -18,8 +18,8 @@ function lasting(lines: string, topic: string): readonly object[] {
   });
 }
 
-describe("a topic that goes out and comes back", () => {
-  it("has the same payloads, types and properties, in order, and its first times as a property", async () => {
+describe("a topic that is exported and published again", () => {
+  it("keeps its order, payloads, content types and properties, and its original timestamps as a property", async () => {
     const { url, close } = await startTestNode();
     onTestFinished(close);
     const bodies: readonly (readonly [string | Uint8Array, Record<string, string>])[] = [
@@ -61,7 +61,7 @@ describe("a topic that goes out and comes back", () => {
 });
 
 describe("export", () => {
-  it("takes page after page, and tells what retention took meanwhile", async () => {
+  it("fetches every page, and reports messages that retention removed meanwhile", async () => {
     const gap = { after: "2-0-x", resumedAt: "5-0-x" };
     const { url, seen } = await node((_request, response, number) => {
       if (number === 1) json(response, 200, { messages: [{ id: "1" }, { id: "2" }], next: "2-0-x" });
@@ -87,14 +87,17 @@ describe("--records", () => {
   it.each([
     [[], 1],
     [["--retain"], 0],
-  ])("with %j, says %i times that the records' retain flags are not applied", async (flags, times) => {
-    const { url } = await node((_request, response) => json(response, 201, { ids: ["1", "2"] }));
-    const input = '{"payload":"a","retain":true}\n'.repeat(2);
-    const { code, stderr } = await run(["pub", "t", "--records", ...flags, "--url", url], { input });
-    expect([code, stderr.split("without their retain flag").length - 1]).toEqual([0, times]);
-  });
+  ])(
+    "with the flags %j, warns %i times that the records' retain flags are not applied",
+    async (flags, times) => {
+      const { url } = await node((_request, response) => json(response, 201, { ids: ["1", "2"] }));
+      const input = '{"payload":"a","retain":true}\n'.repeat(2);
+      const { code, stderr } = await run(["pub", "t", "--records", ...flags, "--url", url], { input });
+      expect([code, stderr.split("without their retain flag").length - 1]).toEqual([0, times]);
+    },
+  );
 
-  it("publishes each by itself at an older node, with keys that are the same every time", async () => {
+  it("against an older node, publishes one record per request, with deterministic idempotency keys", async () => {
     const { url, seen } = await node((_request, response, number) =>
       number === 1
         ? json(response, 404, { code: "not_found" })
@@ -115,7 +118,7 @@ describe("--records", () => {
     ["{", "it is not a JSON object"],
     ["[1]", "it is not a JSON object"],
     ['{"payload":1}', "it has no payload"],
-  ])("stops at %s", async (line, why) => {
+  ])("stops at the invalid line %s and says how to skip it", async (line, why) => {
     const { url, seen } = await node((_request, response) => json(response, 201, { id: "1" }));
     const input = `{"payload":"a"}\n${line}\n{"payload":"b"}\n`;
     const { code, stderr } = await run(["pub", "t", "--records", "--url", url], { input });
@@ -130,7 +133,7 @@ describe("--records", () => {
     expect(seen).toHaveLength(1);
   });
 
-  it("publishes a record without its time if its properties leave no room for that", async () => {
+  it("still publishes a record whose properties are too large to add its timestamp", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, { id: "1" }));
     const record = { payload: "a", timestamp: 1.8e12, userProperties: [["a", "x".repeat(12_255)]] };
     const { code } = await run(["pub", "t", "--records", "--url", url], {
@@ -150,7 +153,7 @@ describe("--records", () => {
       JSON.stringify({ payload: "", userProperties: [["a", "x".repeat(13_000)]] }),
       "its properties do not fit into HTTP headers",
     ],
-  ])("leaves out %s, says so, and publishes the rest", async (line, why) => {
+  ])("skips the unpublishable line %s, reports it and publishes the rest", async (line, why) => {
     const { url, seen } = await node((_request, response) => json(response, 201, { id: "1" }));
     const input = `{"payload":"a"}\n${line}\n{"payload":"b"}\n`;
     const { code, stderr } = await run(["pub", "t", "--records", "--url", url], { input });

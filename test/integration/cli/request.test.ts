@@ -5,7 +5,7 @@ import { startTestNode } from "../../support/test-node.js";
 import { run } from "./in-process.js";
 import { node, problem } from "./support.js";
 
-it("prints the reply of an MQTT device", async () => {
+it("request prints the reply of an MQTT device", async () => {
   const { url, mqttPort, close } = await startTestNode();
   onTestFinished(close);
   const device = await connectAsync(`mqtt://127.0.0.1:${mqttPort}`, { protocolVersion: 5, clientId: "d" });
@@ -46,7 +46,7 @@ it.each([
   [424, "no_reply", "no_reply: "],
   [504, "outcome_unknown", "it was not repeated"],
   [404, "not_found", "upgrade all nodes"],
-])("is not repeated after %d %s", async (status, code, said) => {
+])("request is not retried after %d %s", async (status, code, said) => {
   const { url, seen } = await node((_, response) => problem(response, status, code, "no"));
   expect(await run(["request", "a/b", "x", "--url", url])).toMatchObject({
     code: 1,

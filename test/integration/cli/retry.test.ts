@@ -1,4 +1,4 @@
-/** Waiting: jitter fills its whole range, the node's own wish is kept, and only what is safe is done again. */
+/** Retries: the backoff has full jitter, Retry-After is respected, and only retryable failures are repeated. */
 import { afterEach, beforeEach, describe, expect, it, test, vi } from "vitest";
 import { ClientFailure } from "../../../src/cli/base/failure.js";
 import { PublishRetries } from "../../../src/cli/pub/publisher.js";
@@ -22,7 +22,7 @@ describe("retryWaitMs", () => {
     expect(retryWaitMs(attempt)).toBe(ceilingMs / 2);
   });
 
-  it("adds jitter to what the node asked for, which it believes up to 30 s", () => {
+  it("adds jitter to the node's Retry-After, which it caps at 30 s", () => {
     expect(retryWaitMs(1, 3_600_000)).toBe(30_000);
     draw(0.5);
     expect(retryWaitMs(1, 2_000)).toBe(2_250);
@@ -40,7 +40,7 @@ describe("Retries", () => {
     return { clock, told, retries: new PublishRetries(clock, onAway) };
   };
 
-  /** Fails for so long, each time after a second. */
+  /** Returns a task that fails for `forMs`. Each attempt takes one second. */
   const failing = (error: Error, clock: ManualClock, forMs = Number.POSITIVE_INFINITY) => {
     let calls = 0;
     const endMs = clock.monotonicMs() + forMs;
@@ -53,7 +53,7 @@ describe("Retries", () => {
     return { task, calls: () => calls };
   };
 
-  it("repeats retryable failures up to five tries in all", async () => {
+  it("attempts a retryable failure five times in total", async () => {
     const { clock, told, retries } = beginning();
     const { task, calls } = failing(overloaded, clock);
     await expect(retries.run(task)).rejects.toBe(overloaded);
@@ -61,7 +61,7 @@ describe("Retries", () => {
   });
 
   it.each([new ClientFailure("invalid_topic", "no"), new Error("a bug")])(
-    "does not repeat %s, whoever was met",
+    "does not retry %s, even if the node has responded before",
     async (error) => {
       const { clock, retries } = beginning();
       await retries.run(async () => "met");
@@ -71,14 +71,14 @@ describe("Retries", () => {
     },
   );
 
-  it("waits for a user's rate for longer than for a node that is away", async () => {
+  it("keeps retrying rate_limited for longer than it waits for an unreachable node", async () => {
     const { clock, retries } = beginning();
     await retries.run(async () => "met");
     const limited = new ClientFailure("rate_limited", "wait", { retryable: true });
     expect(await retries.run(failing(limited, clock, 70_000).task)).toBe("done");
   });
 
-  it("takes an address where nobody ever answered for a mistake", async () => {
+  it("does not retry an unreachable address that has never responded", async () => {
     const { clock, retries } = beginning();
     const { task, calls } = failing(unreachable, clock);
     await expect(retries.run(task)).rejects.toBe(unreachable);
@@ -86,7 +86,7 @@ describe("Retries", () => {
   });
 
   it.each([unreachable, overloaded])(
-    "waits through a slow restart of a node that was met: %s",
+    "waits through a slow restart of a node that has responded before: %s",
     async (error) => {
       const { clock, told, retries } = beginning();
       await retries.run(async () => "met");
@@ -95,7 +95,7 @@ describe("Retries", () => {
     },
   );
 
-  /** Fails with each of these in turn, then with the last one for ever. */
+  /** Returns a task that fails with each code in turn, then with the last one forever. */
   const failingWith = (...codes: string[]) => {
     const failures = codes.map((code) => new ClientFailure(code, `said ${code}`, { retryable: true }));
     return async (): Promise<never> => {
@@ -104,7 +104,7 @@ describe("Retries", () => {
   };
 
   it.each(["outcome_unknown", "connection_lost", "no_answer", "http_504"])(
-    "does not hide %s, after which it may be done, behind a later refusal",
+    "reports %s, whose outcome is unknown, even if a later attempt is refused",
     async (code) => {
       const { retries } = beginning();
       await expect(retries.run(failingWith("overloaded", code, "no_leader"))).rejects.toMatchObject({
@@ -114,7 +114,7 @@ describe("Retries", () => {
     },
   );
 
-  it("gives a node that never answers up after half a minute", async () => {
+  it("gives up on a node that never responds after about 30 seconds", async () => {
     const { clock, retries } = beginning();
     const hung = async (): Promise<never> => {
       clock.spend(15_000);
@@ -124,7 +124,7 @@ describe("Retries", () => {
     expect(clock.monotonicMs()).toBeLessThanOrEqual(45_000);
   });
 
-  it("does not wait for ever for a node that was met", async () => {
+  it("eventually gives up on an unreachable node that has responded before", async () => {
     const { clock, retries } = beginning();
     await retries.run(async () => "met");
     await expect(retries.run(failing(unreachable, clock).task)).rejects.toBe(unreachable);

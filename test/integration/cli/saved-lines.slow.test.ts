@@ -1,4 +1,4 @@
-/** Lines as Windows and old Macs save them reach a node as the same messages; binary lines stay as they are. */
+/** Text with Windows or classic Mac encodings and line endings gives the same messages. Binary lines are not changed. */
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readAll } from "../../../src/cli/base/input.js";
@@ -13,7 +13,7 @@ const latin1 = (text: string): Buffer => Buffer.from(text, "latin1");
 describe.each([
   ["whole", (bytes: Buffer) => [bytes]],
   ["byte by byte", (bytes: Buffer) => [...bytes].map((byte) => Buffer.of(byte))],
-])("an input that comes %s", (_how, cut) => {
+])("input that arrives %s", (_how, cut) => {
   const plain = (bytes: Buffer) =>
     readAll(normalizeLines({ bytes: Readable.from(cut(bytes)), length: null }).bytes, 1_000);
 
@@ -35,19 +35,21 @@ describe.each([
     "\xff\xfe\x01\x02\n\x80\n",
     "\xff\xfe",
     "a\n\xef\xbb\xbfb\n",
-  ])("keeps the bytes %j", async (text) => expect(await plain(latin1(text))).toEqual(latin1(text)));
+  ])("is unchanged when its bytes are %j", async (text) =>
+    expect(await plain(latin1(text))).toEqual(latin1(text)),
+  );
 
   it.each([
-    ["cut UTF-16", utf16("ab").subarray(0, -1)],
-    ["half a character", utf16("a\ud800\n")],
+    ["truncated UTF-16", utf16("ab").subarray(0, -1)],
+    ["a lone surrogate", utf16("a\ud800\n")],
     ["UTF-32", utf16("\0a\0\n\0")],
-  ])("is refused for %s", async (_what, bytes) => {
+  ])("is refused when it contains %s", async (_what, bytes) => {
     await expect(plain(bytes)).rejects.toThrow("save it as UTF-8");
   });
 });
 
 it.each([Buffer.from("a\n"), utf16("a\n")])(
-  "gives the first line of a pipe that stays open",
+  "normalizeLines yields the first line while the pipe is still open (%#)",
   async (line) => {
     const pipe = new Readable({ read: () => undefined });
     pipe.push(line);

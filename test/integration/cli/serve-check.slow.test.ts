@@ -19,7 +19,7 @@ import { outcomeOf, run, saying, start } from "./support.js";
 const SMALL = { messageSegmentBytes: 64 * 1024, logSegmentBytes: 256 * 1024 };
 const noise = (): string => crypto.getRandomValues(Buffer.alloc(6_000)).toString("base64");
 
-/** Every name with its bytes, and with the times that a write, a new link or a passing file would change. */
+/** Lists every file with its hash, inode and timestamps, so that any write, new link or temporary file shows as a change. */
 function imageOf(root: string): string[] {
   return ["", ...fs.readdirSync(root, { recursive: true, encoding: "utf8" })].sort().map((name) => {
     const stats = fs.lstatSync(join(root, name), { bigint: true });
@@ -28,7 +28,7 @@ function imageOf(root: string): string[] {
   });
 }
 
-/** The lines of a check in this process. */
+/** Runs the check in this process and returns its output. */
 async function linesOf(settings: Settings): Promise<string> {
   const lines: string[] = [];
   const warn = (_facts: object, text: string): void => void lines.push(`hm ${text}`);
@@ -39,7 +39,7 @@ async function linesOf(settings: Settings): Promise<string> {
   return [...lines, isInUse ? "in use" : "free"].join("\n");
 }
 
-/** Also asserts that the directory stays as it is, whatever the outcome. */
+/** Like `linesOf`, and also asserts that the directory is unchanged, whatever the outcome. */
 async function checked(dataDir: string, settings: Settings = {}): Promise<string> {
   const before = imageOf(dataDir);
   try {
@@ -49,7 +49,7 @@ async function checked(dataDir: string, settings: Settings = {}): Promise<string
   }
 }
 
-/** Twenty messages in several segments. */
+/** Creates a data directory with twenty messages in several segments. */
 async function filled(): Promise<string> {
   const dataDir = testDirectory("check");
   const node = await startTestNode({ dataDir, ...SMALL });
@@ -83,7 +83,7 @@ function later(ms: number): void {
   onTestFinished(() => clock.mockRestore());
 }
 
-describe("refuses as a start does", () => {
+describe("the check fails like a real start", () => {
   const newer = (dataDir: string): void => {
     const { check: _, ...identity } = JSON.parse(fs.readFileSync(join(dataDir, "node.json"), "utf8"));
     fs.writeFileSync(join(dataDir, "node.json"), encodeIdentity({ ...identity, version: 99 }));
@@ -96,7 +96,7 @@ describe("refuses as a start does", () => {
     ["log_corrupt", (dataDir) => fs.rmSync(join(dataDir, "groups/0/log"), { recursive: true }), {}],
     ["store_corrupt", (dataDir) => overwrite(join(dataDir, "groups/0/state/data.mdb"), 0), {}],
     ["join_refused", () => undefined, { joinUrl: "http://127.0.0.1:1", singleNode: false, peerPort: 0 }],
-  ])("%s", async (code, spoil, settings) => {
+  ])("with the error %s (%#)", async (code, spoil, settings) => {
     const dataDir = await filled();
     spoil(dataDir);
     const refusal = await checked(dataDir, settings).catch((error) => error);
@@ -107,13 +107,13 @@ describe("refuses as a start does", () => {
     });
   });
 
-  it("a file in the place of the directory", async () => {
+  it("when a file is in the way of the data directory", async () => {
     await expect(linesOf({ dataDir: join(secretFile(), "data") })).rejects.toMatchObject({
       code: "directory_unusable",
     });
   });
 
-  it("a member without its peer port, which passes with it although the others are down", async () => {
+  it("for a member without its peer port; with the port it passes, even if the other members are down", async () => {
     const members = await threeMembers();
     await post(members[0]!, "a", "1");
     const { dataDir } = members[0]!;
@@ -128,8 +128,8 @@ describe("refuses as a start does", () => {
   });
 });
 
-describe("says what a start removes", () => {
-  it("messages that have aged during a stop, and none that a rule keeps", async () => {
+describe("the check reports", () => {
+  it("messages that expired during downtime, except those that a retention rule keeps", async () => {
     const dataDir = await filled();
     const node = await startTestNode({ dataDir, ...SMALL });
     expect(
@@ -143,7 +143,7 @@ describe("says what a start removes", () => {
     expect(await stored(await started({ dataDir, ...SMALL }))).toBe(10);
   });
 
-  it("messages that a stricter setting or a leap of the clock removes after a day", async () => {
+  it("messages that a stricter setting or a clock jump will remove after the grace period", async () => {
     const dataDir = await filled();
     const postponed =
       /^hm This node will remove 20 messages .*: (.*)\. If that is a mistake.*\nretention would remove no/;
@@ -157,7 +157,7 @@ describe("says what a start removes", () => {
     expect(await stored(await started({ dataDir, ...SMALL }))).toBe(20);
   });
 
-  it("a torn end of the log, and messages behind the last checkpoint without a word", async () => {
+  it("a torn write at the end of the log, but not message data after the last checkpoint", async () => {
     const dataDir = await filled();
     const newest = filesIn(dataDir, "log").at(-1)!;
     overwrite(newest, fs.readFileSync(newest).findLastIndex((byte) => byte !== 0) + 100);
@@ -169,7 +169,7 @@ describe("says what a start removes", () => {
     expect(await checked(dataDir)).not.toContain("hm");
   });
 
-  it("damaged messages, with which a node starts", async () => {
+  it("damaged messages, which do not prevent a start", async () => {
     const dataDir = await filled();
     const [oldest = ""] = filesIn(dataDir, "messages");
     fs.rmSync(oldest.replace(/seg$/, "idx"));
@@ -180,7 +180,7 @@ describe("says what a start removes", () => {
   });
 });
 
-it("beside a busy node that keeps replacing its files, finds no damage and does no harm", async () => {
+it("checking a busy node that keeps replacing its files reports no damage and does not disturb it", async () => {
   const MIB = 1024 * 1024;
   const sizes = { messageSegmentBytes: MIB / 2, logSegmentBytes: MIB, snapshotLogBytes: MIB };
   const node = await started({ ...sizes, retentionBytes: 2 * MIB });
@@ -201,7 +201,7 @@ it("beside a busy node that keeps replacing its files, finds no damage and does 
   expect(node.lines.filter(({ level }) => Number(level) >= 50)).toEqual([]);
 });
 
-it("calls no webhook, no member and no login service", async () => {
+it("the check contacts no webhook, member or login service", async () => {
   let connections = 0;
   const port = await freePort();
   const url = `http://127.0.0.1:${port}/`;
@@ -225,7 +225,7 @@ it("calls no webhook, no member and no login service", async () => {
   expect([connections, fs.existsSync(dataDir)]).toEqual([0, false]);
 });
 
-describe("the command", () => {
+describe("serve --check", () => {
   async function command(flags: readonly string[], env: Record<string, string> = {}) {
     const TMPDIR = testDirectory("shadow");
     const dataDir = join(testDirectory("check"), "data");
@@ -236,7 +236,7 @@ describe("the command", () => {
     return `${code} ${stdout}${stderr}`;
   }
 
-  it("leaves every byte of a node that runs and of one that was killed, whose last write it counts", async () => {
+  it("changes no file of a running or killed node, and counts the killed node's last write", async () => {
     const dataDir = testDirectory("check");
     const port = await freePort();
     const flags = ["--data-dir", dataDir, "--http-port", String(port), "--mqtt-port", "0"];
@@ -244,7 +244,7 @@ describe("the command", () => {
     onTestFinished(() => void child.kill("SIGKILL"));
     await saying(child.stdout, '"ready"');
     await ask(`http://127.0.0.1:${port}`, "POST /topic/messages?topic=a", {}, 1);
-    // Otherwise the node's own writes could not be told from the check's.
+    // Pause the node, so that its own writes are not mistaken for the check's.
     child.kill("SIGSTOP");
     const before = await vi.waitFor(() => {
       const image = imageOf(dataDir);
@@ -265,7 +265,7 @@ describe("the command", () => {
     expect(imageOf(dataDir)).toEqual(before);
   });
 
-  it("exits with 2 for a wrong setting or key, also of an edge", async () => {
+  it("exits 2 for an invalid flag or TLS key, and checks an edge's settings too", async () => {
     const pair = [
       "--tls-cert",
       secretFile(server.cert),
@@ -281,7 +281,7 @@ describe("the command", () => {
     });
   });
 
-  it("warns of an expired certificate and of a public address without users, with which a node starts", async () => {
+  it("passes with warnings for an expired certificate and a public address without users", async () => {
     const { cert, key } = await certify("CN=old", { days: [-9, -1] });
     const said = await command([
       "--tls-cert",
@@ -297,7 +297,7 @@ describe("the command", () => {
     );
   });
 
-  it("refuses too little memory for a node, and for its state beside workers", async () => {
+  it("fails when there is too little memory for the node, or for its state and workers", async () => {
     const memory = (mib: number) => ({
       NODE_OPTIONS: `--import=data:text/javascript,process.constrainedMemory=()=>${mib * 2 ** 20}`,
     });
@@ -312,7 +312,7 @@ describe("the command", () => {
     );
   });
 
-  it("says when it has no place for its copy, and gives no verdict", async () => {
+  it("fails with check_failed when it cannot create its temporary copy", async () => {
     expect(await command([], { TMPDIR: "/no/such/folder" })).toMatch(
       /^1 jangada: check_failed: .*set TMPDIR/,
     );

@@ -1,4 +1,4 @@
-/** `jangada serve` as a process: the ready line, how it stops, and one clear line about whatever keeps it from running. */
+/** `jangada serve` as a process: the ready line, shutdown, and the one-line error for each failure to start. */
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
@@ -60,8 +60,8 @@ async function serveInVain(args: readonly string[], env: Record<string, string> 
   return fatal[0] as Line;
 }
 
-describe("ready", () => {
-  it("is one JSON line with the node's addresses, and the node answers at them", async () => {
+describe("the ready line", () => {
+  it("is one JSON line with the node's addresses, and HTTP is served at its address", async () => {
     const { child, ready, end } = await serve(["--node-id", "7"]);
     expect(ready).toMatchObject({ level: 30, nodeId: "7", peer: null });
     expect(ready["mqtt"]).toMatch(/^127\.0\.0\.1:\d+$/);
@@ -70,15 +70,15 @@ describe("ready", () => {
     expect((await end).code).toBe(0);
   });
 
-  it("is said whatever the log level is", async () => {
+  it("is logged even at log level silent", async () => {
     const { child, end } = await serve(["--log-level", "silent"]);
     child.kill("SIGTERM");
     expect(linesOf((await end).stdout).map(({ msg }) => msg)).toEqual(["ready"]);
   });
 });
 
-describe("the cluster's secret", () => {
-  it("that cannot be read is exit code 2 and one line, before anything runs", async () => {
+describe("a cluster secret file", () => {
+  it("that cannot be read gives exit code 2 and a one-line error before the node starts", async () => {
     const child = start(["serve", "--data-dir", directory, "--cluster-secret-file", "/nowhere/secret"]);
     running.push(child);
     const { code, stdout, stderr } = await outcomeOf(child);
@@ -89,7 +89,7 @@ describe("the cluster's secret", () => {
     });
   });
 
-  it("that others may read is warned of, and never logged", async () => {
+  it("that other accounts can read causes a warning, and the secret is not logged", async () => {
     const path = join(directory, "secret");
     await writeFile(path, "a secret of the cluster\n", { mode: 0o600 });
     await chmod(path, 0o644);
@@ -101,18 +101,15 @@ describe("the cluster's secret", () => {
   });
 });
 
-describe("stopping", () => {
-  it.each(["SIGTERM", "SIGINT"] as const)(
-    "exits 0 on %s, and the directory is free again",
-    async (signal) => {
-      const first = await serve();
-      first.child.kill(signal);
-      expect(await first.end).toMatchObject({ code: 0, signal: null, stderr: "" });
-      const second = await serve();
-      second.child.kill("SIGTERM");
-      expect((await second.end).code).toBe(0);
-    },
-  );
+describe("shutdown", () => {
+  it.each(["SIGTERM", "SIGINT"] as const)("exits 0 on %s and releases the data directory", async (signal) => {
+    const first = await serve();
+    first.child.kill(signal);
+    expect(await first.end).toMatchObject({ code: 0, signal: null, stderr: "" });
+    const second = await serve();
+    second.child.kill("SIGTERM");
+    expect((await second.end).code).toBe(0);
+  });
 
   it("exits 0 on SIGTERM with a stream open", async () => {
     const { child, ready, end } = await serve();
@@ -126,14 +123,14 @@ describe("stopping", () => {
     const child = start(["serve", "--data-dir", directory, ...freePorts, "--durability", "os"]);
     running.push(child);
     const end = outcomeOf(child);
-    // The warning about durability is said before the node is started.
+    // The durability warning is logged before the node starts.
     child.stdout.once("data", () => child.kill("SIGTERM"));
     expect(await end).toMatchObject({ code: 0, signal: null });
   });
 });
 
-describe("what keeps a node from running", () => {
-  it("port taken", async () => {
+describe("a failed start logs one fatal line", () => {
+  it("when a port is in use", async () => {
     const other = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => other.once("listening", resolve));
     const { port } = other.address() as AddressInfo;
@@ -142,7 +139,7 @@ describe("what keeps a node from running", () => {
     other.close();
   });
 
-  it("a second node on the same directory", async () => {
+  it("when another node uses the data directory", async () => {
     const { child, end } = await serve();
     const line = await serveInVain([]);
     expect(line).toMatchObject({ code: "directory_locked", msg: expect.stringContaining(directory) });
@@ -150,14 +147,14 @@ describe("what keeps a node from running", () => {
     expect((await end).code).toBe(0);
   });
 
-  it("a directory that cannot be made", async () => {
+  it("when the data directory cannot be created", async () => {
     const file = join(directory, "file");
     await writeFile(file, "");
     const line = await serveInVain(["--data-dir", join(file, "data")]);
     expect(line.msg).toMatch(/^the node cannot start: /);
   });
 
-  it("a log that is damaged in the middle: named with file and offset, and nothing is changed", async () => {
+  it("with the file and offset when the log is corrupt in the middle, and leaves the file unchanged", async () => {
     const { child, ready, end } = await serve();
     for (let i = 0; i < 20; i += 1) {
       await fetch(`http://${ready["http"]}/topics/a/messages`, { method: "POST", body: `message ${i}` });
@@ -175,7 +172,7 @@ describe("what keeps a node from running", () => {
     expect((await readFile(join(logs, name))).equals(bytes)).toBe(true);
   });
 
-  it("says it also when nothing else is logged", async () => {
+  it("even at log level silent", async () => {
     const other = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => other.once("listening", resolve));
     const { port } = other.address() as AddressInfo;
@@ -186,7 +183,7 @@ describe("what keeps a node from running", () => {
 });
 
 describe("configuration", () => {
-  it("comes from a file too", async () => {
+  it("can be read from a file", async () => {
     const file = join(directory, "jangada.yaml");
     await writeFile(file, "node-id: 9\nlog-level: silent\n");
     const { child, ready, end } = await serve(["--config", file]);
@@ -195,7 +192,7 @@ describe("configuration", () => {
     await end;
   });
 
-  it("ends the program with 2 and one line when it is wrong", async () => {
+  it("that is invalid gives exit code 2 and a one-line error", async () => {
     const { code, stdout, stderr } = await run(["serve", "--mqtt-port", "70000"]);
     expect({ code, stdout: stdout.toString(), stderr }).toEqual({
       code: 2,
@@ -237,13 +234,13 @@ describe("the client commands against a real node", () => {
   });
 });
 
-describe("the options of Node", () => {
+describe("Node's runtime options", () => {
   beforeEach(({ skip }) => {
     if (process.platform !== "linux" || !("execve" in process)) skip("this needs Linux and Node 22.15");
   });
   const commandOf = ({ child }: Serving) => readFile(`/proc/${child.pid}/cmdline`, "utf8");
 
-  it("are added in the same process, which still gets its signals", async () => {
+  it("are added without changing the process id, and signals still arrive", async () => {
     const node = await serve([], { NODE_OPTIONS: "--v8-pool-size=2" });
     expect(await commandOf(node)).toContain("--max-semi-space-size=");
     expect(await commandOf(node)).not.toContain("--v8-pool-size");
@@ -251,7 +248,7 @@ describe("the options of Node", () => {
     expect(await node.end).toMatchObject({ code: 0, stderr: "" });
   });
 
-  it("follow --memory", async () => {
+  it("are derived from --memory", async () => {
     const node = await serve(["--memory", "256MiB"], { NODE_OPTIONS: "" });
     expect(await commandOf(node)).toContain("--max-old-space-size=146\0--max-semi-space-size=2\0");
   });
@@ -262,14 +259,14 @@ describe("the options of Node", () => {
   });
 });
 
-it("--memory sets the limit of a container of that size, and cannot raise it", async () => {
+it("--memory acts like a container limit of that size, and cannot raise the real limit", async () => {
   const doctor = async (size: string): Promise<string> =>
     (await run(["doctor", "--memory", size, "--mqtt-port=0", "--http-port=0"])).stdout.toString();
   expect(await doctor("256MiB")).toMatch(/256MiB of memory, .*: 51.2MiB for state and clients/);
   expect(await doctor("900TiB")).toContain("--memory has no effect");
 });
 
-it("refuses to start in too little memory, and says how much it needs", async () => {
+it("with too little memory, the node refuses to start and says how much it needs", async () => {
   const NODE_OPTIONS = "--import=data:text/javascript,process.constrainedMemory=()=>104857600";
   expect(await serveInVain([], { NODE_OPTIONS })).toMatchObject({
     code: "memory_too_small",

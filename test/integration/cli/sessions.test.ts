@@ -1,4 +1,4 @@
-/** `jangada sessions` against a stand-in, and once against a node. */
+/** `jangada sessions` against a mock node, and once against a real one. */
 import mqtt from "mqtt";
 import { describe, expect, it, test } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
@@ -22,7 +22,7 @@ const session = (clientId: string, more: object = {}): object => ({
 });
 
 describe("ls", () => {
-  it("says where clients are and how far, page after page", async () => {
+  it("prints each client's node, subscriptions and lag, across pages", async () => {
     const offline = { connected: false, node: null, subscriptions: 2, lag: 0 };
     const { url, seen } = await node((_request, response, number) => {
       const ends = session("b\tb", { ...offline, endsAt: 1_700_000_060_000 });
@@ -47,7 +47,7 @@ describe("ls", () => {
     ]);
   });
 
-  it("asks one node only on demand, and prints JSON lines", async () => {
+  it("--local asks only the contacted node, and --json prints JSON lines", async () => {
     const { url, seen } = await node((_request, response) =>
       json(response, 200, { sessions: [session("a")], next: null }),
     );
@@ -75,7 +75,7 @@ describe("show and rm", () => {
     ]);
   });
 
-  test.each(["show", "rm"])("%s of one that is not there fails with its code", async (word) => {
+  test.each(["show", "rm"])("%s of an unknown session fails with session_not_found", async (word) => {
     const { url } = await node((_request, response) =>
       problem(response, 404, "session_not_found", "there is none"),
     );
@@ -90,18 +90,18 @@ test.each([
   [["sessions", "show"], "sessions show needs CLIENT-ID"],
   [["sessions", "ls", "a"], "too many arguments: a"],
   [["sessions", "rm", "a", "--local"], "only with sessions ls or show"],
-])("%j is asked wrongly", async (args, said) => {
+])("%j is a usage error", async (args, said) => {
   const { code, stderr } = await run(args);
   expect([code, stderr]).toEqual([2, expect.stringContaining(said)]);
 });
 
-it("says that no client has the empty id", async () => {
+it("sessions rm with an empty client id fails with invalid_request", async () => {
   const { url } = await node((_request, response) => void response.writeHead(204).end());
   const { code, stderr } = await run(["sessions", "rm", "", "--url", url]);
   expect([code, stderr]).toEqual([1, expect.stringContaining("invalid_request: the client id is empty")]);
 });
 
-it("names an id with a slash in the path for a node that lacks /session", async () => {
+it("for a node without /session, an id with a slash is sent in the path instead", async () => {
   const { url, seen } = await node((_request, response, number) => {
     if (number === 1) problem(response, 404, "not_found", "there is no such route");
     else response.writeHead(204).end();
@@ -110,7 +110,7 @@ it("names an id with a slash in the path for a node that lacks /session", async 
   expect(seen.map((request) => request.url)).toEqual(["/session?id=a%2Fb", "/sessions/a%2Fb"]);
 });
 
-it("works on a node", async () => {
+it("sessions ls, show and rm work against a real node", async () => {
   const { url, mqttPort, close } = await startTestNode();
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${mqttPort}`, {
     clientId: "kept",

@@ -1,4 +1,4 @@
-/** The signals that do not ask for a stop, and a terminal that closes. */
+/** Signals that do not stop the node, and closing its terminal. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -19,9 +19,9 @@ const ENV = { NODE_OPTIONS: "--inspect-port=0" };
 
 interface Serving {
   readonly child: ChildProcessWithoutNullStreams;
-  /** The first line with these facts. */
+  /** Resolves with the first log line that has these fields. */
   logs(facts: object): Promise<Line>;
-  /** Expects that it still runs, and has written nothing to standard error. */
+  /** Stops the node, and expects exit code 0 and nothing on standard error. */
   stop(): Promise<void>;
 }
 
@@ -69,7 +69,7 @@ async function servedName(address: unknown): Promise<unknown> {
 const RELOADED = { signal: "SIGHUP", msg: expect.stringMatching(/^the TLS files were reloaded/) };
 
 describe("SIGHUP", () => {
-  it("reloads the certificate, keeps it when the files are broken, and says so at any level", async () => {
+  it("reloads the certificate, keeps the old one if the files are invalid, and logs both at any log level", async () => {
     const folder = emptyFolder();
     const file = join(folder, "server.pem");
     await writeCertificate(file, "first");
@@ -86,7 +86,7 @@ describe("SIGHUP", () => {
     await node.stop();
   });
 
-  it("says that a node without TLS has nothing to reload", async () => {
+  it("on a node without TLS logs that there is nothing to reload", async () => {
     const node = serve(emptyFolder());
     await node.logs({ msg: "ready" });
     node.child.kill("SIGHUP");
@@ -94,7 +94,7 @@ describe("SIGHUP", () => {
     await node.stop();
   });
 
-  it("is answered by a node that has just begun to start, and waits for its peers", async () => {
+  it("is handled by a node that is still starting and waiting for its peers", async () => {
     const folder = emptyFolder();
     const [file, secret] = [join(folder, "server.pem"), join(folder, "secret")];
     await writeCertificate(file, "first");
@@ -129,11 +129,11 @@ it("SIGUSR1 opens no debugger in a client command", async () => {
   expect(stderr).not.toContain("Debugger");
 });
 
-it("on a terminal SIGHUP reloads, and closing the terminal stops the node in order", async (context) => {
+it("on a terminal, SIGHUP reloads, and closing the terminal stops the node cleanly", async (context) => {
   needs(context, "script");
   const folder = emptyFolder();
   const words = [process.execPath, PROGRAM, "serve", ...PORTS].map(quoted).join(" ");
-  // The shell outlives the terminal, passes the signal on as an interactive one does, and notes the exit code.
+  // The shell outlives the terminal, forwards SIGHUP as an interactive shell does, and records the exit code.
   const line = `trap 'kill -HUP $node' HUP; ${words} & node=$!; echo $node > pid; wait $node; wait $node; echo $? > code`;
   const terminal = spawn("script", ["-qefc", line, "/dev/null"], {
     cwd: folder,

@@ -1,4 +1,4 @@
-/** Work that runs without its owner either goes on after a change of the rights, or says that it has stopped. */
+/** After a permission change, background work such as a schedule either continues or is reported as stopped. */
 import { expect, it, onTestFinished } from "vitest";
 import { receiver } from "../../support/endpoints.js";
 import { eventually } from "../../support/eventually.js";
@@ -19,7 +19,7 @@ async function openNode(settings: Settings = {}) {
   return { node, admin, problems, say: (line: string, login = {}) => jangada(line, { ...env, ...login }) };
 }
 
-it("the first user stops a schedule and a delay, and the command, the list and the overview say so", async () => {
+it("adding the first user stops anonymous schedules and delays, as user add, delayed ls and the overview report", async () => {
   const { node, admin, problems, say } = await openNode();
   const anyone = new Api(node.url);
   const { due } = await anyone.do("POST /topic/messages?topic=pump&every=1h&key=check", "go");
@@ -41,7 +41,7 @@ it("the first user stops a schedule and a delay, and the command, the list and t
   expect([await problems(), (await say("delayed ls --stopped")).out]).toEqual([[], ""]);
 });
 
-it("a command that closes the cluster from afar cannot look, and says what stops", async () => {
+it("adding the first user without the local secret prints a general warning that earlier schedules stop", async () => {
   const { node } = await openNode();
   const { notes } = await jangada(`user add alice --url ${node.url}`, {});
   expect(notes).toContain("from before stop until you send them again as an authenticated user");
@@ -66,7 +66,7 @@ it.each([
   expect([await problems(), (await admin.do("GET /delayed?stopped=true")).delayed]).toEqual([[], []]);
 });
 
-it("a schedule whose topic is deleted, and is not created automatically, says so", async () => {
+it("a schedule is reported as stopped when its topic is deleted and auto-creation is off", async () => {
   const { admin, problems, say } = await openNode({ autoCreate: false });
   await say("topics create pump");
   await say("pub pump go --every 1h --key check");
@@ -75,7 +75,7 @@ it("a schedule whose topic is deleted, and is not created automatically, says so
   expect(await problems()).toMatchObject([{ subject: "topic_not_found", topics: ["pump"] }]);
 });
 
-it("consumers, webhooks and bridges of the open node go on", async () => {
+it("consumers, webhooks and bridges keep running after authentication is turned on", async () => {
   const { node, admin, say } = await openNode();
   const anyone = new Api(node.url);
   const [endpoint, to] = [await receiver(), await startJangada()];

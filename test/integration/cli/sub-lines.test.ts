@@ -1,4 +1,4 @@
-/** How `jangada sub` writes what strangers have published. */
+/** How `jangada sub` prints untrusted payloads. */
 import { expect, it } from "vitest";
 import { linesAs } from "../../../src/cli/sub/sub-lines.js";
 
@@ -7,9 +7,9 @@ const lineOf = (format: string, isForTerminal: boolean): string =>
   linesAs(format, isForTerminal)(RECORD).toString();
 
 it.each([
-  ["to a pipe the payload goes byte for byte", "payload", false, "\u001b[2Jolá\t\r\nx\u0007\n"],
-  ["a terminal gets nothing that it would obey", "payload", true, "\ufffd[2Jolá\t\ufffd\nx\ufffd\n"],
-  ["one's own format stays as it is, what is filled in is one line", "%t\t%p", false, "a b\t [2Jolá x \n"],
+  ["a pipe gets the payload byte for byte", "payload", false, "\u001b[2Jolá\t\r\nx\u0007\n"],
+  ["on a terminal, control characters are replaced", "payload", true, "\ufffd[2Jolá\t\ufffd\nx\ufffd\n"],
+  ["a custom format is kept, and each value is flattened to one line", "%t\t%p", false, "a b\t [2Jolá x \n"],
 ])("%s", (_what, format, isForTerminal, line) => {
   expect(lineOf(format, isForTerminal)).toBe(line);
 });

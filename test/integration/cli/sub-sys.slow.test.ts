@@ -1,4 +1,4 @@
-/** `jangada sub '$SYS/#'` at a real node. */
+/** `jangada sub '$SYS/#'` against a real node. */
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";
@@ -12,7 +12,7 @@ async function broker(settings: Partial<ServeConfig> = {}): Promise<TestNode> {
   return started;
 }
 
-it("prints figures and stored messages together, up to the count", async () => {
+it("sub prints $SYS values and stored messages together, up to --count", async () => {
   const { url } = await broker();
   await fetch(`${url}/topics/a/messages`, { method: "POST", body: "x" });
   const flags = ["--url", url, "--from", "earliest", "--count", "2", "--format", "%t [%o] %p"];
@@ -24,7 +24,7 @@ it("prints figures and stored messages together, up to the count", async () => {
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
 });
 
-it("names the topics on a terminal, outlives a restart, and ends on Ctrl-C", async (context) => {
+it("on a terminal, sub shows the $SYS topic names, reconnects after a restart and exits 0 on Ctrl-C", async (context) => {
   needs(context, "script");
   const first = await broker({ httpPort: await freePort() });
   const terminal = inTerminal(
@@ -45,12 +45,15 @@ it.each([
   [{ sysIntervalMs: 0 }, "$SYS/#", "--sys-interval 0"],
   [{ denySubscribe: ["$SYS/#"] }, "$SYS/#", "forbidden"],
   [{}, "$SYS/#/a", "invalid_filter"],
-])("fails at a node with %j for %s", async (settings, filter, expected) => {
-  const { code, stderr } = await run(["sub", filter, "--url", (await broker(settings)).url]);
-  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(expected) });
-});
+])(
+  "against a node with the settings %j, sub %s exits 1 and names the cause",
+  async (settings, filter, expected) => {
+    const { code, stderr } = await run(["sub", filter, "--url", (await broker(settings)).url]);
+    expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(expected) });
+  },
+);
 
-it("keeps a proxy's path and password, and says when it passes no WebSocket on", async () => {
+it("sub keeps a proxy's path and credentials, and reports when the proxy does not forward WebSocket", async () => {
   const proxy = await node((_, response) => problem(response, 404, "not_found", "no such path"));
   const { code, stderr } = await run([
     "sub",

@@ -1,4 +1,4 @@
-/** `jangada sub` against a stand-in: what it prints, how it comes back after a drop, how it ends. */
+/** `jangada sub` against a mock node: its output, reconnection and exit. */
 import type { ServerResponse } from "node:http";
 import { describe, expect, it } from "vitest";
 import { node, outcomeOf, problem, run, saying, standIn, start } from "./support.js";
@@ -14,8 +14,8 @@ function record(response: ServerResponse, id: string, fields: object): void {
   );
 }
 
-describe("printing", () => {
-  it("prints payloads, byte for byte, a line feed after each", async () => {
+describe("sub output", () => {
+  it("prints each payload byte for byte, followed by a newline", async () => {
     const { url, seen } = await node((_request, response) => {
       begin(response);
       record(response, "1", { payload: "oi\r\nolá" });
@@ -29,7 +29,7 @@ describe("printing", () => {
     expect(seen[0]?.headers).toMatchObject({ accept: "text/event-stream, application/problem+json" });
   });
 
-  it("prints records, one a line", async () => {
+  it("prints one JSON record per line with --format json", async () => {
     const { url } = await node((_request, response) => {
       begin(response);
       record(response, "1", { payload: "x" });
@@ -38,7 +38,7 @@ describe("printing", () => {
     expect(stdout.toString()).toBe('{"id":"1","topic":"t","offset":0,"timestamp":1,"payload":"x"}\n');
   });
 
-  it("prints records that parse to the very payload, and have nothing that a terminal would obey", async () => {
+  it("escapes control characters in JSON records without changing the payload", async () => {
     const payload = "a\x7fb\x9bc\x85\x00\n\\\x80d";
     const { url } = await node((_request, response) => {
       begin(response);
@@ -49,7 +49,7 @@ describe("printing", () => {
     expect(stdout.toString()).toMatch(/^\P{Cc}+\n$/u);
   });
 
-  it("asks for several filters in one stream", async () => {
+  it("requests several filters in one stream", async () => {
     const { url, seen } = await node((_request, response) => {
       begin(response);
       record(response, "1", { payload: "x" });
@@ -58,7 +58,7 @@ describe("printing", () => {
     expect(seen[0]?.url).toBe("/stream?format=json&topic=a%2F%2B&topic=%23&from=earliest");
   });
 
-  it("tells gaps on standard error and goes on", async () => {
+  it("reports a gap on standard error and continues", async () => {
     const { url } = await node((_request, response) => {
       begin(response);
       response.write('event: gap\ndata: {"after":"1","resumedAt":"5"}\n\n');
@@ -74,7 +74,7 @@ describe("printing", () => {
   it.each([
     ["%I %t[%o]: %p 100%%", "1970-01-01T00:00:00.007Z a/b[3]: olá 100%\n"],
     ["%i %C|", "9 text/x|\n"],
-  ])("writes it as %s", async (format, line) => {
+  ])("follows the custom format %s", async (format, line) => {
     const { url } = await node((_request, response) => {
       begin(response);
       record(response, "9", {
@@ -90,7 +90,7 @@ describe("printing", () => {
     expect(stdout.toString()).toBe(line);
   });
 
-  it("leaves events alone that it does not know", async () => {
+  it("ignores unknown event types", async () => {
     const { url } = await node((_request, response) => {
       begin(response);
       response.write("event: news\ndata: ?\n\n");
@@ -101,8 +101,8 @@ describe("printing", () => {
   });
 });
 
-describe("coming back", () => {
-  it("resumes after the last id, not at the start again", async () => {
+describe("sub reconnection", () => {
+  it("resumes after the last id instead of starting over", async () => {
     const { url, seen } = await node((_request, response, number) => {
       begin(response);
       record(response, String(number), { payload: `m${number}` });
@@ -124,7 +124,7 @@ describe("coming back", () => {
     expect(stderr).toContain("reconnecting\n");
   });
 
-  it("resumes after the end of a gap when nothing came since", async () => {
+  it("resumes after a gap if no message has followed it", async () => {
     const { url, seen } = await node((_request, response, number) => {
       begin(response);
       if (number === 1) response.end('id: 5\nevent: gap\ndata: {"after":"1","resumedAt":"5"}\n\n');
@@ -134,7 +134,7 @@ describe("coming back", () => {
     expect(seen[1]?.headers["last-event-id"]).toBe("5");
   });
 
-  it("resumes where a live stream began when nothing came since", async () => {
+  it("resumes at a live stream's starting position if no message has arrived", async () => {
     const { url, seen } = await node((_request, response, number) => {
       response.setHeader("jangada-position", "s-41");
       begin(response);
@@ -146,7 +146,7 @@ describe("coming back", () => {
     expect(stderr).toContain("; reconnecting\n");
   });
 
-  it("says so when a live stream drops before its first message", async () => {
+  it("warns of possible loss when a live stream drops before its position is known", async () => {
     const { url } = await node((_request, response, number) => {
       begin(response);
       if (number === 1) response.end();
@@ -156,7 +156,7 @@ describe("coming back", () => {
     expect(stderr).toContain("reconnecting live: what is published meanwhile is not shown");
   });
 
-  it("comes back after a torn connection, a refusal to wait and a node that is away", async () => {
+  it("resumes after a dropped connection, a stopped node and a 503", async () => {
     const first = await standIn((_request, response) => {
       begin(response);
       record(response, "1", { payload: "a" });
@@ -177,8 +177,8 @@ describe("coming back", () => {
   });
 });
 
-describe("ending", () => {
-  it("ends when the topic is deleted", async () => {
+describe("sub", () => {
+  it("exits 0 when the topic is deleted", async () => {
     const { url } = await node((_request, response) => {
       begin(response);
       response.end("event: deleted\ndata: {}\n\n");
@@ -187,7 +187,7 @@ describe("ending", () => {
     expect({ code, stderr }).toEqual({ code: 0, stderr: "jangada: the topic was deleted\n" });
   });
 
-  it.each(["SIGINT", "SIGTERM"] as const)("ends well on %s", async (signal) => {
+  it.each(["SIGINT", "SIGTERM"] as const)("exits 0 on %s", async (signal) => {
     const { url } = await node((_request, response) => {
       begin(response);
       record(response, "1", { payload: "x" });
@@ -199,7 +199,7 @@ describe("ending", () => {
     expect(await whole).toMatchObject({ code: 0, signal: null, stderr: "" });
   });
 
-  it("ends quietly when nobody reads", async () => {
+  it("exits 0 silently when standard output is closed", async () => {
     const { url } = await node((_request, response) => {
       begin(response);
       record(response, "1", { payload: "x" });
@@ -213,7 +213,7 @@ describe("ending", () => {
     expect(await whole).toMatchObject({ code: 0, signal: null, stderr: "" });
   });
 
-  it("fails when the node refuses the id", async () => {
+  it("exits 1 when the node refuses the event id", async () => {
     const { url } = await node((_request, response) =>
       problem(response, 400, "invalid_cursor", "not of this stream"),
     );
@@ -221,7 +221,7 @@ describe("ending", () => {
     expect({ code, stderr }).toEqual({ code: 1, stderr: "jangada: invalid_cursor: not of this stream\n" });
   });
 
-  it("fails when an event is not a node's record", async () => {
+  it("exits 1 when an event is not a message record", async () => {
     const { url } = await node((_request, response) => {
       begin(response);
       response.write('data: {"hello":1}\n\n');
@@ -230,7 +230,7 @@ describe("ending", () => {
     expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringMatching(/^jangada: bad_answer: /) });
   });
 
-  it("fails when nobody was ever there", async () => {
+  it("exits 1 when the first connection fails", async () => {
     const gone = await standIn(() => undefined);
     await gone.close();
     const { code, stderr } = await run(["sub", "t", "--url", gone.url]);

@@ -1,4 +1,4 @@
-/** The built program as a child process, and a stand-in for a node that answers what a test tells it to. */
+/** Helpers that run the built program as a child process, and a mock node whose responses the test supplies. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -34,7 +34,7 @@ export function start(
   });
 }
 
-/** Everything a child says until it ends. */
+/** Collects a child's output and exit status. */
 export async function outcomeOf(child: ChildProcessWithoutNullStreams): Promise<Outcome> {
   const stdout: Buffer[] = [];
   const stderr: Buffer[] = [];
@@ -44,7 +44,7 @@ export async function outcomeOf(child: ChildProcessWithoutNullStreams): Promise<
   return { code, signal, stdout: Buffer.concat(stdout), stderr: Buffer.concat(stderr).toString() };
 }
 
-/** Runs the program to its end. */
+/** Runs the program until it exits. */
 export async function run(
   args: readonly string[],
   { input = "", env = {} }: RunOptions = {},
@@ -56,7 +56,7 @@ export async function run(
   return await outcomeOf(child);
 }
 
-/** Resolves with all of a stream so far once it contains `wanted`; rejects when it ends without. */
+/** Resolves with the stream's text so far once it contains `wanted`. Rejects if the stream ends first. */
 export async function saying(stream: Readable, wanted: string): Promise<string> {
   let said = "";
   for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
@@ -79,7 +79,7 @@ export interface StandIn {
   close(): Promise<void>;
 }
 
-/** Listens on a free port, or on `port` again, and lets `answer` reply; `number` counts requests from 1. */
+/** Starts a mock node on `port`, or on a free one. `answer` handles each request, and `number` counts them from 1. */
 export async function standIn(
   answer: (request: SeenRequest, response: ServerResponse, number: number) => void,
   port = 0,
@@ -109,7 +109,7 @@ export async function standIn(
   };
 }
 
-/** Answers JSON. */
+/** Sends a JSON response. */
 export function json(
   response: ServerResponse,
   status: number,
@@ -119,7 +119,7 @@ export function json(
   response.writeHead(status, { "content-type": "application/json", ...headers }).end(JSON.stringify(body));
 }
 
-/** Answers problem+json. */
+/** Sends a problem+json response. */
 export function problem(
   response: ServerResponse,
   status: number,
@@ -131,7 +131,7 @@ export function problem(
   response.writeHead(status, { ...type, ...headers }).end(JSON.stringify({ status, code, detail }));
 }
 
-/** A stand-in that is closed when the test is over. */
+/** Starts a mock node that is closed when the test ends. */
 export async function node(...wanted: Parameters<typeof standIn>): Promise<StandIn> {
   const server = await standIn(...wanted);
   onTestFinished(() => server.close());

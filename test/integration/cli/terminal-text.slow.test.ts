@@ -12,7 +12,7 @@ import { PROGRAM, run } from "./support.js";
 const NAME = "a\u202eb\u2028c";
 const ESCAPED = String.raw`a\u202eb\u2028c`;
 
-it("the commands escape names and payloads for a terminal, and leave them to a pipe", async (context) => {
+it("the commands escape names and payloads on a terminal, but not in a pipe", async (context) => {
   needs(context, "script");
   const { url, mqttPort, close } = await startTestNode();
   onTestFinished(close);
@@ -28,7 +28,7 @@ it("the commands escape names and payloads for a terminal, and leave them to a p
   expect(String((await run([...sub.split(" "), "--url", url])).stdout)).toBe(`${NAME}\n`);
 });
 
-it("an error message escapes what it repeats", async () => {
+it("an error message escapes the input that it quotes", async () => {
   expect((await run(["sessions", "ls", `${NAME}\u009b`])).stderr).toContain(`${ESCAPED}\\u009b`);
 });
 

@@ -41,7 +41,7 @@ afterAll(async () => {
   removeDirectory(folder);
 });
 
-/** Serves the pair of a folder. It answers 204, or redirects to `location`. */
+/** Starts an HTTPS server with the folder's certificate and key. It responds with 204, or redirects to `location`. */
 async function serverOf(name: string, options: ServerOptions = {}, location?: string): Promise<string> {
   const pair = { cert: read(`${name}/server.pem`), key: read(`${name}/server.key`) };
   const server = createServer({ ...pair, ...options }, (_, response) =>
@@ -52,7 +52,7 @@ async function serverOf(name: string, options: ServerOptions = {}, location?: st
   return `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-it("publishes, streams, measures and chats over https, wss and mqtts", async () => {
+it("pub, sub, bench and chat work over https, wss and mqtts", async () => {
   await jangada("pub room/1 olá --key ação", env);
   const expected = {
     "sub room/1 --from earliest --count 1": "olá",
@@ -66,7 +66,7 @@ it("publishes, streams, measures and chats over https, wss and mqtts", async () 
   }
 });
 
-it("takes files saved on Windows, a key beside its certificate in one file, and an answer without a body", async () => {
+it("the CLI accepts PEM files saved on Windows, a combined key and certificate, and an empty response", async () => {
   const save = (file: string, text: string): void =>
     writeFileSync(at(file), `\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le");
   save("both.txt", read("clients/joão.key") + read("clients/joão.pem"));
@@ -77,13 +77,13 @@ it("takes files saved on Windows, a key beside its certificate in one file, and 
   await jangada(`topics delete a --url ${await serverOf(".")}`, env);
 });
 
-it("follows a redirect without giving the token to another origin", async () => {
+it("a redirect to another origin is followed without the token", async () => {
   const other = await standIn((_, response) => json(response, 200, { topics: [] }));
   await jangada(`topics ls --url ${await serverOf(".", {}, other.url)}`, { ...env, JANGADA_TOKEN: "abc" });
   expect(other.seen.map(({ headers }) => headers.authorization)).toEqual([undefined]);
 });
 
-it("names cause and remedy", async () => {
+it("each TLS misconfiguration gives an error with the cause and remedy", async () => {
   for (const [flags, message] of Object.entries({
     [`--ca ${at("other/ca.pem")}`]: "not trusted here; name it with --ca",
     [`--ca ${at("other/ca.pem")} --url ${await serverOf("other")}`]: "is for other.example; connect by",
@@ -103,7 +103,7 @@ it("names cause and remedy", async () => {
   await expect(jangada(chat, env)).rejects.toThrow("not trusted here");
 });
 
-it("doctor reads the certificate at an address, also a bad one", async () => {
+it("doctor --url reports on the served certificate, even an invalid one", async () => {
   const seen = async (url: string | undefined): Promise<string> =>
     (await jangada(`doctor --url ${url}`, env)).out;
   expect(await seen(env["JANGADA_URL"])).toMatch(
@@ -115,7 +115,7 @@ it("doctor reads the certificate at an address, also a bad one", async () => {
   expect(await seen(await serverOf("old"))).toContain("bad the certificate expired");
 });
 
-it("doctor reads the files and checks the TLS ports", async () => {
+it("doctor checks the certificate files and the TLS ports", async () => {
   const [mqtts, https] = [node.node.tls?.mqtts, node.node.tls?.https].map(
     (address) => address?.split(":")[1],
   );

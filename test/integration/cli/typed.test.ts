@@ -1,4 +1,4 @@
-/** The commands say how they read a doubtful value or input, and find the node of the folder. */
+/** The commands explain how they read an ambiguous value or input, and find the node that runs in the current folder. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -14,7 +14,7 @@ function enter(folder: string): void {
   onTestFinished(() => process.chdir(before));
 }
 
-it("a node warns at its start, and commands in its folder reach it on any port", async () => {
+it("a node warns about a duration without a unit, and commands in its folder find it on any port", async () => {
   enter(emptyFolder());
   const child = start(["serve", "--mqtt-port=0", "--http-port=0", "--retention-age=3600"]);
   const ended = new Promise((resolve) => child.on("exit", resolve));
@@ -30,7 +30,7 @@ it("a node warns at its start, and commands in its folder reach it on any port",
   expect(findings).toMatch(/lead/);
 });
 
-it("the address that a killed node left behind, or one of another machine, is not used", async () => {
+it("an address in admin.json is ignored if it is stale or belongs to another machine", async () => {
   enter(emptyFolder());
   mkdirSync("data");
   const here = new URL((await node(() => undefined)).url).host;
@@ -44,7 +44,7 @@ it("the address that a killed node left behind, or one of another machine, is no
   }
 });
 
-it("topics create says how it read a time without a unit", async () => {
+it("topics create warns that a duration without a unit is read as milliseconds", async () => {
   const { url, seen } = await node((_request, response) => json(response, 201, {}));
   const { stderr } = await run(["topics", "create", "t", "--retention-age=3600", "--url", url]);
   expect(stderr).toContain('warning: flag --retention-age: "3600" is read as 3600 milliseconds');
@@ -67,7 +67,7 @@ it.each([
   ['[{"a":1},\n{"a":2}]', "jq -c '.[]'"],
   ['{\n  "a": 1\n}\n{\n  "a": 2\n}\n', "jq -c . "],
   ['{ "a": 1,\n  "b": 2 }', "jq -c . "],
-])("pub publishes nothing of indented JSON: %j", async (text, remedy) => {
+])("pub refuses pretty-printed JSON and suggests jq: %j", async (text, remedy) => {
   for (const flag of ["--ndjson", "--records"])
     expect(await published(text, flag)).toEqual({ stderr: expect.stringContaining(remedy), bodies: [] });
 });

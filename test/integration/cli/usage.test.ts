@@ -1,22 +1,22 @@
-/** What is asked wrongly: exit code 2, nothing on standard output, one line on standard error. */
+/** Usage errors: exit code 2, nothing on standard output, one line on standard error. */
 import { describe, expect, it, test } from "vitest";
 import { commandNamed } from "../../../src/cli/program.js";
 import { run } from "./in-process.js";
 import { run as runBuilt } from "./support.js";
 
-describe("asked wrongly", () => {
+describe("a usage error exits 2 with one line", () => {
   test.each<[string, string[], Record<string, string>, string]>([
     ["an unknown command", ["pubb"], {}, 'unknown command "pubb"; did you mean pub?'],
-    ["a flag for a command", ["--verbose"], {}, "unknown flag --verbose"],
+    ["an unknown flag instead of a command", ["--verbose"], {}, "unknown flag --verbose"],
     ["a command after flags", ["--json", "topics", "ls"], {}, "comes before its flags: jangada topics"],
     ["a value that is named like a command", ["--node-id", "cluster"], {}, "flag --node-id: must be"],
-    ["help on nothing", ["help", "srve"], {}, "did you mean serve?"],
+    ["help on an unknown command", ["help", "srve"], {}, "did you mean serve?"],
     ["serve: an unknown flag", ["serve", "--mqtt-prot", "1"], {}, "did you mean --mqtt-port?"],
     ["serve: a bad value", ["serve", "--mqtt-port", "x"], {}, "flag --mqtt-port: must be a whole number"],
     ["serve: a bad variable", ["serve"], { JANGADA_NODE_ID: "0" }, "variable JANGADA_NODE_ID: must be"],
     ["serve: a missing file", ["serve", "--config", "/nonexistent.yaml"], {}, "there is no such file"],
     ["pub: no topic", ["pub"], {}, "pub needs a TOPIC"],
-    ["pub: too many words", ["pub", "a", "b", "c"], {}, "quote what has spaces"],
+    ["pub: too many arguments", ["pub", "a", "b", "c"], {}, "quote what has spaces"],
     ["pub: a bad QoS", ["pub", "a", "b", "--qos", "3"], {}, "flag --qos: must be a whole number from 0 to 2"],
     ["pub: a bad URL", ["pub", "a", "b", "--url", "ftp://x"], {}, "flag --url: must be a URL"],
     [
@@ -25,15 +25,20 @@ describe("asked wrongly", () => {
       { JANGADA_URL: "x" },
       "variable JANGADA_URL: must be a URL",
     ],
-    ["pub: lines and a message", ["pub", "a", "b", "--ndjson"], {}, "flag --ndjson: reads standard input"],
     [
-      "pub: lines by their type",
+      "pub: --ndjson with a payload",
+      ["pub", "a", "b", "--ndjson"],
+      {},
+      "flag --ndjson: reads standard input",
+    ],
+    [
+      "pub: the NDJSON content type",
       ["pub", "a", "b", "--content-type", "application/x-ndjson"],
       {},
       "cannot be used with --ndjson or --records",
     ],
     [
-      "pub: a key of two lines",
+      "pub: a key with a newline",
       ["pub", "a", "b", "--key", "1\n2"],
       {},
       "flag --key: must be text without control characters",
@@ -41,29 +46,49 @@ describe("asked wrongly", () => {
     ["sub: no filter", ["sub"], {}, "sub needs a FILTER"],
     ["sub: a bad format", ["sub", "a", "--format", "xml"], {}, "flag --format: must be one of payload, json"],
     [
-      "sub: a letter of nothing",
+      "sub: an unknown format placeholder",
       ["sub", "a", "--format", "%t %z"],
       {},
       'flag --format: "%z" stands for nothing',
     ],
-    ["sub: a beginning of another broker", ["sub", "a", "--from", "latest"], {}, "flag --from: earliest, or"],
+    ["sub: --from latest", ["sub", "a", "--from", "latest"], {}, "flag --from: earliest, or"],
     ["sub: an unknown flag", ["sub", "a", "--fromm", "1"], {}, "did you mean --from?"],
-    ["sub: a command alone", ["sub", "a", "--exec", "true"], {}, "flag --exec: only with --consumer"],
+    [
+      "sub: --exec without --consumer",
+      ["sub", "a", "--exec", "true"],
+      {},
+      "flag --exec: only with --consumer",
+    ],
     ["sub: a command without quotes", ["sub", "--consumer", "c", "--exec", "node", "w.js"], {}, "in quotes"],
     ["sub: a command with bad syntax", ["sub", "--consumer", "c", "--exec", "echo 'a"], {}, "cannot read it"],
-    ["sub: a place for a consumer", ["sub", "--consumer", "c", "--from", "earliest"], {}, "consumer seek"],
-    ["pub: two times", ["pub", "a", "b", "--delay", "1s", "--at", "1"], {}, "not together with --delay"],
-    ["pub: delayed lines", ["pub", "a", "--ndjson", "--delay", "1s"], {}, "not with --delay or --at"],
+    ["sub: --from with --consumer", ["sub", "--consumer", "c", "--from", "earliest"], {}, "consumer seek"],
+    [
+      "pub: --delay with --at",
+      ["pub", "a", "b", "--delay", "1s", "--at", "1"],
+      {},
+      "not together with --delay",
+    ],
+    ["pub: --ndjson with --delay", ["pub", "a", "--ndjson", "--delay", "1s"], {}, "not with --delay or --at"],
     ["consumer: no filter", ["consumer", "add", "c"], {}, "consumer add needs CONSUMER FILTER..."],
     ["consumer: no change", ["consumer", "set", "c"], {}, "needs filters or a flag"],
-    ["consumer: a bad time", ["consumer", "add", "c", "#", "--backoff", "1s,x"], {}, "separated by commas"],
-    ["topics: nothing", ["topics"], {}, "topics needs one of ls, create, show, delete"],
-    ["topics: a wrong word", ["topics", "crate", "a"], {}, "did you mean create?"],
+    [
+      "consumer: a bad duration",
+      ["consumer", "add", "c", "#", "--backoff", "1s,x"],
+      {},
+      "separated by commas",
+    ],
+    ["topics: no subcommand", ["topics"], {}, "topics needs one of ls, create, show, delete"],
+    ["topics: a mistyped subcommand", ["topics", "crate", "a"], {}, "did you mean create?"],
     ["topics: no name", ["topics", "show"], {}, "topics show needs NAME"],
-    ["topics: a name to list", ["topics", "ls", "a"], {}, "too many arguments: a"],
-    ["topics: a flag out of place", ["topics", "ls", "--retention-age", "1h"], {}, "only with topics create"],
+    ["topics: ls with a name", ["topics", "ls", "a"], {}, "too many arguments: a"],
+    [
+      "topics: another subcommand's flag",
+      ["topics", "ls", "--retention-age", "1h"],
+      {},
+      "only with topics create",
+    ],
   ])("%s", async (_what, args, env, expected) => {
-    // `serve` takes over its process.
+    // `serve` takes over its process, so it cannot run inside this one.
     const isServe = /^(serve|-)/.test(args[0] ?? "");
     const { code, stdout, stderr } = await (isServe ? runBuilt : run)(args, { env });
     expect(stderr).toContain(expected);
@@ -96,7 +121,7 @@ test.each([
   ["sub -v", "--format '%t %p'"],
   ["completion bsh", "did you mean bash?"],
   ["doctor --url x --node-id 2", "not both"],
-])("jangada %s is answered with %s", async (line, expected) => {
+])("jangada %s fails with the hint %s", async (line, expected) => {
   const [word = "", ...rest] = line.split(" ");
   await expect(async () => commandNamed(word).run(rest)).rejects.toThrow(expected);
 });
@@ -109,13 +134,16 @@ describe("help", () => {
     expect(code).toBe(0);
   });
 
-  test.each(["serve", "pub", "sub", "topics"])("on %s is the same by word and by flag", async (name) => {
-    const [byWord, byFlag] = [await run(["help", name]), await run([name, "--help"])];
-    expect(byWord.stdout.toString()).toMatch(new RegExp(`^jangada ${name} `));
-    expect(byFlag.stdout.toString()).toBe(byWord.stdout.toString());
-  });
+  test.each(["serve", "pub", "sub", "topics"])(
+    "on %s is the same with the help command and with --help",
+    async (name) => {
+      const [byWord, byFlag] = [await run(["help", name]), await run([name, "--help"])];
+      expect(byWord.stdout.toString()).toMatch(new RegExp(`^jangada ${name} `));
+      expect(byFlag.stdout.toString()).toBe(byWord.stdout.toString());
+    },
+  );
 
-  it("on pub promises to wait only for a node that was there", async () => {
+  it("on pub says that it waits only for a node that has responded before", async () => {
     expect((await run(["help", "pub"])).stdout.toString()).toContain(
       "With --ndjson or --records, it waits for a node that restarts, if that node has responded before.",
     );
@@ -129,7 +157,7 @@ describe("help", () => {
     expect(lines.filter((line) => line.length > 100)).toEqual([]);
   });
 
-  it("says its version", async () => {
+  it("--version prints the release and the cluster version", async () => {
     const { code, stdout, stderr } = await runBuilt(["--version"]);
     expect(String(stderr)).toBe("behaviour 10\n");
     expect(stdout.toString()).toMatch(/^\d+\.\d+\.\d+\n$/);

@@ -1,4 +1,4 @@
-/** A node that waits at its start says for which members, at which addresses, and since when. */
+/** A node that is waiting to start reports which members it waits for, their addresses, and since when. */
 import { get, type IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
@@ -16,7 +16,7 @@ async function waitingNode(
   return { url: `http://127.0.0.1:${port}`, log: await saying(child.stdout, "waiting since") };
 }
 
-it("names a missing founder in the log and to doctor, but not to a page of another site", async () => {
+it("a missing initial member is named in the log and by doctor, but not for a request with a foreign Host", async () => {
   const other = `127.0.0.1:${await freePort()}`;
   const { url, log } = await waitingNode([
     "--node-id=1",
@@ -32,7 +32,7 @@ it("names a missing founder in the log and to doctor, but not to a page of anoth
   expect([answer.statusCode, await text(answer)]).toEqual([503, expect.not.stringContaining(other)]);
 });
 
-it("names the member that it asks to join", async () => {
+it("a joining node names the member that it is waiting for", async () => {
   const member = await node((_, response) => problem(response, 503, "no_leader", "no leader"));
   const { url, log } = await waitingNode(["--node-id=2", "--peer-port=0", "--join", member.url]);
   expect(log).toContain(`for the member at ${member.url}`);
@@ -45,7 +45,10 @@ it.each<[string, string[], string[], RegExp]>([
   ["2", ["2"], [], /^the leader, node 2 at n2:1,/],
   ["", ["2", "3"], [], /^a leader among/],
   ["1", ["2", "3"], [], /^its own log/],
-])("with leader %j, %j alive and %j unmet", (leaderId, alive, unmet, expected) => {
-  const peers = ["2", "3", "4"].map((id) => ({ id, addresses: [`n${id}:1`], isAlive: alive.includes(id) }));
-  expect(awaitedMembers({ leaderId, voters: ["1", "2", "3"] }, peers, unmet)).toMatch(expected);
-});
+])(
+  "awaitedMembers describes the wait with leader %j, live peers %j and never-seen peers %j",
+  (leaderId, alive, unmet, expected) => {
+    const peers = ["2", "3", "4"].map((id) => ({ id, addresses: [`n${id}:1`], isAlive: alive.includes(id) }));
+    expect(awaitedMembers({ leaderId, voters: ["1", "2", "3"] }, peers, unmet)).toMatch(expected);
+  },
+);

@@ -1,4 +1,4 @@
-/** `jangada sub --consumer`, with and without `--exec`, as a process at a real node. */
+/** `jangada sub --consumer`, with and without `--exec`, as a process against a real node. */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -32,15 +32,15 @@ function worker(name: string, flags: readonly string[], env: Record<string, stri
 
 const stateOf = (name: string) => askConsumer(broker.url, name);
 
-describe("printing", () => {
-  it("acknowledges what it has printed, and takes no more than --count", async () => {
+describe("without --exec, the worker", () => {
+  it("acknowledges the jobs that it has printed, and takes no more than --count", async () => {
     await queue("print", ["1", "2", "3"]);
     const { code, stdout } = await outcomeOf(worker("print", ["--count", "2", "--format", "%t %p"]));
     expect([code, stdout.toString()]).toEqual([0, "print/a 1\nprint/a 2\n"]);
     expect(await stateOf("print")).toMatchObject({ done: 2, open: 0, lag: 1, retried: 0 });
   });
 
-  it("acknowledges nothing that a closed pipe has not taken", async () => {
+  it("acknowledges nothing when standard output is closed", async () => {
     await queue("closed", ["1", "2"], { maxAttempts: 1 });
     const child = worker("closed", []);
     child.stdout.destroy();
@@ -60,7 +60,7 @@ describe("printing", () => {
 });
 
 describe("--exec", () => {
-  it("gets the bytes and the variables as they are, and no login", async () => {
+  it("passes the payload and variables to the command unchanged, and withholds the credentials", async () => {
     const folder = emptyFolder();
     await queue("bytes", []);
     const topic = 'bytes/$(touch "$D/run"); `touch $D/run` \'é';
@@ -76,7 +76,7 @@ describe("--exec", () => {
     expect(await stateOf("bytes")).toMatchObject({ done: 1, lag: 0 });
   });
 
-  it("gets a message's valid trace in place of the worker's own", async () => {
+  it("passes a message's valid trace context instead of the worker's own", async () => {
     await queue("traced", []);
     const parent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
     for (const properties of [
@@ -91,7 +91,7 @@ describe("--exec", () => {
     expect(String(stdout)).toBe(`${parent} a=1\n${parent} \nown o=1\nown o=1\n`);
   });
 
-  it("passes on a login in the address only when asked", () => {
+  it("passes on credentials in the URL only when asked to", () => {
     const base = new URL("http://ann:secret@127.0.0.1:1/");
     expect(environmentOf(base, "c", false)["JANGADA_URL"]).toBe("http://127.0.0.1:1");
     expect(environmentOf(base, "c", true)["JANGADA_URL"]).toBe("http://ann:secret@127.0.0.1:1");
@@ -104,7 +104,7 @@ describe("--exec", () => {
     expect(await stateOf("failing")).toMatchObject({ dead: 1, lastError: { message: "exit status 3" } });
   });
 
-  it("stops at a command that cannot be started", async () => {
+  it("exits 1 and releases the job when the command cannot be started", async () => {
     await queue("missing", ["1", "2", "3"], { maxAttempts: 1 });
     const { code, stderr } = await outcomeOf(worker("missing", ["--exec", join(emptyFolder(), "work.sh")]));
     expect([code, stderr]).toEqual([
@@ -127,7 +127,7 @@ describe("--exec", () => {
     expect(await stateOf("slow")).toMatchObject({ done: 2, open: 0, lag: 1, retried: 0 });
   });
 
-  it("ends the command at a further signal, and gives its job back", async () => {
+  it("kills the command on a second signal and releases its job", async () => {
     await queue("stuck", ["1"], { maxAttempts: 1 });
     const child = worker("stuck", ["--exec", "echo begun; sleep 25; echo finished"]);
     await saying(child.stdout, "begun");
@@ -139,7 +139,7 @@ describe("--exec", () => {
   });
 });
 
-/** The processes below `pid`, and itself. */
+/** Returns `pid` and all its descendants. */
 function familyOf(pid: number): number[] {
   const rows = execFileSync("ps", ["-A", "-o", "pid=,ppid="], { encoding: "utf8" }).trim().split("\n");
   const pairs = rows.map((row) => row.trim().split(/\s+/).map(Number));
@@ -148,7 +148,7 @@ function familyOf(pid: number): number[] {
   return family;
 }
 
-/** A process may end with its child or parent before its own turn comes. */
+/** Sends SIGTERM to each process. One may already have exited along with its child or parent. */
 function terminate(pids: number[]): void {
   for (const pid of pids) {
     try {
@@ -172,37 +172,43 @@ describe("--exec, when every process gets SIGTERM", () => {
     ["with-exec", `exec ${PROGRAM}`, { done: 1, lag: 0 }],
     ["without-exec", PROGRAM, { done: 1, lag: 0 }],
     ["in-a-list", `cd / && ${PROGRAM} && true`, { done: 1, lag: 0 }],
-    // The script dies of the signal, so nobody learns how its program has ended.
+    // The signal kills the script, so its program's exit status is never reported.
     ["in-a-script", `sh -c '${PROGRAM}; true'`, { done: 0, lag: 1 }],
-  ])("a job that catches it gets its whole payload, and is waited for: %s", async (name, command, state) => {
-    await queue(name, ["x".repeat(300_000)], { maxAttempts: 1 });
-    const read = join(emptyFolder(), "read");
-    const child = worker(name, ["--exec", `${command.replace(PROGRAM, '$& > "$READ"')}`], {
-      NODE: process.execPath,
-      JOB,
-      READ: read,
-    });
-    await saying(child.stderr, "begun");
-    const exited = once(child, "exit");
-    terminate(familyOf(Number(child.pid)));
-    expect(await exited).toEqual([0, null]);
-    expect(readFileSync(read, "utf8")).toBe("300000\n");
-    expect(await stateOf(name)).toMatchObject({ ...state, open: 0, dead: 0 });
-  });
+  ])(
+    "a job that handles the signal reads its whole payload, and the worker waits for it: %s",
+    async (name, command, state) => {
+      await queue(name, ["x".repeat(300_000)], { maxAttempts: 1 });
+      const read = join(emptyFolder(), "read");
+      const child = worker(name, ["--exec", `${command.replace(PROGRAM, '$& > "$READ"')}`], {
+        NODE: process.execPath,
+        JOB,
+        READ: read,
+      });
+      await saying(child.stderr, "begun");
+      const exited = once(child, "exit");
+      terminate(familyOf(Number(child.pid)));
+      expect(await exited).toEqual([0, null]);
+      expect(readFileSync(read, "utf8")).toBe("300000\n");
+      expect(await stateOf(name)).toMatchObject({ ...state, open: 0, dead: 0 });
+    },
+  );
 
   it.each([
     ["list", "sh -c 'echo begun >&2; exec sleep 600'; true"],
     ["substitution", `echo "$(sh -c 'echo begun >&2; exec sleep 600')"`],
-  ])("a job that dies of it is given back, though its %s would succeed", async (name, command) => {
-    await queue(name, ["1"], { maxAttempts: 1 });
-    const child = worker(name, ["--exec", command]);
-    await saying(child.stderr, "begun");
-    terminate(familyOf(Number(child.pid)));
-    expect((await outcomeOf(child)).code).toBe(0);
-    expect(await stateOf(name)).toMatchObject({ done: 0, dead: 0, open: 0, lag: 1 });
-  });
+  ])(
+    "a job killed by the signal is released, although the shell's %s would succeed",
+    async (name, command) => {
+      await queue(name, ["1"], { maxAttempts: 1 });
+      const child = worker(name, ["--exec", command]);
+      await saying(child.stderr, "begun");
+      terminate(familyOf(Number(child.pid)));
+      expect((await outcomeOf(child)).code).toBe(0);
+      expect(await stateOf(name)).toMatchObject({ done: 0, dead: 0, open: 0, lag: 1 });
+    },
+  );
 
-  it("a job that dies just before the worker gets the signal is given back too", async () => {
+  it("a job killed just before the worker gets the signal is released too", async () => {
     await queue("earlier", ["1"], { maxAttempts: 1 });
     const child = worker("earlier", ["--exec", "echo begun >&2; exec sleep 600"]);
     await saying(child.stderr, "begun");
@@ -212,13 +218,13 @@ describe("--exec, when every process gets SIGTERM", () => {
   });
 });
 
-describe("--exec ends its command", () => {
+describe("--exec kills its command", () => {
   const STUBBORN = `sh -c 'trap "" TERM; echo begun; sleep 20; echo finished'`;
 
   it.for([
     ["killed", STUBBORN],
     ["killed-timeout", `timeout 60 ${STUBBORN}`],
-  ] as const)("when the worker is %s", async ([name, command], context) => {
+  ] as const)("when the worker gets SIGKILL (%s)", async ([name, command], context) => {
     if (command.startsWith("timeout")) needs(context, "timeout");
     await queue(name, ["1"]);
     const child = worker(name, ["--exec", command]);
@@ -228,7 +234,7 @@ describe("--exec ends its command", () => {
     expect((await outcomeOf(child)).stdout.toString()).toBe("");
   });
 
-  it("when the lease is lost, also if it ignores SIGTERM", async () => {
+  it("when the lease is lost, even if the command ignores SIGTERM", async () => {
     await queue("lost", ["1"], { ackWaitSeconds: 1 });
     const child = worker("lost", ["--count", "1", "--exec", STUBBORN]);
     await saying(child.stdout, "begun");
@@ -239,14 +245,14 @@ describe("--exec ends its command", () => {
 });
 
 describe("--exec with exit status 127", () => {
-  it("blames a rare job, also the first, and does the others", async () => {
+  it("treats an occasional 127 as that job's failure, even on the first job, and runs the others", async () => {
     await queue("rare", ["127", "0", "0", "127", "0"], { maxAttempts: 2 });
     worker("rare", ["--exec", 'exit "$(cat)"']);
     const lastError = { message: "exit status 127" };
     await expect.poll(() => stateOf("rare")).toMatchObject({ done: 3, dead: 2, lag: 0, lastError });
   });
 
-  it("stops when the command goes missing, before the queue is dead", async () => {
+  it("exits when the command goes missing, before the whole queue becomes dead letters", async () => {
     await queue("removed", ["0", ...Array.from({ length: 150 }, () => "127")], { maxAttempts: 1 });
     const { code, stderr } = await outcomeOf(worker("removed", ["--exec", 'exit "$(cat)"']));
     expect([code, stderr]).toEqual([1, expect.stringContaining("100 jobs were given back")]);
@@ -255,7 +261,7 @@ describe("--exec with exit status 127", () => {
 });
 
 describe("--respond", () => {
-  it("answers a request with the command's output, or with its failure, and prints that of other jobs", async () => {
+  it("replies to a request with the command's output or failure, and prints the output of other jobs", async () => {
     await queue("asked", ["plain"]);
     const command = 'read -r word; [ "$word" != bad ] || exit 3; printf "got %s\\0" "$word"';
     const ended = outcomeOf(worker("asked", ["--count", "3", "--exec", command, "--respond"]));
@@ -274,7 +280,7 @@ describe("--respond", () => {
   });
 
   it.each([3_000_000, 100_000_000])(
-    "tells the caller of an output of %i bytes that cannot be sent",
+    "fails the request with responder_failed when an output of %i bytes is too large to send",
     async (bytes) => {
       const name = `long${bytes}`;
       await queue(name, []);

@@ -24,7 +24,7 @@ async function readersOf(filter: string): Promise<number> {
   return clients.filter(({ subscriptions }) => subscriptions.includes(filter)).length;
 }
 
-it("an awaited subscription misses nothing, however late it is read", async () => {
+it("an awaited subscription gets every later message, even if it is read only afterwards", async () => {
   for (let round = 0; round < 20; round += 1) {
     await client.publish("late", "before");
     const messages = await client.subscribe("late");
@@ -34,7 +34,7 @@ it("an awaited subscription misses nothing, however late it is read", async () =
   await expect.poll(() => readersOf("late")).toBe(0);
 });
 
-it("it can be awaited twice, and after its loop has begun", async () => {
+it("a subscription can be awaited twice, and after iteration has begun", async () => {
   const pending = client.subscribe("twice");
   const first = pending.next();
   const [one, other] = await Promise.all([pending, pending]);
@@ -45,7 +45,7 @@ it("it can be awaited twice, and after its loop has begun", async () => {
   expect(await one.next()).toEqual(DONE);
 });
 
-it("one that is neither awaited nor read opens no connection", async () => {
+it("a subscription that is neither awaited nor read opens no connection", async () => {
   const { url, asked } = await playNode(answer(404));
   const unused = new Jangada(url).subscribe("a");
   await expect(new Jangada(url).subscribe("b")).rejects.toMatchObject({ status: 404 });
@@ -53,20 +53,23 @@ it("one that is neither awaited nor read opens no connection", async () => {
   expect([await unused.next(), asked.length]).toEqual([DONE, 1]);
 });
 
-it.each(["close", "return", "throw", "signal"] as const)("%s ends one that was never read", async (way) => {
-  const stop = new AbortController();
-  const topic = `unread/${way}`;
-  await client.publish(topic, "waiting");
-  const messages = await client.subscribe(topic, { signal: stop.signal, from: "earliest" });
-  expect(await readersOf(topic)).toBe(1);
-  if (way === "signal") stop.abort();
-  else if (way === "throw") await expect(messages.throw(new Error("mine"))).rejects.toThrow("mine");
-  else await messages[way]();
-  await expect.poll(() => readersOf(topic)).toBe(0);
-  expect([await messages.next(), getEventListeners(stop.signal, "abort")]).toEqual([DONE, []]);
-});
+it.each(["close", "return", "throw", "signal"] as const)(
+  "%s disconnects a subscription that was never read",
+  async (way) => {
+    const stop = new AbortController();
+    const topic = `unread/${way}`;
+    await client.publish(topic, "waiting");
+    const messages = await client.subscribe(topic, { signal: stop.signal, from: "earliest" });
+    expect(await readersOf(topic)).toBe(1);
+    if (way === "signal") stop.abort();
+    else if (way === "throw") await expect(messages.throw(new Error("mine"))).rejects.toThrow("mine");
+    else await messages[way]();
+    await expect.poll(() => readersOf(topic)).toBe(0);
+    expect([await messages.next(), getEventListeners(stop.signal, "abort")]).toEqual([DONE, []]);
+  },
+);
 
-it("closing ends a loop that waits on a quiet topic, or for a node", async () => {
+it("closing a subscription ends a loop that is waiting for a message or a connection", async () => {
   for (const url of [node.url, (await playNode(saysNothing)).url, (await playNode(hangUp)).url]) {
     const messages = new Jangada(url).subscribe("quiet");
     const waiting = messages.next();
@@ -77,7 +80,7 @@ it("closing ends a loop that waits on a quiet topic, or for a node", async () =>
   }
 });
 
-it("one that is not read takes a bounded amount from a node that floods it", async () => {
+it("an unread subscription applies backpressure to a node that floods it", async () => {
   const record = { id: "1", topic: "a", offset: 0, timestamp: 0, payload: "x".repeat(65_000) };
   const event = `id: 1\ndata: ${JSON.stringify(record)}\n\n`;
   let written = 0;
@@ -91,7 +94,7 @@ it("one that is not read takes a bounded amount from a node that floods it", asy
     flood();
   });
   const messages = await new Jangada(url).subscribe("a");
-  // Each round trip gives a reader that has no bound the time for another event.
+  // Each round trip would give an unbounded reader time to take another event.
   for (let still = 0; still < 50 && written < 1_000; ) {
     const before = written;
     await (await fetch(url)).text();
@@ -101,7 +104,7 @@ it("one that is not read takes a bounded amount from a node that floods it", asy
   expect(await read(messages, 1_000)).toHaveLength(1_000);
 });
 
-it("a refusal comes from the await, and a lost connection only with timeoutMs", async () => {
+it("awaiting a subscription rejects on a refusal, but on a connection failure only with timeoutMs", async () => {
   await expect(client.subscribe("a/#/b")).rejects.toMatchObject({ code: "invalid_filter" });
   await expect(client.subscribe("a", { info: "x" })).rejects.toMatchObject({ code: "invalid_request" });
   const messages = new Jangada((await playNode(saysNothing)).url).subscribe("a", { timeoutMs: 10 });
@@ -113,7 +116,7 @@ it("a refusal comes from the await, and a lost connection only with timeoutMs", 
   expect(onConnection.mock.calls.map(([{ state }]) => state)).toEqual(["lost", "open"]);
 });
 
-it("one that has nothing to come resolves, and lets go of its signal", async () => {
+it("a subscription that has already reached its end resolves empty, and removes its abort listener", async () => {
   const { signal } = new AbortController();
   const { id } = await client.publish("ended", "last", { end: true });
   expect(await read(await client.subscribe("ended", { from: id, until: "end", signal }))).toEqual([]);
@@ -121,7 +124,7 @@ it("one that has nothing to come resolves, and lets go of its signal", async () 
   expect(await read(await client.subscribe("ended", { signal: AbortSignal.abort() }))).toEqual([]);
 });
 
-it("it is a source for Node's streams, and for await using", async () => {
+it("a subscription works with Readable.from and with await using", async () => {
   await client.publish("piped", "a", { end: true });
   const stream = Readable.from(client.subscribe("piped", { from: "earliest", until: "end" }));
   expect(await stream.map((message) => message.text()).toArray()).toEqual(["a"]);
@@ -130,7 +133,7 @@ it("it is a source for Node's streams, and for await using", async () => {
   await expect.poll(() => readersOf("disposed")).toBe(0);
 });
 
-it("it gives its messages to RxJS, whose `from` looks for an observable, then for a promise, and last for a loop", async () => {
+it("a subscription implements the observable protocol that RxJS's `from` looks for first", async () => {
   const observed = (source: object) => {
     const events: unknown[] = [];
     const { unsubscribe } = Reflect.get(source, "@@observable")().subscribe({
@@ -153,7 +156,7 @@ it("it gives its messages to RxJS, whose `from` looks for an observable, then fo
   await expect.poll(() => readersOf("observed")).toBe(0);
 });
 
-it("an awaited presence is held without being read", async () => {
+it("an awaited subscription holds its presence without being read", async () => {
   const people = await client.presences("here/+", { presence: "here/ana", grace: 0 });
   const only = await client.subscribe([], { presence: "here/rui", grace: 0 });
   const topics = async () => (await read(client.retainedMessages("here/+"))).map(({ topic }) => topic).sort();
@@ -163,7 +166,7 @@ it("an awaited presence is held without being read", async () => {
   await expect.poll(topics).toEqual([]);
 });
 
-it("a responder that is ready gets the next request, and answers the open ones before it has closed", async () => {
+it("a ready responder gets the next request, and close waits until it has replied", async () => {
   const running: ((result: string) => void)[] = [];
   const responder = client.respond("ask", () => new Promise((resolve) => running.push(resolve)));
   await responder.ready;
@@ -178,7 +181,7 @@ it("a responder that is ready gets the next request, and answers the open ones b
   expect((await reply).text()).toBe("late");
 });
 
-it("a responder's refusal needs to be caught only once", async () => {
+it("a refused responder rejects both itself and `ready`, and catching one of them is enough", async () => {
   await expect(client.respond("a/#/b", () => 1).ready).rejects.toMatchObject({ code: "invalid_filter" });
   await expect(client.respond("a/#/b", () => 1)).rejects.toMatchObject({ code: "invalid_filter" });
 });

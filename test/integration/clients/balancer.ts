@@ -1,10 +1,10 @@
-/** A load balancer in front of a real node, which does to each write what the test says. */
+/** A load balancer in front of a real node. The test decides what happens to each write request. */
 import { type SeenRequest, node as standIn } from "../cli/support.js";
 
 /** `pass` sends the request to the node. Without a result, the client's connection is cut. */
 export type Handling = (pass: () => Promise<Response>, request: SeenRequest) => Promise<Response | undefined>;
 
-/** It ends with the test. */
+/** Starts the balancer, which is closed when the test ends. */
 export function balancer(url: string, handle: Handling): ReturnType<typeof standIn> {
   return standIn(async (request, response) => {
     const { method, body } = request;
@@ -19,7 +19,7 @@ export function balancer(url: string, handle: Handling): ReturnType<typeof stand
   });
 }
 
-/** Loses the first answer for each idempotency key, after the node has done the work. */
+/** Drops the first response for each idempotency key, after the node has processed the request. */
 export function losingFirstAnswers(): Handling {
   const keys = new Set<unknown>([undefined]);
   return async (pass, { headers }) => {

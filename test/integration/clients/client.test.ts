@@ -1,4 +1,4 @@
-/** The client and a real node: what is published comes out as it went in, and a subscription is over when its reader says so. */
+/** The JavaScript client against a real node: payloads, batches, subscriptions and topics. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   type ConnectionState,
@@ -22,14 +22,14 @@ const textsOf = (messages: readonly TopicMessage[]): string[] => messages.map((m
 describe("a payload", () => {
   it.each([
     ["text", "olá\r\n", "olá\r\n", undefined],
-    ["no text", "", "", undefined],
+    ["empty text", "", "", undefined],
     ["an object", { a: [1, null] }, '{"a":[1,null]}', "application/json"],
     ["a number", 21.5, "21.5", "application/json"],
     ["bytes", new TextEncoder().encode("bytes"), "bytes", undefined],
     ["a view of bytes", new Uint8Array([1, 104, 105, 2]).subarray(1, 3), "hi", undefined],
     ["a buffer", new TextEncoder().encode("buffer").buffer, "buffer", undefined],
     ["a file", new Blob(["<p>"], { type: "text/html" }), "<p>", "text/html"],
-  ])("of %s comes out as it went in", async (name, payload, text, contentType) => {
+  ])("of %s is read back unchanged", async (name, payload, text, contentType) => {
     const { id } = await client.publish(`payloads/${name}`, payload);
     const [message] = await read(client.history(`payloads/${name}`));
     expect(message).toMatchObject({ id, topic: `payloads/${name}`, offset: 0, contentType });
@@ -37,20 +37,20 @@ describe("a payload", () => {
     expect(message?.bytes()).toEqual(new Uint8Array(Buffer.from(text)));
   });
 
-  it("that is no UTF-8 keeps its bytes", async () => {
+  it("that is not UTF-8 keeps its bytes", async () => {
     const payload = new Uint8Array([0, 255, 128, 10]);
     await client.publish("payloads/binary", payload);
     const [message] = await read(client.history("payloads/binary"));
     expect(message?.bytes()).toEqual(payload);
   });
 
-  it("that is no JSON is complained of by its place", async () => {
+  it("that is not JSON makes json() throw an error with the message's id and topic", async () => {
     const { id } = await client.publish("payloads/words", "hello");
     const [message] = await read(client.history("payloads/words"));
     expect(() => message?.json()).toThrow(new SyntaxError(`the message ${id} of payloads/words is not JSON`));
   });
 
-  it("has the properties that its publisher gave", async () => {
+  it("keeps the properties that it was published with", async () => {
     const correlationData = new Uint8Array([0, 1, 255]);
     const given = {
       userProperties: [
@@ -66,13 +66,13 @@ describe("a payload", () => {
     expect(message?.correlationData).toEqual(correlationData);
   });
 
-  it("that JSON cannot say is refused", async () => {
+  it("that cannot be serialized as JSON is refused", async () => {
     const refusal = client.publish("payloads/none", () => 1);
     await expect(refusal).rejects.toMatchObject({ code: "invalid_request" });
   });
 
   it.each([{ idempotencyKey: "1\n2" }, { contentType: "a\x01" }])(
-    "is refused with %j, which no header can have",
+    "is refused with %j, which is invalid in a header",
     async (options) => {
       const refusal = client.publish("payloads/none", "x", options);
       await expect(refusal).rejects.toMatchObject({ code: "invalid_request" });
@@ -80,10 +80,10 @@ describe("a payload", () => {
   );
 
   it.each([
-    ["option", "one line", { contentType: "application/x-ndjson; charset=utf-8" }],
-    ["file's type", new Blob(["one line"], { type: "application/x-ndjson" }), {}],
+    ["contentType option", "one line", { contentType: "application/x-ndjson; charset=utf-8" }],
+    ["Blob type", new Blob(["one line"], { type: "application/x-ndjson" }), {}],
   ])(
-    "of the type of batches, by %s, is refused before it is sent: it would become several messages",
+    "whose %s is NDJSON is refused before sending, because it would become several messages",
     async (_, payload, options) => {
       const refusal = client.publish("payloads/lines", payload, options);
       await expect(refusal).rejects.toMatchObject({ code: "invalid_request", message: /publishBatch/ });
@@ -93,7 +93,7 @@ describe("a payload", () => {
 });
 
 describe("a batch", () => {
-  it("is committed together, a payload a line", async () => {
+  it("stores one message per payload, in order", async () => {
     const published = await client.publishBatch("batches", ["um", { n: 2 }, 3]);
     expect(published).toMatchObject({ count: 3, firstOffset: 0, lastOffset: 2 });
     expect(textsOf(await read(client.history("batches")))).toEqual(["um", '{"n":2}', "3"]);
@@ -110,13 +110,13 @@ describe("a batch", () => {
   it.each([
     ["files", new Blob(["important"])],
     ["bytes", new Uint8Array([1])],
-  ])("refuses %s, which JSON cannot say", async (_, payload) => {
+  ])("refuses %s, which cannot be serialized as JSON", async (_, payload) => {
     const refusal = client.publishBatch("batches/refused", ["one", payload]);
     await expect(refusal).rejects.toMatchObject({ code: "invalid_request" });
   });
 });
 
-it("publishes once what is published twice with one key", async () => {
+it("a repeated idempotency key returns the first result, or a conflict if the payload differs", async () => {
   const options = { idempotencyKey: "the same" };
   const first = await client.publish("keys", "once", options);
   expect(await client.publish("keys", "once", options)).toEqual(first);
@@ -128,7 +128,7 @@ it("publishes once what is published twice with one key", async () => {
 });
 
 describe("a subscription", () => {
-  it("gives what is published from now on, of all its filters", async () => {
+  it("delivers new messages that match any of its filters", async () => {
     await client.publish("live/a", "before");
     const states: string[] = [];
     const onConnection = ({ state }: ConnectionState) => states.push(state);
@@ -138,14 +138,14 @@ describe("a subscription", () => {
     expect(textsOf(await reading)).toEqual(["live/a", "other", "live/b"]);
   });
 
-  it("begins with all that is kept, or after an event id", async () => {
+  it("can start at the earliest message or after an event id", async () => {
     const ids: string[] = [];
     for (const text of ["1", "2", "3"]) ids.push((await client.publish("kept", text)).id);
     expect(textsOf(await read(client.subscribe("kept", { from: "earliest" }), 3))).toEqual(["1", "2", "3"]);
     expect(textsOf(await read(client.subscribe("kept", { from: ids[0]! }), 2))).toEqual(["2", "3"]);
   });
 
-  it("gives retained messages first, and marks them", async () => {
+  it("delivers retained messages first, and marks them", async () => {
     await client.publish("lights/1", "on", { retain: true });
     const messages = read(client.subscribe("lights/#", { retained: true }), 2);
     await client.topics.create("lights/2");
@@ -157,7 +157,7 @@ describe("a subscription", () => {
     ]);
   });
 
-  it("is over when its reader breaks, and holds no connection", async () => {
+  it("closes its connection when the loop breaks", async () => {
     await client.publish("broken", "1");
     for await (const message of client.subscribe("broken", { from: "earliest" })) {
       expect(message.text()).toBe("1");
@@ -166,7 +166,7 @@ describe("a subscription", () => {
     await expect.poll(() => openStreams()).toBe(0);
   });
 
-  it("is over when its signal is aborted, without an error", async () => {
+  it("ends without an error when its signal is aborted", async () => {
     const ending = new AbortController();
     const reading = read(client.subscribe("aborted", { signal: ending.signal }));
     await expect.poll(() => openStreams()).toBe(1);
@@ -175,7 +175,7 @@ describe("a subscription", () => {
     await expect.poll(() => openStreams()).toBe(0);
   });
 
-  it("is over when its only topic is deleted", async () => {
+  it("ends when its only topic is deleted", async () => {
     await client.publish("deleted", "1");
     const reading = read(client.subscribe("deleted", { from: "earliest" }));
     await expect.poll(() => openStreams()).toBe(1);
@@ -183,14 +183,14 @@ describe("a subscription", () => {
     expect(textsOf(await reading)).toEqual(["1"]);
   });
 
-  it("throws what the node refuses for good", async () => {
+  it("throws when the node refuses it permanently", async () => {
     const refusal = { code: "invalid_filter", status: 400 };
     await expect(read(client.subscribe("a/#/b"))).rejects.toMatchObject(refusal);
     await expect(read(client.subscribe("a", { from: "nonsense" }))).rejects.toBeInstanceOf(JangadaError);
   });
 });
 
-/** Streams that the node has open. */
+/** Returns the number of streams that are open on the node. */
 async function openStreams(): Promise<number> {
   const answer = await fetch(`${node.url}/clients`);
   const { clients } = (await answer.json()) as { clients: readonly unknown[] };
@@ -198,7 +198,7 @@ async function openStreams(): Promise<number> {
 }
 
 describe("topics", () => {
-  it("are made, changed, listed and deleted", async () => {
+  it("can be created, changed and deleted", async () => {
     const topic = await client.topics.create("things/1", { ageMs: 60_000 });
     expect(topic).toMatchObject({ name: "things/1", messages: 0, retention: { ageMs: 60_000 } });
     await expect(client.topics.create("things/1")).rejects.toMatchObject({ code: "topic_exists" });
@@ -208,7 +208,7 @@ describe("topics", () => {
     await expect(client.topics.delete("things/1")).rejects.toMatchObject({ code: "topic_not_found" });
   });
 
-  it("are listed over all pages", async () => {
+  it("are listed across several pages", async () => {
     const names = Array.from({ length: 120 }, (_, i) => `many/${String(i).padStart(3, "0")}`);
     await Promise.all(names.map((name) => client.topics.create(name)));
     const listed: string[] = [];
@@ -216,7 +216,7 @@ describe("topics", () => {
     expect(listed).toEqual(names);
   });
 
-  it("have one retained message, or none", async () => {
+  it("return their retained message, or undefined if there is none", async () => {
     await client.publish("lamp", "on", { retain: true });
     expect(await client.retained("lamp")).toMatchObject({ topic: "lamp", isRetained: true });
     await client.publish("lamp", "", { retain: true });
@@ -224,14 +224,14 @@ describe("topics", () => {
     expect(await client.retained("never heard of")).toBeUndefined();
   });
 
-  it("have a history over all pages", async () => {
+  it("return their history across several pages", async () => {
     const texts = Array.from({ length: 1_200 }, (_, i) => `n${i}`);
     await client.publishBatch("long", texts);
     expect(textsOf(await read(client.history("long")))).toEqual(texts);
   });
 });
 
-it("refuses what is no node's address", () => {
+it("the constructor throws for a malformed URL, an empty list or credentials in the URL", () => {
   expect(() => new Jangada("localhost:8080")).toThrow(/http:\/\/host:port/);
   expect(() => new Jangada([])).toThrow(JangadaError);
   expect(() => new Jangada("http://ana:secret@a.example")).toThrow(/^http:\/\/a.example: .* use a token$/);

@@ -1,4 +1,4 @@
-/** Users, grants and tokens for the tests of clients and pages, made over HTTP as an administrator does. */
+/** Creates users, grants and tokens for client and page tests, over HTTP as an administrator. */
 import { randomBytes } from "node:crypto";
 import { SignJWT } from "jose";
 import { eventually } from "../../support/eventually.js";
@@ -25,7 +25,7 @@ export class Admin {
     this.url = url;
   }
 
-  /** Adds the first user, as soon as a fresh node takes one. */
+  /** Turns authentication on by adding the first user, as soon as a new node accepts it. */
   static async close(url: string): Promise<Admin> {
     const admin = new Admin(url);
     admin.account = await eventually(() => admin.addUser("root"));
@@ -42,7 +42,7 @@ export class Admin {
     return JSON.parse(text || "null");
   }
 
-  /** With a generated password, and both rights on the filters. */
+  /** Adds a user with a generated password, and read and write permission for the filters. */
   async addUser(user: string, ...filters: readonly string[]): Promise<Account> {
     const { password } = await this.ask<Account>("POST", "/access/users", { name: user });
     for (const filter of filters) await this.grant(user, filter, ["read", "write"]);
@@ -57,7 +57,7 @@ export class Admin {
     await this.ask("DELETE", `/access/grants?${new URLSearchParams({ to, rights: "read", filter })}`);
   }
 
-  /** The users of the connections that follow a filter. */
+  /** Returns the users of the connections that subscribe to a filter. */
   async readersOf(filter: string): Promise<string[]> {
     const { clients } = await this.ask<{ clients: { user: string; subscriptions: string[] }[] }>(
       "GET",

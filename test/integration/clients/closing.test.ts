@@ -22,7 +22,7 @@ afterAll(async () => {
 });
 
 const CLOSED = { code: "client_closed", mayBeDone: false };
-/** Longer than a test may take, so a `close` that waits for its time-out fails. */
+/** Longer than the test's own timeout, so the test fails if `close` waits this long. */
 const PATIENT = { timeoutMs: 600_000 };
 
 function gate() {
@@ -38,7 +38,7 @@ async function queue(name: string, payloads: string[]): Promise<void> {
   await other.publishBatch(name, payloads);
 }
 
-it("ends every loop without an error, and can be repeated", async () => {
+it("close ends every loop without an error, and can be called again", async () => {
   const client = new Jangada(node.url);
   const { signal } = new AbortController();
   await other.consumers.set("idle", { filters: ["idle"] });
@@ -58,7 +58,7 @@ it("ends every loop without an error, and can be repeated", async () => {
   await expect.poll(() => other.retained("here/ana")).toBeUndefined();
 });
 
-it("refuses every later call, and sends nothing", async () => {
+it("after close, every call fails with client_closed and sends nothing", async () => {
   const { url, asked } = await playNode(hangUp);
   const client = new Jangada(url);
   void client.close();
@@ -87,7 +87,7 @@ it("refuses every later call, and sends nothing", async () => {
   expect(asked).toEqual([]);
 });
 
-it("lets the calls finish that were not awaited", async () => {
+it("close waits for calls that were not awaited", async () => {
   const client = new Jangada(node.url);
   const calls = [
     client.publish("last", "a", { event: "bye" }),
@@ -100,7 +100,7 @@ it("lets the calls finish that were not awaited", async () => {
   await Promise.all(calls);
 });
 
-it("lets a call finish that takes several requests", async () => {
+it("close waits for a call that takes several requests", async () => {
   const own = await startTestNode();
   onTestFinished(() => own.close());
   const client = new Jangada(own.url);
@@ -112,7 +112,7 @@ it("lets a call finish that takes several requests", async () => {
 it.each([
   ["is silent", saysNothing],
   ["hangs up", hangUp],
-])("gives up on a node that %s, and says that the outcome is unknown", async (_, deed) => {
+])("when the node %s, close times out and the pending publish has an unknown outcome", async (_, deed) => {
   const { url, asked } = await playNode(deed);
   const client = new Jangada(url);
   const failure = client.publish("a", "b", PATIENT).catch((error: unknown) => error);
@@ -121,7 +121,7 @@ it.each([
   expect(await failure).toMatchObject({ code: "client_closed", mayBeDone: true });
 });
 
-it("lets a responder answer the request that it has, with the calls that this takes", async () => {
+it("close lets a responder finish its current request, including further client calls", async () => {
   const client = new Jangada(node.url);
   const [begun, allowed] = [gate(), gate()];
   await client.respond("slow", async () => {
@@ -137,7 +137,7 @@ it("lets a responder answer the request that it has, with the calls that this ta
   expect((await reply).text()).toBe("audit");
 });
 
-it("lets a worker finish its job, and gives back those that it has not begun", async () => {
+it("close lets a worker finish its job, and releases the jobs that it has not started", async () => {
   await queue("drained", ["a", "b", "c"]);
   const client = new Jangada(node.url);
   let closed: Promise<void> | undefined;
@@ -149,7 +149,7 @@ it("lets a worker finish its job, and gives back those that it has not begun", a
   expect(await other.consumers.get("drained")).toMatchObject({ done: 1, open: 0, lag: 2, retried: 0 });
 });
 
-it("takes a job from a worker that needs too long, without spending an attempt", async () => {
+it("when close times out, the running job is aborted and released without using an attempt", async () => {
   await queue("stuck", ["a", "b"]);
   const client = new Jangada(node.url);
   const jobs = client.consume("stuck", { max: 2 });
@@ -162,7 +162,7 @@ it("takes a job from a worker that needs too long, without spending an attempt",
   expect([again?.text(), again?.attempt]).toEqual(["a", 1]);
 });
 
-it("many calls at once cause no warning of a leak", async () => {
+it("many concurrent calls cause no listener leak warning", async () => {
   const warn = vi.spyOn(process, "emitWarning");
   await using client = new Jangada(node.url);
   await Promise.all(Array.from({ length: 30 }, (_, nth) => client.subscribe(`many/${nth}`)));
@@ -171,7 +171,7 @@ it("many calls at once cause no warning of a leak", async () => {
   warn.mockRestore();
 });
 
-it("leaves nothing that keeps a process alive", async () => {
+it("after close, no timer or connection keeps the process alive", async () => {
   await queue("held", ["a"]);
   const [silent, broken] = await Promise.all([playNode(saysNothing), playNode(hangUp)]);
   const program = `

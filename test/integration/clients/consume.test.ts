@@ -1,4 +1,4 @@
-/** `consume` and delayed publishes, at a real node and at played ones. */
+/** `consume` and delayed publishes, against a real node and mock nodes. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type ConnectionState, Jangada, type Job } from "../../../clients/js/src/index.js";
 import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
@@ -32,7 +32,7 @@ async function nextOf(jobs: AsyncGenerator<Job, void>): Promise<Job> {
 const stateOf = (name: string) => askConsumer(node.url, name);
 const refused = (status: number, code: string) => answer(status, { code, detail: code });
 
-it("a pull ends before a lease can, so that a frozen worker does not get its own job again", async () => {
+it("a long poll is shorter than the lease, so that a frozen worker does not get its own job again", async () => {
   const empty = (ackWaitSeconds: number) => answer(200, { messages: [], ackWaitSeconds });
   const { url, asked } = await playNode(empty(3), empty(600), refused(403, "not_authorized"));
   await expect(new Jangada(url).consume("c").next()).rejects.toThrow("not_authorized");
@@ -40,7 +40,7 @@ it("a pull ends before a lease can, so that a frozen worker does not get its own
 });
 
 describe("a job", () => {
-  it("is done, retried or given up, and only its first answer counts", async () => {
+  it("can be completed, retried or dead-lettered, and only its first acknowledgement counts", async () => {
     await queue("answers", ["good", "flaky", "bad"], { order: "topic", backoffSeconds: [600] });
     const seen: string[] = [];
     for await (const job of client.consume("answers")) {
@@ -57,7 +57,7 @@ describe("a job", () => {
     expect(letter?.userProperties).toContainEqual(["jangada-reason", "Error: no such user"]);
   });
 
-  it("whose receipt is stale says so, by its signal and by its answer", async () => {
+  it("whose receipt is stale has its signal aborted, and done() returns false", async () => {
     await queue("stale", ["1", "2"], { ackWaitSeconds: 0.3 });
     for await (const job of client.consume("stale", { max: 2 })) {
       await askConsumer(node.url, "stale", "PATCH", { seek: "latest" });
@@ -67,7 +67,7 @@ describe("a job", () => {
     }
   });
 
-  it("without an answer comes again, when the loop goes on and when it throws", async () => {
+  it("that is not acknowledged is redelivered, whether the loop continues or throws", async () => {
     await queue("silent", ["x"], { ackWaitSeconds: 0.3 });
     const failing = async (): Promise<void> => {
       for await (const job of client.consume("silent")) if (job.attempt >= 2) throw new Error("a bug");
@@ -77,8 +77,8 @@ describe("a job", () => {
   });
 });
 
-describe("the loop", () => {
-  it("gives back the jobs that it has pulled ahead, and sends the answers that were not awaited", async () => {
+describe("the consume loop", () => {
+  it("releases prefetched jobs when it ends, and sends acknowledgements that were not awaited", async () => {
     await queue("ahead", ["1", "2", "3", "4"], { maxAttempts: 1 });
     const ended = new AbortController();
     for await (const job of client.consume("ahead", { max: 10, signal: ended.signal })) {
@@ -88,7 +88,7 @@ describe("the loop", () => {
     expect(await stateOf("ahead")).toMatchObject({ done: 2, open: 0, lag: 2 });
   });
 
-  it("ends its waiting pull when it is aborted", async () => {
+  it("cancels its pending pull when it is aborted", async () => {
     await addConsumer(node.url, "idle");
     const ended = new AbortController();
     const next = client.consume("idle", { signal: ended.signal }).next();
@@ -98,7 +98,7 @@ describe("the loop", () => {
     await expect.poll(() => stateOf("idle")).toMatchObject({ waitingPulls: 0 });
   });
 
-  it("answers and pulls at another address when its own is gone", async () => {
+  it("acknowledges and pulls through another address when the current one fails", async () => {
     vi.spyOn(Math, "random").mockReturnValue(0);
     await queue("moving", ["1"]);
     const cable = () => TcpProxy.to(`127.0.0.1:${node.httpPort}`);
@@ -116,7 +116,7 @@ describe("the loop", () => {
     expect(states).toEqual(["open", "lost", "open"]);
   });
 
-  it("throws for a consumer that is missing, and for a node without consumers", async () => {
+  it("throws for an unknown consumer, and for a node that does not support consumers", async () => {
     await expect(client.consume("missing").next()).rejects.toMatchObject({ code: "consumer_not_found" });
     await expect(client.consume("..").next()).rejects.toMatchObject({ code: "invalid_request" });
     const old = await playNode(refused(404, "not_found"));
@@ -124,8 +124,8 @@ describe("the loop", () => {
   });
 });
 
-describe("a job that comes alone", () => {
-  it("begins when the other loops' answers have arrived, and nothing runs or is pulled beside it", async () => {
+describe("a job marked `alone`", () => {
+  it("starts after the other loops' jobs are acknowledged, and no other job runs or is pulled meanwhile", async () => {
     const events: string[] = [];
     const pulls: ((id: string) => void)[] = [];
     const front = await standIn(({ url, body }, response) => {
@@ -160,7 +160,7 @@ describe("a job that comes alone", () => {
     const late = loop();
     await expect.poll(() => pulls.length).toBe(3);
     await serve(1, "suspect");
-    // A round trip, so that the suspect arrives first.
+    // Wait one round trip, so that the job marked `alone` arrives first.
     await fetch(`${node.url}/consumers`);
     await serve(2, "late");
     await expect.poll(() => events.length).toBeGreaterThan(1);
@@ -179,7 +179,7 @@ describe("a job that comes alone", () => {
 describe("a delayed publish", () => {
   const waiting = { topic: "t", key: "k", due: 5 };
 
-  it("is replaced by its key, cancelled, and published when it is due", async () => {
+  it("can be replaced or cancelled by its key, and is published when it is due", async () => {
     await addConsumer(node.url, "lamp");
     const at = new Date(Date.now() + 3_600_000);
     expect(await client.publish("lamp/off", "old", { at, key: "hall" })).toEqual({
@@ -204,7 +204,7 @@ describe("a delayed publish", () => {
     });
   });
 
-  it("is not sent to a node that would publish it at once", async () => {
+  it("is not sent to an older node, which would publish it at once", async () => {
     const old = await playNode(refused(404, "not_found"));
     await expect(new Jangada(old.url).publish("t", "x", { delay: 5 })).rejects.toMatchObject({
       code: "delay_unsupported",
@@ -213,7 +213,7 @@ describe("a delayed publish", () => {
     expect(old.asked).toEqual([expect.stringMatching(/^\/delayed\?/)]);
   });
 
-  it("checks the cluster once, repeats with one idempotency key, and tells of an ignored delay", async () => {
+  it("checks for support once, retries with the same idempotency key, and reports an ignored delay", async () => {
     const keys: unknown[] = [];
     const noting =
       (deed: typeof hangUp): typeof hangUp =>
@@ -233,7 +233,7 @@ describe("a delayed publish", () => {
     await expect(publisher.publish("t", "x", { delay: 5 })).rejects.toMatchObject({ code: "delay_ignored" });
   });
 
-  it("is not said to be missing when a lost answer may have cancelled it", async () => {
+  it("whose cancellation lost its response reports an unknown outcome instead of not found", async () => {
     const played = await playNode(hangUp, refused(404, "delayed_not_found"));
     await expect(new Jangada(played.url).cancelDelayed("t", "k")).rejects.toMatchObject({ mayBeDone: true });
   });

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode } from "../../support/test-node.js";
 
-it("a value shows its expiry, and an update with one clears it, present or absent", async () => {
+it("a retained value has expiresAt, and an update with an expiry can clear it, even if it is already absent", async () => {
   const node = await startTestNode();
   onTestFinished(() => node.close());
   const client = new Jangada(node.url);

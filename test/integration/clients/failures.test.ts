@@ -1,4 +1,4 @@
-/** What the client does when nodes die, hang, refuse, or are something else altogether. */
+/** How the client handles nodes that die, hang or refuse, and servers that are not nodes. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type ConnectionState, Jangada } from "../../../clients/js/src/index.js";
 import { freePort } from "../../../load/lib/support.js";
@@ -14,7 +14,7 @@ const committed = answer(201, PUBLISHED);
 const refused = (status: number, code: string, headers = {}) =>
   answer(status, { code, detail: code }, headers);
 
-/** Waits between tries are drawn from 0: the first of the nodes is used first, and nobody waits. */
+/** With `Math.random` fixed at 0, the client starts with the first node and retries without delay. */
 beforeEach(() => {
   vi.spyOn(Math, "random").mockReturnValue(0);
 });
@@ -27,9 +27,9 @@ describe("a publish", () => {
   it.each([
     ["hangs up", hangUp],
     ["has no leader", refused(503, "no_leader", { "retry-after": "1" })],
-    ["is behind a gateway that has lost it", answer(502, "<html>")],
-    ["does not know what became of it", refused(504, "outcome_unknown")],
-  ])("goes to the next node when one %s, with the same key", async (_, deed) => {
+    ["is behind a gateway that returns 502", answer(502, "<html>")],
+    ["reports outcome_unknown", refused(504, "outcome_unknown")],
+  ])("fails over with the same idempotency key when the node %s", async (_, deed) => {
     const keys: unknown[] = [];
     const noting = (then: typeof deed): typeof deed => {
       return (request, response) => {
@@ -41,12 +41,12 @@ describe("a publish", () => {
     const client = new Jangada([first.url, second.url]);
     expect(await client.publish("t", "x")).toEqual(PUBLISHED);
     expect(keys).toEqual([expect.stringMatching(/./), keys[0]]);
-    // And stays there.
+    // Later publishes stay with the second node.
     await client.publish("t", "y");
     expect([first.asked.length, second.asked.length]).toEqual([1, 2]);
   });
 
-  it("goes on when a node takes the connection and says nothing", async () => {
+  it("fails over when a node accepts the connection but never responds", async () => {
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     const [first, second] = [await playNode(saysNothing), await playNode(committed)];
     const publishing = new Jangada([first.url, second.url]).publish("t", "x");
@@ -55,34 +55,34 @@ describe("a publish", () => {
     expect(await publishing).toEqual(PUBLISHED);
   });
 
-  it("waits as long as the only node asks for", async () => {
+  it("waits for Retry-After when there is only one node", async () => {
     const node = await playNode(refused(503, "overloaded", { "retry-after": "1" }), committed);
     const begunMs = performance.now();
     await new Jangada(node.url).publish("t", "x");
     expect(performance.now() - begunMs).toBeGreaterThan(990);
   });
 
-  it("says whether it may be done when its time is over, though the last try was refused", async () => {
+  it("that times out reports mayBeDone after a lost response, even if the last attempt was refused", async () => {
     const node = await playNode(hangUp, refused(503, "no_leader", { "retry-after": "30" }));
     const publishing = new Jangada(node.url).publish("t", "x", { timeoutMs: 5_000 });
     await expect(publishing).rejects.toMatchObject({ code: "no_leader", status: 503, mayBeDone: true });
     expect(node.asked).toHaveLength(2);
   });
 
-  it("cannot be done where there was no connection", async () => {
+  it("that never connected fails with mayBeDone false", async () => {
     const nobody = `http://127.0.0.1:${await freePort()}`;
     const publishing = new Jangada(nobody).publish("t", "x", { timeoutMs: 0 });
     await expect(publishing).rejects.toMatchObject({ code: "unreachable", mayBeDone: false });
   });
 
-  it("is not tried again when it is refused for good", async () => {
+  it("is not retried after a permanent refusal", async () => {
     const node = await playNode(refused(413, "payload_too_large"));
     const publishing = new Jangada(node.url).publish("t", "x");
     await expect(publishing).rejects.toMatchObject({ code: "payload_too_large", mayBeDone: false });
     expect(node.asked).toHaveLength(1);
   });
 
-  it("can be called off while it is tried", async () => {
+  it("can be aborted between retries", async () => {
     const node = await playNode(refused(503, "no_leader", { "retry-after": "30" }));
     const ending = new AbortController();
     const publishing = new Jangada(node.url).publish("t", "x", { signal: ending.signal });
@@ -91,16 +91,16 @@ describe("a publish", () => {
   });
 
   it.each([
-    ["a page", "<!doctype html>"],
+    ["an HTML page", "<!doctype html>"],
     ["another program's JSON", '{"ok":true}'],
     ["nothing", ""],
-  ])("does not take %s for an answer", async (_, body) => {
+  ])("fails with bad_answer when a 200 response contains %s", async (_, body) => {
     const node = await playNode(answer(200, body));
     await expect(new Jangada(node.url).publish("t", "x")).rejects.toMatchObject({ code: "bad_answer" });
   });
 });
 
-describe("a topic", () => {
+describe("after a lost response", () => {
   const topic = {
     name: "t",
     messages: 0,
@@ -111,13 +111,13 @@ describe("a topic", () => {
     retention: { ageMs: 60_000 },
   };
 
-  it("that was made by a try whose answer was lost is made", async () => {
+  it("topics.create succeeds if the retry finds the topic with the requested retention", async () => {
     const node = await playNode(hangUp, refused(409, "topic_exists"), answer(200, topic));
     expect(await new Jangada(node.url).topics.create("t", { ageMs: 60_000 })).toEqual(topic);
   });
 
   it.each([{}, { ageMs: 1 }, { ageMs: 60_000, bytes: 1 }])(
-    "that was there before with another retention than %j is not said to be made",
+    "topics.create with the retention %j fails if the retry finds a topic with a different one",
     async (retention) => {
       const node = await playNode(hangUp, refused(409, "topic_exists"), answer(200, topic));
       const making = new Jangada(node.url).topics.create("t", retention);
@@ -125,19 +125,19 @@ describe("a topic", () => {
     },
   );
 
-  it("that was deleted by a try whose answer was lost is deleted", async () => {
+  it("topics.delete succeeds if the retry finds that the topic is gone", async () => {
     const node = await playNode(hangUp, refused(404, "topic_not_found"));
     expect(await new Jangada(node.url).topics.delete("t")).toBeUndefined();
   });
 });
 
-it("an answer takes as long as it needs while something of it comes", async () => {
+it("a slow response does not time out while its bytes keep arriving", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   const record = { id: "1", topic: "t", offset: 0, timestamp: 1, payload: "olá" };
   const parts = Buffer.from(JSON.stringify({ messages: [record], next: null }));
   const sent: (() => void)[] = [];
   const node = await playNode((_, response) => {
-    // One of them ends in the middle of a character.
+    // One of the parts ends in the middle of a character.
     for (const part of [parts.subarray(0, -15), parts.subarray(-15, -5), parts.subarray(-5)]) {
       sent.push(() => response.write(part));
     }
@@ -155,7 +155,7 @@ it("an answer takes as long as it needs while something of it comes", async () =
   expect(node.asked).toHaveLength(1);
 });
 
-it("a token goes with every request, a fresh one where a function gives it", async () => {
+it("every request carries the token, and a token function is called for each", async () => {
   const tokens: unknown[] = [];
   const node = await playNode((request, response) => {
     tokens.push(request.headers.authorization);
@@ -169,14 +169,14 @@ it("a token goes with every request, a fresh one where a function gives it", asy
   expect(tokens).toEqual(["Bearer t1", "Bearer t2", "Bearer fixed"]);
 });
 
-it("a token's function that never answers holds nobody up", async () => {
+it("a token function that hangs does not block an abort", async () => {
   const node = await playNode(committed);
   const client = new Jangada(node.url, { token: () => new Promise<string>(() => undefined) });
   await expect(client.publish("t", "x", { signal: AbortSignal.timeout(50) })).rejects.toThrow("timeout");
   for await (const _ of client.subscribe("t", { signal: AbortSignal.timeout(50) })) expect.unreachable();
 });
 
-it("a token's function that fails is asked again, and says in the end what was wrong", async () => {
+it("a token function that throws is retried, and its error becomes the cause of the final failure", async () => {
   const node = await playNode(committed);
   const cause = new Error("the login is gone");
   const token = vi.fn<() => string>().mockImplementationOnce(() => {
@@ -197,7 +197,7 @@ describe("a subscription", () => {
     return `id: ${number}\ndata: ${JSON.stringify(record)}\n\n`;
   };
 
-  it("goes on at another node with everything once, when its own dies", async () => {
+  it("resumes at another address without loss or duplicates when its connection dies", async () => {
     vi.mocked(Math.random).mockRestore();
     const node = await startTestNode();
     const doors = new Map<string, TcpProxy>();
@@ -218,7 +218,7 @@ describe("a subscription", () => {
       await expect.poll(() => open).toHaveLength(1);
       for (const [i, text] of texts.entries()) {
         await publisher.publish("moves", text);
-        // Two of the three die under it.
+        // Close two of the three proxies while the subscription is using them.
         if (i !== 100 && i !== 200) continue;
         // The wait before a reconnect is random, and may outlast a hundred publishes.
         await expect.poll(() => open).toHaveLength(i / 100);
@@ -232,7 +232,7 @@ describe("a subscription", () => {
     }
   });
 
-  it("comes back after the last event it has seen, also when a node ends the stream", async () => {
+  it("resumes after the last event id, also when the node ends the stream", async () => {
     const node = await playNode(stream(event(1) + event(2), "ends"), hangUp, stream(event(3)));
     const messages = await read(new Jangada(node.url).subscribe(["t", "u/#"]), 3);
     expect(messages.map(({ offset }) => offset)).toEqual([1, 2, 3]);
@@ -243,7 +243,7 @@ describe("a subscription", () => {
     ]);
   });
 
-  it("leaves a node on which not even comments come any more", async () => {
+  it("reconnects when a stream stops sending even keep-alive comments", async () => {
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     const node = await playNode(stream(event(1)), stream(event(2)));
     const states: ConnectionState[] = [];
@@ -259,7 +259,7 @@ describe("a subscription", () => {
     expect(states[1]).toMatchObject({ state: "lost", code: "no_answer", retryInMs: 0 });
   });
 
-  it("goes on when its token's function has failed once", async () => {
+  it("continues after its token function fails once", async () => {
     const node = await playNode(stream(event(1), "ends"), stream(event(2)));
     const states: ConnectionState[] = [];
     const onConnection = (state: ConnectionState) => states.push(state);
@@ -272,7 +272,7 @@ describe("a subscription", () => {
     expect(states[2]).toMatchObject({ state: "lost", code: "unreachable", reason: /no login now/ });
   });
 
-  it("tells of gaps in their place", async () => {
+  it("reports a gap in order, between the messages around it", async () => {
     const gap = 'event: gap\nid: 7\ndata: {"after":"1","resumedAt":"7"}\n\n';
     const node = await playNode(stream(event(1) + gap + event(8)));
     const told: unknown[] = [];
@@ -284,7 +284,7 @@ describe("a subscription", () => {
     expect(told).toEqual([1, { after: "1", resumedAt: "7" }, 8]);
   });
 
-  it("asks for retained messages until it has had them all", async () => {
+  it("requests retained messages again on reconnect, until it has received them all", async () => {
     const retained = event(1).replace("id: 1\n", "");
     const node = await playNode(
       stream(`:\n\n${retained}`, "ends"),
@@ -300,7 +300,7 @@ describe("a subscription", () => {
     expect(node.asked.map((target) => target.includes("retained=true"))).toEqual([true, true, false]);
   });
 
-  it("does not take something else for an event", async () => {
+  it("fails with bad_answer on an event that is not a message record", async () => {
     const node = await playNode(stream("data: tick\n\n"));
     const reading = read(new Jangada(node.url).subscribe("t"));
     await expect(reading).rejects.toMatchObject({ code: "bad_answer" });

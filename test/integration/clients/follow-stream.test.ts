@@ -24,7 +24,7 @@ afterEach(() => {
   vi.unstubAllGlobals();
 });
 
-describe("reconnecting", () => {
+describe("followStream", () => {
   it("calls a headers function for each request, and stops if its result is invalid", async () => {
     const echo: Deed = (request, response) =>
       stream(`data: ${request.headers.authorization}\n\n`, "ends")(request, response);
@@ -81,7 +81,7 @@ describe("reconnecting", () => {
     expect(ticket).toHaveBeenCalledOnce();
   });
 
-  it("replaces a ticket that has expired at a renewal, and stops when the app refuses one", async () => {
+  it("fetches a new ticket when the old one has expired at a renewal, and stops if the app refuses", async () => {
     const { url, asked } = await playNode(renewal, html(401), first);
     const ticket = vi
       .fn<() => Promise<string>>()
@@ -95,7 +95,7 @@ describe("reconnecting", () => {
   });
 });
 
-describe("handlers", () => {
+describe("followStream's handlers", () => {
   it("that throw or reject are logged, and the stream continues", async () => {
     const logged = vi.spyOn(console, "error").mockReturnValue();
     const { url } = await playNode(
@@ -119,7 +119,7 @@ describe("handlers", () => {
   });
 });
 
-it("reports mistakes in the call", async () => {
+it("followStream reports invalid URLs, invalid headers and misspelled options", async () => {
   const { url, asked } = await playNode(first);
   for (const wrong of ["/events", url.replace("http", "ws"), url.replace("//", "//ana:secret@")])
     expect(await follow(wrong).outcome).toMatchObject({ code: "invalid_request" });
@@ -131,19 +131,22 @@ it("reports mistakes in the call", async () => {
   expect(asked).toEqual([]);
 });
 
-it.each(["\n", "\r\n", "\r"])("parses lines that end with %j, wherever the text is split", (lineEnd) => {
-  const text = ":\n\nid:1\n:x\n\ndata:\n\n\ndata: a\ndata:\nid: 2\n\nid: 3\n".replaceAll("\n", lineEnd);
-  for (let at = 0; at <= text.length; at += 1) {
-    const seen: unknown[] = [];
-    const add = (value?: unknown): void => void seen.push(value);
-    const parse = eventParser({ onEvent: add, onId: add, onRenewal: add });
-    parse(text.slice(0, at));
-    parse(text.slice(at));
-    expect(seen).toEqual(["1", { data: "" }, { id: "2", data: "a\n" }]);
-  }
-});
+it.each(["\n", "\r\n", "\r"])(
+  "the event parser handles the line ending %j wherever the text is split",
+  (lineEnd) => {
+    const text = ":\n\nid:1\n:x\n\ndata:\n\n\ndata: a\ndata:\nid: 2\n\nid: 3\n".replaceAll("\n", lineEnd);
+    for (let at = 0; at <= text.length; at += 1) {
+      const seen: unknown[] = [];
+      const add = (value?: unknown): void => void seen.push(value);
+      const parse = eventParser({ onEvent: add, onId: add, onRenewal: add });
+      parse(text.slice(0, at));
+      parse(text.slice(at));
+      expect(seen).toEqual(["1", { data: "" }, { id: "2", data: "a\n" }]);
+    }
+  },
+);
 
-it("reads a node's stream to its end, and the node serves the module to any origin", async () => {
+it("followStream reads a real node's stream to its end, and the node serves its module to any origin", async () => {
   vi.restoreAllMocks();
   const { url } = await autoClose(startTestNode());
   await new Jangada(url).publishBatch("answers/1", ["a", "b"], { end: true });

@@ -35,7 +35,7 @@ async function page(path: string) {
 
 const jsonOf = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-it("serializes messages as the node's records, and replies with their payload", async () => {
+it("JSON.stringify gives the node's record for a message, and the payload for a reply", async () => {
   await client.publish("json", new Uint8Array([255]), { correlationData: new Uint8Array([1]), event: "e" });
   await client.publish("json", 7, { retain: true, expiresSeconds: 600 });
   const messages = [];
@@ -58,7 +58,7 @@ it("serializes messages as the node's records, and replies with their payload", 
 });
 
 it.each([".c2lnbmF0dXJl-_12", "~retained~open.a.b", "~end"])(
-  "accepts an id that ends in %s",
+  "history accepts an event id with the suffix %s",
   async (suffix) => {
     const range = { after: ids.a + suffix, before: ids.d + suffix };
     expect(await read(range)).toBe("bc");
@@ -67,31 +67,34 @@ it.each([".c2lnbmF0dXJl-_12", "~retained~open.a.b", "~end"])(
 );
 
 describe("notBefore", () => {
-  it.each(["applies", "ignores"])("stops every cursor when the node %s it", async (how) => {
-    const from = new Jangada(node.url, {
-      fetch(url, init) {
-        if (how === "ignores") url.searchParams.delete("notBefore");
-        return fetch(url, init);
-      },
-    });
-    const ranges = [
-      {},
-      { after: ids.a },
-      { since: 0 },
-      { after: ids.d },
-      { before: ids.e, last: 9 },
-      { before: ids.b },
-    ];
-    for (const notBefore of [joinedAt, new Date(joinedAt), new Date(joinedAt).toISOString()])
-      expect(await Promise.all(ranges.map((it) => read({ ...it, notBefore }, from)))).toEqual([
-        "cde",
-        "cde",
-        "cde",
-        "e",
-        "cd",
-        "",
-      ]);
-  });
+  it.each(["applies", "ignores"])(
+    "bounds every kind of history range when the node %s the parameter",
+    async (how) => {
+      const from = new Jangada(node.url, {
+        fetch(url, init) {
+          if (how === "ignores") url.searchParams.delete("notBefore");
+          return fetch(url, init);
+        },
+      });
+      const ranges = [
+        {},
+        { after: ids.a },
+        { since: 0 },
+        { after: ids.d },
+        { before: ids.e, last: 9 },
+        { before: ids.b },
+      ];
+      for (const notBefore of [joinedAt, new Date(joinedAt), new Date(joinedAt).toISOString()])
+        expect(await Promise.all(ranges.map((it) => read({ ...it, notBefore }, from)))).toEqual([
+          "cde",
+          "cde",
+          "cde",
+          "e",
+          "cd",
+          "",
+        ]);
+    },
+  );
 
   it.each(["/messages", "/topic/messages"])("bounds the pages and links of %s", async (route) => {
     const path = `${route}?topic=room&notBefore=${joinedAt}`;

@@ -11,8 +11,8 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe("leases", () => {
-  /** Each pull gives `count` jobs with leases of 3 s. */
+describe("a worker's loop", () => {
+  /** Starts a loop on a mock source whose pulls each return `count` jobs with leases of 3 s. */
   function played(count: number, stale: readonly string[] = []) {
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
     const record = { topic: "t", offset: 0, timestamp: 1, payload: "", attempt: 1 };
@@ -27,7 +27,7 @@ describe("leases", () => {
     return { jobs, ack, sent: () => ack.mock.calls.map(([acks]) => acks) };
   }
 
-  it("of the present job and of those ahead are extended, also after a failure, and no timer outlives the loop", async () => {
+  it("extends the leases of running and prefetched jobs, also after a failure, and leaves no timer behind", async () => {
     const { jobs, ack, sent } = played(2);
     const { value: job } = await jobs.next();
     ack.mockRejectedValueOnce(new Error("no node"));
@@ -40,7 +40,7 @@ describe("leases", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("that were lost while their jobs waited are passed over, though the work has kept timers from firing", async () => {
+  it("skips a prefetched job whose lease was lost while the event loop was blocked", async () => {
     const { jobs } = played(3, ["r1"]);
     await jobs.next();
     vi.spyOn(performance, "now").mockReturnValue(performance.now() + 5_000);
@@ -48,7 +48,7 @@ describe("leases", () => {
     await jobs.return();
   });
 
-  it("outlast an outage of any length, and so do their answers, until the loop ends", async () => {
+  it("keeps retrying extensions and acknowledgements through any outage, until it ends", async () => {
     const { jobs, ack } = played(2);
     const away = new JangadaError("no_leader", "no leader", { status: 503 });
     const { value: job } = await jobs.next();
@@ -65,7 +65,7 @@ describe("leases", () => {
     await expect(last).rejects.toBe(away);
   });
 
-  it("are answered in batches of a bounded size", async () => {
+  it("sends acknowledgements in batches of at most 250", async () => {
     const { jobs, ack, sent } = played(600);
     const first = Promise.resolve().then(
       () => new Promise((resolve) => setTimeout(resolve, 1, { stale: [] })),

@@ -1,4 +1,4 @@
-/** The client's tickets, presence, named events, ends and past, at a real node and through lost connections. */
+/** The client's tickets, presence, named events, end markers and replay, against a real node and with lost connections. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Jangada, type Presence, type TopicMessage } from "../../../clients/js/src/index.js";
 import { streamParser } from "../../../clients/js/src/read-stream.js";
@@ -37,8 +37,8 @@ function hold(presence: string, info?: object): () => void {
   return () => leaving.abort();
 }
 
-describe("the past", () => {
-  it("of history comes in pages, for filters too", async () => {
+describe("reading stored messages", () => {
+  it("history returns every page, and supports filters, last and since", async () => {
     await client.publishBatch("pages/a", numbers(700));
     await client.publish("pages/b", "b");
     expect(await read(client.history("pages/+"))).toHaveLength(701);
@@ -52,7 +52,7 @@ describe("the past", () => {
     expect(texts).toEqual(numbers(700).slice(100));
   });
 
-  it("has the retained messages of filters, in pages", async () => {
+  it("retainedMessages returns a filter's messages across pages", async () => {
     for (const name of numbers(3)) await client.publish(`kept/${name}`, name, { retain: true });
     const messages = await read(client.retainedMessages("kept/+"));
     expect(textsOf(messages).sort()).toEqual(numbers(3));
@@ -63,7 +63,7 @@ describe("the past", () => {
     expect(played.asked[1]).toContain("cursor=c");
   });
 
-  it("of a subscription is neither repeated nor skipped by a reconnect", async () => {
+  it("a replay neither repeats nor skips messages after a reconnect", async () => {
     await client.publishBatch("past", numbers(5));
     const texts: string[] = [];
     for await (const message of client.subscribe("past", { last: 2, until: "end" })) {
@@ -74,7 +74,7 @@ describe("the past", () => {
     expect(texts).toEqual(numbers(8).slice(3));
   });
 
-  it("begins at the same place when the first connection brought nothing", async () => {
+  it("a replay resumes at the same position when the first connection delivered nothing", async () => {
     const opened: Deed = (_, response) =>
       void response.writeHead(200, { "jangada-position": "3-0-a", "jangada-applied": "last" }).end();
     const played = await playNode(opened, stream("event: deleted\ndata: {}\n\n"));
@@ -86,7 +86,7 @@ describe("the past", () => {
   });
 });
 
-it("a named message keeps its name, and the last one ends the loop, also of a reader that has it already", async () => {
+it("messages keep their event names, and the end marker ends the loop, also for a reader that starts at it", async () => {
   await client.publish("job", "half", { event: "progress" });
   const { id } = await client.publish("job", "all", { event: "done", end: true });
   await client.publish("job", "next");
@@ -101,10 +101,10 @@ it("a named message keeps its name, and the last one ends the loop, also of a re
   });
 });
 
-describe("the list of who is present", () => {
+describe("the presence list", () => {
   const namesIn = (list: readonly Presence[]): string => list.map(({ topic }) => topic.split("/")[1]).join();
 
-  it("comes at once and after each change, and is read anew after a lost connection", async () => {
+  it("is delivered at once and after each change, and is reloaded after a lost connection", async () => {
     const lists = client.presences("on/+");
     const next = async (): Promise<readonly Presence[]> => (await lists.next()).value ?? [];
     expect(await next()).toEqual([]);
@@ -118,13 +118,13 @@ describe("the list of who is present", () => {
     leave();
     expect(namesIn(await next())).toBe("lamp");
     await cutStreamsOf("on/+");
-    // No message tells of this departure.
+    // Deleting the topic removes this presence without a message.
     await client.topics.delete("on/lamp");
     expect(await next()).toEqual([]);
     await lists.return();
   });
 
-  it("is read anew after a gap, and is never given in part", async () => {
+  it("is reloaded after a gap, and is never delivered incomplete", async () => {
     const kept = (topic: string): string =>
       `data: ${JSON.stringify({ id: "1-0-a", topic, offset: 0, timestamp: 0, payload: "x", retain: true })}\n\n`;
     const played = await playNode(
@@ -139,13 +139,13 @@ describe("the list of who is present", () => {
     ]);
   });
 
-  it("refuses an info without a presence, which a node would ignore", async () => {
+  it("refuses `info` without `presence`, which a node would ignore", async () => {
     await expect(read(client.presences("on/+", { info: "a" }))).rejects.toMatchObject({
       code: "invalid_request",
     });
   });
 
-  it("finds its place wherever the stream's text is cut", () => {
+  it("has its position markers parsed wherever the stream's text is split", () => {
     const text = ":\n\nid: 1~retained\n\nevent: other\nid: 2\ndata: id: 3\n\nid: 4\n\n";
     for (let at = 0; at <= text.length; at += 1) {
       const parse = streamParser(true);
@@ -158,7 +158,7 @@ describe("the list of who is present", () => {
 });
 
 describe("a ticket", () => {
-  it("is followed at its own address, with its presence", async () => {
+  it("opens a stream at its own URL, including its presence", async () => {
     const ticket = await client.createTicket("seen/+", { presence: "seen/me" });
     for await (const list of new Jangada().presences({ ticket }, { info: "hello" })) {
       if (list.length === 0) continue;
@@ -167,7 +167,7 @@ describe("a ticket", () => {
     }
   });
 
-  it("is renewed when it expires, and the subscription goes on where it stopped, at another address", async () => {
+  it("is renewed when it expires, and the subscription resumes without loss at another address", async () => {
     const down = await playNode(answer(503));
     await client.publish("mine", "0");
     let made = 0;
@@ -182,7 +182,7 @@ describe("a ticket", () => {
     expect(made).toBe(2);
   });
 
-  it("that is refused, or is none, ends the subscription", async () => {
+  it("that is refused or malformed makes the subscription throw", async () => {
     const { url } = await client.createTicket("mine");
     const failure = (ticket: string | (() => string)) => read(new Jangada(node.url).subscribe({ ticket }));
     await expect(failure(`${url}A`)).rejects.toMatchObject({ status: 401 });
@@ -212,7 +212,7 @@ describe("an older node", () => {
     ["end", (at) => at.publishBatch("t", ["a"], { end: true })],
     ["tickets", (at) => at.createTicket("t")],
     ["tickets", (at) => read(at.subscribe({ ticket: "http://127.0.0.1/stream?ticket=a" }))],
-  ])("is named as too old for %s, and nothing is published", async (word, use) => {
+  ])("causes an unsupported error for %s after a single request", async (word, use) => {
     const played = await playNode(old);
     await expect(use(new Jangada(played.url))).rejects.toMatchObject({
       code: "unsupported",
@@ -221,7 +221,7 @@ describe("an older node", () => {
     expect(played.asked).toHaveLength(1);
   });
 
-  it("is passed over for a newer one", async () => {
+  it("is skipped in favour of a newer one", async () => {
     const played = await playNode(old);
     await client.publish("mixed", "a", { end: true });
     const mixed = new Jangada([played.url, node.url], admin.account);

@@ -1,4 +1,4 @@
-/** The client at a node with users. Cookies need a browser: test/external/browser/cookies.test.ts. */
+/** The client against a node with users. Cookies need a browser, so they are in test/external/browser/cookies.test.ts. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -24,7 +24,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-it("a password beyond ASCII goes with every kind of request", async () => {
+it("a non-ASCII password works for every kind of request", async () => {
   const password = "pão: 🔑 de queijo";
   await admin.ask("POST", "/access/users", { name: "joão", password });
   const client = clientOf({ user: "joão", password });
@@ -37,19 +37,19 @@ it("a password beyond ASCII goes with every kind of request", async () => {
   expect(await client.whoAmI()).toMatchObject({ open: false, user: "joão", admin: false, read: [topic] });
 });
 
-it("a token may come from a file with a BOM and a line end", async () => {
+it("a token with a byte-order mark and a trailing newline is accepted", async () => {
   expect(await clientOf({ token: `\ufeff${await tokenOf("ana")}\r\n` }).whoAmI()).toMatchObject({
     user: "ana",
   });
 });
 
 it.each<[string, ClientOptions, string]>([
-  ["no login", {}, "login_required"],
+  ["no credentials", {}, "login_required"],
   ["a wrong password", { user: "root", password: "wrong" }, "login_failed"],
   ["only expired tokens", { token: () => tokenOf("ana", -600) }, "login_failed"],
   ["no grant", { token: () => tokenOf("bia") }, "not_authorized"],
-  ["a token of two lines", { token: "a\nb" }, "invalid_request"],
-])("with %s a publish and a subscription end", async (_, options, code) => {
+  ["a token that contains a newline", { token: "a\nb" }, "invalid_request"],
+])("with %s, publish and subscribe fail with the matching error code", async (_, options, code) => {
   await expect(clientOf(options).publish("own/ana", "x")).rejects.toMatchObject({ code, mayBeDone: false });
   await expect(read(clientOf(options).subscribe("own/ana"))).rejects.toMatchObject({ code });
 });
@@ -59,13 +59,15 @@ it.each<[ClientOptions, string]>([
   [{ password: "p" }, "the user is missing"],
   [{ user: "a", password: "p", token: "t" }, "either"],
   [{ user: "a:b", password: "p" }, "colon"],
-])("refuses the options %j", (options, words) => expect(() => clientOf(options)).toThrow(words));
+])("the constructor refuses the credentials %j", (options, words) =>
+  expect(() => clientOf(options)).toThrow(words),
+);
 
-it("logIn outside a browser names the options to use", async () => {
+it("logIn outside a browser fails and names the options to use instead", async () => {
   await expect(clientOf({}).logIn("a", "p")).rejects.toThrow("{ user, password }");
 });
 
-it("a subscription goes on exactly when its token expires, also if the function has cached it", async () => {
+it("a subscription resumes without loss when its token expires, even if the token function caches it", async () => {
   await root.publish("own/eva", "before");
   let cached = await tokenOf("eva", 2);
   const token = async (last?: { isRefused: true }): Promise<string> => {
@@ -87,7 +89,7 @@ it("a subscription's own token replaces the client's password", async () => {
 });
 
 it.each(["rate_limited", "quota_exceeded"])(
-  "%s is not carried to the next node before its time",
+  "after %s, the client does not try another node before Retry-After",
   async (code) => {
     const limited = await playNode(answer(429, { code }, { "retry-after": "120" }));
     const publishing = new Jangada([limited.url, limited.url]).publish("t", "x");
@@ -96,7 +98,7 @@ it.each(["rate_limited", "quota_exceeded"])(
   },
 );
 
-it("a subscription beyond the user's limit waits", async () => {
+it("a subscription over the user's connection limit waits before it retries", async () => {
   const client = clientOf(await admin.addUser("one"));
   await admin.ask("PATCH", "/access/limits?to=one", { connections: 1 });
   await client.publish("own/one", "x");
@@ -110,7 +112,7 @@ it("a subscription beyond the user's limit waits", async () => {
   await first.return();
 });
 
-it("a node from before there were logins is open", async () => {
+it("whoAmI reports an older node without /login as open", async () => {
   const old = await playNode(answer(404, { code: "not_found" }));
   expect(await new Jangada(old.url).whoAmI()).toMatchObject({ open: true, user: null });
 });

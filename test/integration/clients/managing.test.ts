@@ -1,4 +1,4 @@
-/** A program's set-up by the client alone: consumers, failed jobs, delayed messages, users, grants, limits and issuers. */
+/** Administration through the client: consumers, failed jobs, delayed messages, users, grants, limits and issuers. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -21,7 +21,7 @@ afterAll(() => node.close());
 const INVALID = { code: "invalid_request" };
 
 describe("consumers", () => {
-  it("can be set at each start, by many copies at once, and keep their progress and leases", async () => {
+  it("keep their progress and leases when many program instances set them at once", async () => {
     await root.publishBatch("mail/a", ["first", "second"]);
     const settings = { filters: ["mail/#"], from: "earliest", ackWaitSeconds: 600 };
     const startAll = () =>
@@ -52,7 +52,7 @@ describe("consumers", () => {
     );
   });
 
-  it("show their failed jobs, which are redriven or discarded", async () => {
+  it("list their failed jobs, which can be redriven or discarded", async () => {
     await root.consumers.set("fail", { filters: ["fail"], backoffSeconds: [3_600] });
     await root.publishBatch("fail", ["later", "a", "b", "c", "d"]);
     for await (const job of root.consume("fail")) {
@@ -79,7 +79,7 @@ describe("consumers", () => {
     expect(await root.consumers.discardAll("fail")).toBe(3);
   });
 
-  it("push to a webhook, whose secret stays over a restart of the program", async () => {
+  it("push to a webhook, and setting one again returns no new secret", async () => {
     const heard = vi.fn();
     const endpoint = await playNode((request, response) => {
       heard(request.headers["x-token"], String(request.headers["webhook-signature"]).split(" ").length);
@@ -95,14 +95,14 @@ describe("consumers", () => {
     await root.consumers.delete("hook");
   });
 
-  it("do not rotate a secret twice after a lost answer", async () => {
+  it("do not retry a secret rotation after a lost response", async () => {
     const { url, asked } = await playNode(hangUp);
     await expect(new Jangada(url).consumers.rotateSecret("hook")).rejects.toMatchObject({ mayBeDone: true });
     expect(asked).toHaveLength(1);
   });
 });
 
-it("delayed messages and schedules are listed page after page, and cleared", async () => {
+it("delayed messages and schedules can be listed across pages, and cleared", async () => {
   await root.publish("wait/nightly", "", { cron: "0 3 1 1 *", zone: "Europe/Berlin", key: "n" });
   await Promise.all(Array.from({ length: 120 }, () => root.publish("wait/many", "x", { delay: "1h" })));
   expect(await read(root.delayed.list("wait/#", { user: "root" }))).toHaveLength(121);
@@ -112,12 +112,12 @@ it("delayed messages and schedules are listed page after page, and cleared", asy
 });
 
 describe("users", () => {
-  it("the first one stays an administrator at the program's next start", async () => {
+  it("setting the first user again keeps it an administrator", async () => {
     const { groups } = await root.users.set(ROOT.user, { password: ROOT.password, groups: ["@ops"] });
     expect(groups).toEqual(["@admins", "@ops"]);
   });
 
-  it("that are set again stay logged in, unless the password is new", async () => {
+  it("setting a user again changes nothing, unless the password differs", async () => {
     const shop = { user: "shop é&", password: "first password" };
     await Promise.all([1, 2, 3].map(() => root.users.set(shop.user, { password: shop.password })));
     const before = await root.access.export();
@@ -139,7 +139,7 @@ describe("users", () => {
     });
   });
 
-  it("are made with a generated password, blocked and deleted", async () => {
+  it("can be created with a generated password, blocked and deleted", async () => {
     const { password = "" } = await root.users.create("ana");
     const ana = new Jangada(node.url, { user: "ana", password });
     await expect(ana.users.create("rui")).rejects.toMatchObject({ code: "not_authorized" });
@@ -153,7 +153,7 @@ describe("users", () => {
     await expect(root.users.get("ana")).rejects.toMatchObject({ code: "user_not_found" });
   });
 
-  it("are applied as a document, and listed page after page", async () => {
+  it("can be applied as an access document, and listed across pages", async () => {
     const rules = await root.access.export();
     const devices = Array.from({ length: 250 }, (_, n) => ({
       name: `dev-${n}`,
@@ -192,7 +192,7 @@ it("an issuer, grants and limits decide what a token may do", async () => {
   await expect(bia.whoAmI()).rejects.toMatchObject({ status: 401 });
 });
 
-it("a set-up and its removal survive lost answers", async () => {
+it("creating and deleting users, consumers and grants succeeds despite lost responses", async () => {
   const open = await startTestNode();
   onTestFinished(open.close);
   const seen = new Set<string>();

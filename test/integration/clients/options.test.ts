@@ -1,4 +1,4 @@
-/** The options that plain JavaScript can pass to the calls that change something. */
+/** How the client's mutating calls validate the options that untyped JavaScript can pass. */
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -53,7 +53,7 @@ it.each([
   expect((await client.delayed.list("never").next()).done).toBe(true);
 });
 
-/** Each call that changes something, with its arguments before the options. */
+/** Every mutating call, with the arguments that precede its options. */
 const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
   logIn: ["ana", "password"],
   logOut: [],
@@ -105,7 +105,7 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
 const READS =
   /^(close|whoAmI|subscribe|presences|position|respond|history|series\w*|retained\w*)$|\.(list|get|read|why|export|failing|dead|job)$/;
 
-it("knows every call of the client", () => {
+it("this test's table covers every mutating call of the client", () => {
   const methodsOf = (owner: object): string[] =>
     Object.getOwnPropertyNames(Object.getPrototypeOf(owner)).filter((name) => name !== "constructor");
   const parts = Object.keys(client).flatMap((part) =>
@@ -115,7 +115,7 @@ it("knows every call of the client", () => {
   expect(changes.sort()).toEqual(Object.keys(CHANGES).sort());
 });
 
-/** The call's requests to a node that refuses them all, and its failure. */
+/** Makes the call against a mock node that refuses everything, and returns the requests and the error message. */
 async function sentBy(call: string, options: unknown): Promise<{ sent: string; message: string }> {
   const sent: string[] = [];
   const { url } = await standIn(({ method, url, headers, body }, response) => {
@@ -131,10 +131,10 @@ async function sentBy(call: string, options: unknown): Promise<{ sent: string; m
 }
 
 it.each(Object.keys(CHANGES))(
-  "%s obeys or refuses each guard, and passes over other settings",
+  "%s applies or refuses each guard option, and ignores unrelated options",
   async (call) => {
     const said = warnings();
-    // Only a page has a cookie.
+    // logIn and logOut use a cookie, so they work only in a browser page.
     if (call.startsWith("log")) vi.stubGlobal("location", { origin: "http://127.0.0.1" });
     const { sent: plain } = await sentBy(call, {});
     expect(plain).not.toBe("");
@@ -175,11 +175,11 @@ it.each([
   ["grants.add", { expiresSeconds: 60 }, "it takes signal"],
   ["update", { idempotencyKey: "k" }, "takes no idempotencyKey"],
   ["delayed.clear", { user: [] }, "is text"],
-])("%s names the remedy for %j", async (call, options, text) => {
+])("%s with %j sends nothing and names the remedy", async (call, options, text) => {
   expect(await sentBy(call, options)).toEqual({ sent: "", message: expect.stringContaining(text) });
 });
 
-it("takes what a program may well mean, and warns once where it may not", async () => {
+it("publish accepts numbers and booleans as strings, and warns once about each ambiguous option", async () => {
   const said = warnings();
   const settings = {
     version: "2.1",
@@ -202,7 +202,7 @@ it("takes what a program may well mean, and warns once where it may not", async 
   expect([(await client.retained("passed")).text(), said().length]).toEqual(["3", 4]);
 });
 
-it("a job has no answer after a refused one", async () => {
+it("a job can still be acknowledged after calls with invalid options were refused", async () => {
   await client.consumers.set("work", { filters: ["work"] });
   await client.publish("work", "x");
   for await (const job of client.consume("work")) {
@@ -219,7 +219,7 @@ it("a job has no answer after a refused one", async () => {
   }
 });
 
-it("drops no guard from the parts of a transaction", async () => {
+it("a transaction is refused when a guard option in one of its parts would be ignored", async () => {
   const message = { topic: "never", payload: "x" };
   const keyed = { publish: [{ ...message, idempotencyKey: "k" }] };
   await expect(client.transaction(keyed)).rejects.toMatchObject(refusal("options of the transaction"));
@@ -227,14 +227,14 @@ it("drops no guard from the parts of a transaction", async () => {
   await expect(client.transaction(both)).rejects.toMatchObject(refusal("one condition for each"));
 });
 
-it("a patch that is no object in JSON replaces nothing", async () => {
+it("a patch that is not a JSON object is refused and leaves the value unchanged", async () => {
   await client.publish("doc", { a: 1 }, { retain: true });
   for (const changes of [[{ op: "remove", path: "/a" }], 21, null, new Date(), { toJSON: () => [] }])
     await expect(client.patch("doc", changes)).rejects.toMatchObject(refusal("a patch is an object"));
   expect((await client.retained("doc")).json()).toEqual({ a: 1 });
 });
 
-it("takes neither NaN for no limit, nor a missing name for a topic", async () => {
+it("a non-finite retention age and an undefined topic name are refused, and change nothing", async () => {
   await client.topics.create("undefined", { ageMs: 9e10 });
   for (const ageMs of [Number.NaN, Number.POSITIVE_INFINITY])
     await expect(client.topics.retain("undefined", { ageMs })).rejects.toMatchObject(refusal("finite"));

@@ -1,17 +1,17 @@
-/** A node that is played: it does to each request what the test says next, and the last thing to all others. */
+/** A mock node that handles each request with the next handler of a list, and repeats the last handler after that. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { onTestFinished } from "vitest";
 
-/** What is done to a request. */
+/** Handles one request. */
 export type Deed = (request: IncomingMessage, response: ServerResponse) => void;
 
 export interface PlayedNode {
   readonly url: string;
-  /** Targets of the requests that came. */
+  /** The URLs of the requests received. */
   readonly asked: readonly string[];
 }
 
-/** Starts one; it ends with the test. */
+/** Starts a mock node, which is closed when the test ends. */
 export async function playNode(...deeds: readonly Deed[]): Promise<PlayedNode> {
   const asked: string[] = [];
   const server: Server = createServer((request, response) => {
@@ -29,17 +29,17 @@ export async function playNode(...deeds: readonly Deed[]): Promise<PlayedNode> {
   return { url: `http://127.0.0.1:${address.port}`, asked };
 }
 
-/** Answers. */
+/** Responds with this status and body. */
 export function answer(status: number, body: unknown = "", headers: Record<string, string> = {}): Deed {
   return (_, response) => {
     response.writeHead(status, headers).end(typeof body === "string" ? body : JSON.stringify(body));
   };
 }
 
-/** Cuts the connection without a word. */
+/** Closes the connection without a response. */
 export const hangUp: Deed = (request) => request.socket.destroy();
 
-/** Says nothing, for ever. */
+/** Never responds. */
 export const saysNothing: Deed = () => undefined;
 
 /** Begins an event stream with this text, and either leaves it open or ends it. */

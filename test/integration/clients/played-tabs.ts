@@ -1,4 +1,4 @@
-/** Tabs of one site without a browser: their locks, their channels, and a stream of numbers that each can read from a node. */
+/** Simulates one site's browser tabs: their Web Locks, their broadcast channels, and a stream of numbers that each can read. */
 
 import { Condition } from "../../../clients/js/src/condition.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
@@ -7,10 +7,10 @@ import type { ReadFrom } from "../../../clients/js/src/shared-stream.js";
 import type { StreamItem } from "../../../clients/js/src/stream-item.js";
 import { Tabs } from "../../../clients/js/src/tabs.js";
 
-/** A node that has nothing to say says so as often. */
+/** How often a node sends a keep-alive comment on an idle stream. */
 const COMMENT_PERIOD_MS = 15_000;
 
-/** What the code of a tab that is gone waits for. */
+/** Code in a closed tab awaits this, so that it never continues. */
 const NEVER = new Promise<never>(() => undefined);
 
 interface Request {
@@ -19,19 +19,19 @@ interface Request {
   readonly settle: (error?: Error) => void;
 }
 
-/** A stream of messages whose ids and offsets are 1, 2, 3 and so on, and the tabs that read it. What others publish takes numbers too. */
+/** A stream whose ids and offsets count 1, 2, 3, and the tabs that read it. Messages on other topics also use up numbers. */
 export class PlayedSite {
   readonly tabs = new Set<PlayedTab>();
   readonly news = new Condition();
-  /** Everything up to here is published. */
+  /** The number of the newest message. */
   head = 0;
-  /** Numbers that are not in the stream. */
+  /** The numbers of messages on other topics, which the stream skips. */
   readonly #elsewhere = new Set<number>();
-  /** Streams that were ever opened. */
+  /** How many streams have been opened in total. */
   opened = 0;
   readonly locks = new Map<string, PlayedLock>();
 
-  /** Streams that are open now. */
+  /** How many streams are open now. */
   get connections(): number {
     return [...this.tabs].reduce((sum, tab) => sum + tab.connections, 0);
   }
@@ -46,7 +46,7 @@ export class PlayedSite {
     this.publish();
   }
 
-  /** The number that the stream's next message after this one has, or will have. */
+  /** Returns the number of the stream's next message after `number`, even if it is not published yet. */
   after(number: number): number {
     const next = number + 1;
     return this.#elsewhere.has(next) ? this.after(next) : next;
@@ -65,17 +65,17 @@ export class PlayedSite {
   }
 }
 
-/** One lock, whose holder is the first of those who asked. */
+/** A lock that is granted in request order. */
 class PlayedLock {
   holder: Request | null = null;
   readonly queue: Request[] = [];
 
-  /** Gives it to whoever is next. */
+  /** Grants the lock to the next request in the queue. */
   next(): void {
     this.holder = this.queue.shift() ?? null;
     const held = this.holder;
     if (held === null) return;
-    // As a browser does: in a task of its own.
+    // Like a browser, run the callback asynchronously.
     void Promise.resolve()
       .then(() => held.held())
       .then(() => {
@@ -85,7 +85,7 @@ class PlayedLock {
       });
   }
 
-  /** A tab is gone, with everything that it has and waits for. */
+  /** Releases a closed tab's lock and drops its queued requests. */
   forget(tab: PlayedTab): void {
     const others = this.queue.filter((request) => request.tab !== tab);
     this.queue.splice(0, this.queue.length, ...others);
@@ -93,7 +93,7 @@ class PlayedLock {
   }
 }
 
-/** One tab: it can be closed without a word, as a crash does, and frozen. */
+/** A simulated tab, which can crash or freeze. */
 export class PlayedTab {
   readonly tabs: Tabs;
   connections = 0;
@@ -113,7 +113,7 @@ export class PlayedTab {
     return this.#crash.signal.aborted;
   }
 
-  /** Everything of the tab ends, and nothing is said to anybody. */
+  /** Ends the tab without notifying the others. */
   crash(): void {
     const site = this.#site;
     this.#crash.abort();
@@ -121,7 +121,7 @@ export class PlayedTab {
     for (const lock of site.locks.values()) lock.forget(this);
   }
 
-  /** It neither hears nor reads until it is thawed. */
+  /** Stops the tab from receiving broadcasts and reading its stream until `thaw`. */
   freeze(): void {
     this.#missed = [];
   }
@@ -132,7 +132,7 @@ export class PlayedTab {
     for (const task of missed) task();
   }
 
-  /** Its node learns nothing new until it has caught up. */
+  /** Makes the tab's node lag: it sees no new message until `catchUp`. */
   fallBehind(): void {
     this.#nodeHead = this.#site.head;
   }
@@ -142,7 +142,7 @@ export class PlayedTab {
     this.#site.news.notify();
   }
 
-  /** Its node knows of everything and can read none of it. */
+  /** Makes the tab's node unable to read messages from its disk until `goOn`. */
   stall(): void {
     this.#isStalled = true;
   }
@@ -164,7 +164,7 @@ export class PlayedTab {
     try {
       await Promise.resolve();
       if (Number.isNaN(read)) throw new JangadaError("invalid_cursor", "not of this stream", { status: 400 });
-      // A node that does not know an id yet catches up before it answers.
+      // A node that does not know an id yet catches up before it responds.
       while (read > head() && !signal.aborted) await site.news.wait(signal);
       onConnection({ state: "open", node: "n" });
       yield { kind: "open", id: cursor === "earliest" ? undefined : String(read) };
@@ -221,7 +221,7 @@ export class PlayedTab {
   #locks(): Locks {
     const site = this.#site;
     return {
-      // The timers of a tab that is frozen or gone do not run; here they do, so what comes of them waits, or comes to nothing.
+      // A frozen or closed tab's timers would not run. Here they do, so its lock requests wait for the thaw, or forever.
       request: async (name, { signal, steal }, held) => {
         if (this.#missed !== null) await this.#thawed();
         if (this.isGone) return NEVER;

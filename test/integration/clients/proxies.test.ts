@@ -1,6 +1,6 @@
 /**
- * The client behind proxies that change paths, each played as the real one behaves: nginx decodes them and merges their slashes where `proxy_pass` ends
- * with a path, Apache refuses an escaped slash.
+ * The client behind mock proxies that treat paths as real ones do. nginx decodes them and merges slashes when
+ * `proxy_pass` has a path. Apache refuses an escaped slash.
  */
 import { createServer, type RequestListener, request } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -20,7 +20,7 @@ afterAll(async () => {
   await host.close();
 });
 
-/** A proxy that sends on what `changed` makes of a path below the prefix; 404 where that is `null`. Gives its address. */
+/** Starts a proxy that rewrites each path with `changed`, or responds with 404 if that returns `null`. Returns its URL. */
 async function proxy(changed: (path: string) => string | null): Promise<string> {
   const answer: RequestListener = (asked, response) => {
     const [path = "", query] = (asked.url ?? "").slice(PREFIX.length).split("?");
@@ -50,7 +50,7 @@ async function proxy(changed: (path: string) => string | null): Promise<string> 
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}${PREFIX}`;
 }
 
-/** Dots are followed too (RFC 3986, 5.2.4). */
+/** Also resolves dot segments (RFC 3986, 5.2.4). */
 const asNginx = (path: string): string => {
   const merged = decodeURIComponent(path).replaceAll(/\/+/g, "/");
   return new URL(merged.split("/").map(encodeURIComponent).join("/"), "http://x").pathname;
@@ -62,7 +62,7 @@ describe.each([
   ["Apache", asApache],
 ])("behind %s", (_name, changed) => {
   it.each(["room/1", "/a", "a//b/", "a/../b", "..", "é/x y%2F"])(
-    "%j is that topic and no other",
+    "the topic name %j reaches the node unchanged",
     async (topic) => {
       const client = new Jangada(await proxy(changed));
       expect(await client.publish(topic, "hello", { retain: true })).toMatchObject({ topic });

@@ -32,8 +32,8 @@ it("stores unawaited publishes once and in call order when the leader is killed"
       const urls = cluster.nodes.map(({ http }) => `http://${http.host}:${http.port}`);
       const client = new Jangada(urls, {
         token: "token",
-        // The leader dies during each client's second batch. Its own clients lose the response to a committed
-        // batch, and the follower's clients send theirs to a node that still trusts the dead leader.
+        // The leader dies during each client's second batch. Its own clients lose the response to a committed batch.
+        // The follower's clients send theirs to a node that still forwards to the dead leader.
         async fetch(url, init) {
           if (init.method !== "POST" || ++posts !== 2) return fetch(url, init);
           url.host = `${first.http.host}:${first.http.port}`;

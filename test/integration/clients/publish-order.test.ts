@@ -43,7 +43,7 @@ async function stored(): Promise<TopicMessage[]> {
 }
 const texts = async (): Promise<string[]> => (await stored()).map((message) => message.text());
 
-it("stores unawaited tokens in call order and in few requests, each with its own result", async () => {
+it("stores unawaited publishes in call order and in few requests, each with its own result", async () => {
   const { client, posts } = connect(slowFirst);
   const results = await Promise.all(numbers(200).map((n) => client.publish(topic, n, { end: n === "199" })));
   const messages = await stored();
@@ -62,7 +62,7 @@ it("sends a lone publish on the plain route, without waiting for the event loop"
   expect([await sent, posts[0]?.path]).toEqual([1, expect.stringMatching(/messages$/)]);
 });
 
-it("stores the same message alone and in a batch", async () => {
+it("stores a message identically whether it is sent alone or in a batch", async () => {
   const { client, posts } = connect();
   const options = {
     retain: true,
@@ -84,7 +84,7 @@ it("stores the same message alone and in a batch", async () => {
 });
 
 it.each([0, 0.1])(
-  "keeps the order without duplicates through lost responses and late requests, retaining %d",
+  "keeps the order without duplicates despite lost responses and late requests (retained ratio %d)",
   async (ratio) => {
     const random = seededRandom(1);
     const late: Deliver[] = [];
@@ -115,7 +115,7 @@ it.each(["timed out", "was aborted"])("never stores a publish that %s after a la
   expect(await texts()).toEqual(["new"]);
 });
 
-it("stores equal messages after a batch that was stored although its calls failed", async () => {
+it("does not deduplicate new messages against an identical batch whose calls failed after it was stored", async () => {
   const { client } = connect((deliver, nth) => deliver().then((it) => (nth === 0 ? Promise.reject() : it)));
   const publishTwo = () =>
     Promise.all(numbers(2).map((n) => outcomeOf(client.publish(topic, n, { timeoutMs: 0 }))));
@@ -171,7 +171,7 @@ it("publishes through a proxy that blocks the records route", async () => {
   expect(await texts()).toEqual(numbers(5));
 });
 
-it("orders every method that publishes, with a slow schema and a slow token", async () => {
+it("keeps call order across all publishing methods, even with a slow schema and a slow token function", async () => {
   let tokens = 0;
   const { client } = connect(slowFirst, { token: () => sleep(tokens++ === 0 ? 20 : 0, "token") });
   const schema = z.number().refine(() => sleep(20, true));
@@ -199,7 +199,7 @@ it("orders every method that publishes, with a slow schema and a slow token", as
   expect(await texts()).toEqual([...numbers(8), "", '{"n":8}', "inside", '{"n":9}']);
 });
 
-it("sends a request after earlier publishes", async () => {
+it("sends a request after earlier publishes, and does not block later ones", async () => {
   const { client } = connect(slowFirst);
   void client.publish(topic, 0);
   const request = outcomeOf(client.request(topic, 1, { reply: `${topic}/reply` }));
@@ -232,7 +232,7 @@ it("cancels a delayed message whose publish was not awaited", async () => {
   expect(await client.cancelDelayed(topic, "k")).toBe(true);
 });
 
-it("lets other topics pass a stuck one, whose waiting calls fail as unsent", async () => {
+it("does not block other topics behind a stuck one, whose queued calls fail as unsent", async () => {
   const { client, posts } = connect((deliver, nth) => (nth === 0 ? never() : deliver()));
   const sent = client.publish(topic, "sent").catch((error) => error);
   await until(() => posts.length === 1);
@@ -386,7 +386,7 @@ it("stops trying a blocked records route for single messages", async () => {
   expect(await texts()).toEqual(["1", "2"]);
 });
 
-it("does not acknowledge a job whose message met a full queue", async () => {
+it("does not acknowledge a job whose publish failed with queue_full", async () => {
   const { client } = connect();
   await client.consumers.set("full", { filters: ["full"] });
   await client.publish("full", "");

@@ -82,7 +82,7 @@ it("recognizes a key whether it was sent alone or in a batch", async () => {
   expect([posts.length, (await stored()).length]).toEqual([5, 4]);
 });
 
-it("gives each call of one request its own error", async () => {
+it("gives each call in a batch its own result or error", async () => {
   const { client, posts } = connectTo(node.url);
   const calls = [
     client.publish(topic, 0, { idempotencyKey: "k" }),
@@ -105,7 +105,7 @@ it.each([
   ["overloaded", 0, [5, 5]],
   ["overloaded", 2, [5, 3]],
   ["shutting_down", 2, [5, 5]],
-] as const)("keeps the order after %s at line %i", async (code, line, sizes) => {
+] as const)("keeps the order when the node reports %s for line %i of a batch", async (code, line, sizes) => {
   const { client, posts } = connectTo(node.url);
   const { reserve } = AdmissionControl.prototype;
   let publishes = 0;
@@ -129,7 +129,7 @@ it("does not repeat a stored batch whose retry reaches an older node", async () 
   expect(await texts()).toEqual(numbers(5));
 });
 
-it("leaves the key of a failed call for the caller's retry", async () => {
+it("does not use up a failed call's idempotency key, so the caller can retry with it", async () => {
   const { client } = connectTo(node.url, (deliver, nth) => (nth === 0 ? Promise.reject() : deliver()));
   await outcomeOf(client.publish(topic, 1, { idempotencyKey: "k", timeoutMs: 0 }));
   await client.publish(topic, 0);
@@ -144,7 +144,7 @@ it.each([
   ["an older node", older, { token: "token" }],
   ["a custom fetch", direct, {}],
   ["changing tokens", direct, { token: () => freshJwt({ sub: "ana" }) }],
-])("with %s, sends only a long backlog concurrently", async (_, network, options) => {
+])("with %s, sends publishes one at a time unless the backlog is long", async (_, network, options) => {
   let open = 0;
   let openMax = 0;
   const callers = new Set<unknown>();
@@ -178,7 +178,7 @@ it("sends a long backlog of alternating kinds of writes concurrently", async () 
   await Promise.all(calls);
 });
 
-it("applies the user's permissions, rate limit and own keys", async () => {
+it("applies the user's permissions and rate limit to a batch, and scopes idempotency keys to the user", async () => {
   const closed = await startTestNode();
   onTestFinished(() => closed.close());
   const admin = await Admin.close(closed.url);
@@ -194,7 +194,7 @@ it("applies the user's permissions, rate limit and own keys", async () => {
   expect(await outcomeOf(publishKeyed(client, 2))).toBe("not_authorized");
 });
 
-it("refuses what a separate batch cannot obey", async () => {
+it("the records route with separate=true refuses unsupported options and invalid lines", async () => {
   const post = async (lines: readonly unknown[], query = "", headers = {}) => {
     const body = lines.map((line) => JSON.stringify(line)).join("\n");
     const url = `${node.url}/topic/records?topic=${topic}&separate=true${query}`;

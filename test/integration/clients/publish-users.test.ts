@@ -140,7 +140,7 @@ it("when the token function recovers, a new publish follows those that were wait
   expect(await texts()).toEqual(numbers(6));
 });
 
-it("a user who was overtaken while it had no token keeps its own order", async () => {
+it("a user whose token was unavailable keeps their own order after another user overtakes them", async () => {
   let isExpired = true;
   const { client } = connectTo(node.url, direct, {
     token: () => (isExpired && name() === "ana" ? expired() : name()),

@@ -1,4 +1,4 @@
-/** One connection to a node's stream: what it tells beside messages. */
+/** A single connection to a node's stream: the items that it reports besides messages. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { readStream } from "../../../clients/js/src/read-stream.js";
@@ -8,7 +8,7 @@ import { read } from "./reading.js";
 
 const REQUEST = { filters: ["t"], retained: false, credentials: {}, signal: undefined };
 
-it("says after every silence that nothing is new, and up to where", async () => {
+it("readStream yields an idle item with the position for each keep-alive comment", async () => {
   const node = await playNode((_, response) => {
     response.writeHead(200, { "content-type": "text/event-stream", "jangada-position": "6-0-a" });
     // The first comment opens a stream.
@@ -22,7 +22,7 @@ it("says after every silence that nothing is new, and up to where", async () => 
   ]);
 });
 
-it("gives once what is retained while the connection is away, though retained messages were still to come", async () => {
+it("a message retained during a disconnect in the initial retained phase is delivered once", async () => {
   const host = await startHttpHost();
   const client = new Jangada(host.url);
   await client.publish("kept/1", "state", { retain: true });
@@ -36,7 +36,7 @@ it("gives once what is retained while the connection is away, though retained me
     }
     if (message.text() === "end") break;
   }
-  // Retained ones may come again: no node knows how many of them had arrived.
+  // Retained messages may be repeated, because the node cannot know how many of them had arrived.
   expect(texts).toEqual(["state", "state", "meanwhile", "end"]);
   await host.close();
 });

@@ -1,6 +1,6 @@
-/** Reading subscriptions to some end. */
+/** A helper for reading subscriptions. */
 
-/** The first `count` of what comes, or all of it. */
+/** Collects the first `count` items, or all of them. */
 export async function read<Item>(
   items: AsyncIterable<Item>,
   count = Number.POSITIVE_INFINITY,

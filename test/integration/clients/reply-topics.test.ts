@@ -1,4 +1,4 @@
-/** A caller must not borrow a responder's rights by the response topic that it names. */
+/** A caller must not be able to use a responder's write permissions by choosing the response topic. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type RespondOptions, type TopicMessage } from "../../../clients/js/src/index.js";
@@ -35,7 +35,7 @@ async function echo(client: Jangada, topic: string, options: RespondOptions = {}
 
 const requestTo = (responseTopic: string) => ({ responseTopic }) as TopicMessage;
 
-it("neither a reply nor an error goes to a topic of the caller's choice", async () => {
+it("neither a reply nor an error is published to a response topic that is not allowed", async () => {
   const { handler, onError, close } = await echo(root, "echo/a");
   const busy = await echo(root, "echo/a", { maxOpen: 0 });
   await ana.publish("echo/a", "0.01", { responseTopic: "prices" });
@@ -51,7 +51,7 @@ it("neither a reply nor an error goes to a topic of the caller's choice", async 
   expect(await read(root.history(["prices"]))).toEqual([]);
 });
 
-it("an MQTT 5 caller is answered under its Response Information", async () => {
+it("an MQTT 5 caller gets its reply under its Response Information prefix", async () => {
   await echo(root, "echo/mqtt");
   await root.grants.add("ana", "read", "_response/phone/#");
   const login = { username: ANA.user, password: ANA.password, clientId: "phone" };
@@ -68,7 +68,7 @@ it("an MQTT 5 caller is answered under its Response Information", async () => {
   expect(await reply).toBe("hi 7");
 });
 
-it("replyTopics allows further ones", async () => {
+it("replyTopics allows additional response topics, by filter or function", async () => {
   await echo(root, "echo/b", { replyTopics: "replies/+" });
   expect((await ana.request("echo/b", "hi", { reply: "replies/ana", ...PATIENT })).text()).toBe("hi");
   const isAllowed = (topic: string, replyTopics: NonNullable<RespondOptions["replyTopics"]>) =>
@@ -90,7 +90,7 @@ it("replyTopics allows further ones", async () => {
     expect([topic, await isAllowed(topic, allowed)]).toEqual([topic, expected]);
 });
 
-it("any topic will do until the cluster gets users", async () => {
+it("any response topic is allowed until the cluster has users", async () => {
   const open = await startTestNode();
   onTestFinished(open.close);
   const client = new Jangada(open.url, ROOT);
@@ -100,7 +100,7 @@ it("any topic will do until the cluster gets users", async () => {
   await expect(client.reply(requestTo("any"), "x")).rejects.toMatchObject(REFUSED);
 });
 
-it("a cluster whose /login is hidden does not pass for an open one", async () => {
+it("a 404 from /login is not taken to mean that authentication is off", async () => {
   const { url, asked } = await playNode(answer(404, { code: "not_found" }));
   await expect(new Jangada(url).reply(requestTo("any"), "x")).rejects.toMatchObject(REFUSED);
   expect(asked).toEqual(["/login"]);

@@ -1,4 +1,4 @@
-/** `request`, `respond` and `reply`, at a real node and at played ones. */
+/** `request`, `respond` and `reply`, against a real node and mock nodes. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type RequestHandler, type RespondOptions } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -29,7 +29,7 @@ it("each caller gets its own reply, byte for byte", async () => {
   expect(replies.map((reply) => reply.bytes())).toEqual(sent);
 });
 
-it("a responder outlasts a poisoned request, and keeps the cause to itself", async () => {
+it("a responder survives a handler that throws, and does not reveal the error to the caller", async () => {
   const onError = vi.fn();
   await responder("json", (request) => request.json(), { onError });
   await client.publish("json", "not a request");
@@ -42,7 +42,7 @@ it("a responder outlasts a poisoned request, and keeps the cause to itself", asy
   expect(onError).toHaveBeenCalledExactlyOnceWith(expect.any(SyntaxError), expect.anything());
 });
 
-it("a full responder refuses a request instead of running it late", async () => {
+it("a responder at maxOpen refuses a request instead of queueing it", async () => {
   const running: (() => void)[] = [];
   await responder("full", () => new Promise<void>((resolve) => running.push(resolve)), { maxOpen: 1 });
   const first = client.request("full", 1, PATIENT);
@@ -67,7 +67,7 @@ it("a worker replies to a job", async () => {
   expect((await reply).userProperties).toEqual(userProperties);
 });
 
-it("a worker replies as it finishes its job, and only if that succeeds", async () => {
+it("a reply published through job.done is sent only if that transaction succeeds", async () => {
   await addConsumer(node.url, "orders");
   const reply = client.request("orders/a", "", PATIENT);
   for await (const job of client.consume("orders")) {
@@ -85,7 +85,7 @@ it("a worker replies as it finishes its job, and only if that succeeds", async (
   expect(await client.consumers.get("orders")).toMatchObject({ done: 1, lag: 0 });
 });
 
-it("an unanswered request is published once, and one for an absent client never", async () => {
+it("a request without a reply is published once, and one for a disconnected client is not published", async () => {
   await expect(client.request("quiet", 1, { client: "gone" })).rejects.toMatchObject({
     code: "client_not_connected",
     mayBeDone: false,
@@ -102,13 +102,13 @@ it.each([
   ["outcome_unknown", answer(504, { code: "outcome_unknown" })],
   ["http_502", answer(502)],
   ["http_503", answer(503)],
-])("a request is repeated after a refusal, but not after %s", async (code, deed) => {
+])("a request is retried after a refusal, but not after %s", async (code, deed) => {
   const { url, asked } = await playNode(answer(503, { code: "no_leader" }), deed);
   await expect(new Jangada(url).request("a", 1, PATIENT)).rejects.toMatchObject({ code, mayBeDone: true });
   expect(asked).toHaveLength(2);
 });
 
-it("the client waits as long as the node does", async () => {
+it("the client waits for the request's full timeout without timing out earlier itself", async () => {
   const { url } = await playNode((request, response) => {
     vi.advanceTimersByTime(PATIENT.timeoutSeconds * 1_000);
     answer(200, "late")(request, response);

@@ -1,8 +1,8 @@
-/** A component that uses the React example, loaded once there is a page to be in. */
+/** A component that uses the React example. It is imported only after the DOM has been set up. */
 import { createElement, type ReactNode } from "react";
 import { useTopic } from "../../../clients/js/examples/use-topic.js";
 
-/** The messages of the topic "room", and whether they are live. */
+/** Renders the connection state and the messages of the topic "room". */
 export function Room(): ReactNode {
   const { messages, isOpen } = useTopic("room");
   const texts = messages.map((message) => message.text());

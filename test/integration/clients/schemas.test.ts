@@ -1,4 +1,4 @@
-/** Payloads that are checked by a Standard Schema, at a real node. */
+/** Payload validation with a Standard Schema, against a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
 import { Jangada, type JangadaError, type Schema } from "../../../clients/js/src/index.js";
@@ -26,15 +26,15 @@ function schemaOf(check: (value: unknown) => unknown): Schema {
   return { "~standard": { version: 1, vendor: "test", validate } };
 }
 
-it("a schema that answers `issues: null` has accepted the value", async () => {
+it("a schema result with `issues: null` counts as valid", async () => {
   const validate = (value: unknown) => ({ value, issues: null }) as never;
   const lenient: Schema = { "~standard": { version: 1, vendor: "test", validate } };
   await client.publish("lenient", { n: 1 }, { schema: lenient, retain: true });
   expect((await client.retained("lenient", { schema: lenient }))?.value).toEqual({ n: 1 });
 });
 
-describe("publishing", () => {
-  it("sends nothing that does not fit, by any way", async () => {
+describe("publishing with a schema", () => {
+  it("sends no invalid payload, through any method", async () => {
     const payload = { n: "1" } as never;
     for (const call of [
       () => client.publish("unfit", payload, { schema }),
@@ -60,7 +60,7 @@ describe("publishing", () => {
     expect([await textsOf("unfit"), await read(client.delayed.list("unfit"))]).toEqual([[], []]);
   });
 
-  it("sends the input, so that a transformation happens once", async () => {
+  it("sends the schema's input, so that a transform is applied only once", async () => {
     const cents = z.object({ price: z.number().transform((price) => price * 100), at: z.coerce.date() });
     await client.publish("once", { price: 2, at: new Date(5) }, { schema: cents });
     expect(valuesOf(await read(client.history("once", { schema: cents })))).toEqual([
@@ -68,14 +68,14 @@ describe("publishing", () => {
     ]);
   });
 
-  it("refuses what would not fit any more after JSON", async () => {
+  it("refuses a value that would be invalid after a JSON round trip", async () => {
     await expect(client.publish("json", new Date(), { schema: z.date() })).rejects.toMatchObject(INVALID);
     await expect(client.publish("json", new Set([1]), { schema: z.set(z.int()) })).rejects.toMatchObject(
       INVALID,
     );
   });
 
-  it("gives readers the very value, and devices their plain words", async () => {
+  it("round-trips every value, and sends unambiguous strings without quotes", async () => {
     const sent = ["ON", "12", 12, "true", '"quoted"', "", " ", null, undefined, "é\n", { a: [1] }];
     const any = z.unknown();
     for (const value of sent) await client.publish("exact", value, { schema: any });
@@ -94,7 +94,7 @@ describe("publishing", () => {
   });
 });
 
-it("what is no schema is refused at once", async () => {
+it("an option that is not a Standard Schema is refused at once", async () => {
   const wrong = { schema: schema.shape as never };
   for (const call of [
     () => client.subscribe("none", wrong),
@@ -107,10 +107,10 @@ it("what is no schema is refused at once", async () => {
     await expect(call()).rejects.toThrow("not a Standard Schema");
 });
 
-describe("a poisoned message", () => {
+describe("a message that fails validation", () => {
   const poison = ['{"n":', '{"n":"1"}', "", Uint8Array.of(255, 0), "[".repeat(200_000)];
 
-  it("is reported in its place, and the loop goes on", async () => {
+  it("is reported to onInvalid in order, and the loop continues", async () => {
     const seen: unknown[] = [];
     const onInvalid = ({ code }: JangadaError, { offset }: { offset: number }) => seen.push([code, offset]);
     const messages = await client.subscribe("poison", { schema, onInvalid, until: "end" });
@@ -125,7 +125,7 @@ describe("a poisoned message", () => {
     }
   });
 
-  it("goes to the console without onInvalid, but cannot flood it or forge a line", async () => {
+  it("is logged without onInvalid, but cannot flood the console or forge a log line", async () => {
     const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
     const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
     onTestFinished(() => {
@@ -150,7 +150,7 @@ describe("a poisoned message", () => {
     );
   });
 
-  it("that makes the schema throw or hang is skipped too, and the order stays", async () => {
+  it("because the schema throws or hangs is skipped, and the others keep their order", async () => {
     await client.publishBatch("hang", ["throws", "hangs", "slow", "fast"]);
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"], shouldAdvanceTime: true });
     onTestFinished(() => void vi.useRealTimers());
@@ -171,7 +171,7 @@ describe("a poisoned message", () => {
     ]);
   });
 
-  it("does not keep a subscription from closing while its check hangs", async () => {
+  it("does not block close while its validation hangs", async () => {
     const check = vi.fn(() => new Promise(() => undefined));
     const onInvalid = vi.fn();
     const messages = await client.subscribe("stuck", { schema: schemaOf(check), onInvalid });
@@ -181,7 +181,7 @@ describe("a poisoned message", () => {
     expect(onInvalid).not.toHaveBeenCalled();
   });
 
-  it("becomes a dead letter at once, and a job on which the schema fails is retried", async () => {
+  it("becomes a dead letter at once, but is retried if the schema itself throws", async () => {
     await client.consumers.set("typed", { filters: ["typed/#"], order: "topic", backoffSeconds: [0] });
     await client.publishBatch("typed/a", [{ n: "x" }, { n: 1 }]);
     let isDown = true;
@@ -203,7 +203,7 @@ describe("a poisoned message", () => {
   });
 });
 
-it("a job publishes only what fits, and still needs its answer otherwise", async () => {
+it("a job cannot publish an invalid payload, and can still be acknowledged afterwards", async () => {
   await client.consumers.set("results", { filters: ["work"] });
   await client.publish("work", 1);
   const wrong = { topic: "results", payload: {} as never, schema };
@@ -216,7 +216,7 @@ it("a job publishes only what fits, and still needs its answer otherwise", async
   expect(await textsOf("results")).toEqual(['{"n":1}']);
 });
 
-it("a retained value is checked when it is read and updated, and a clearing is undefined", async () => {
+it("a retained value is validated on read and update, and a cleared one is undefined", async () => {
   const filled = schema.extend({ unit: z.string().default("C") });
   const changes = await client.subscribe("value/a", { schema: schema.optional() });
   expect(await client.retained("value/a", { schema })).toBeUndefined();
@@ -239,7 +239,7 @@ it("a retained value is checked when it is read and updated, and a clearing is u
   expect(onInvalid).toHaveBeenCalledOnce();
 });
 
-it("a responder tells the caller what is wrong with a request, but not with its own reply", async () => {
+it("a responder tells the caller why a request is invalid, but not why its own reply is", async () => {
   const call = { schema: z.strictObject({ n: z.number() }), replySchema: z.number().positive() };
   const onError = vi.fn();
   const responder = client.respond("double", ({ value }) => 2 * value.n, { ...call, onError });
@@ -261,7 +261,7 @@ it("a responder tells the caller what is wrong with a request, but not with its 
 });
 
 it.each(["history", "retainedMessages"] as const)(
-  "%s does not look complete when its signal cuts a check short",
+  "%s rejects instead of ending normally when it is aborted during a validation",
   async (call) => {
     await client.publish(`cut/${call}`, "a", { retain: true });
     const stop = new AbortController();

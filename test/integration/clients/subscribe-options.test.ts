@@ -1,4 +1,4 @@
-/** Subscriptions with `latest` and with many filters, at a real node and at one that has neither. */
+/** Subscriptions with `latest` and with many filters, against a real node and a mock of an older one. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { autoClose } from "../../support/cleanup.js";
@@ -23,7 +23,7 @@ it("latest delivers the newest message of each topic, also with a ticket", async
   await expect(client.subscribe("cars/+", { latest: "soon" })).rejects.toMatchObject({ status: 400 });
 });
 
-it("a subscription and a position take 1,000 filters", async () => {
+it("subscribe and position accept up to 1,000 filters", async () => {
   const client = await connect();
   const from = await client.position(ROOMS);
   await client.publish("elsewhere", "no");
@@ -32,7 +32,7 @@ it("a subscription and a position take 1,000 filters", async () => {
   await expect(client.subscribe([...ROOMS, "more"])).rejects.toMatchObject({ status: 400 });
 });
 
-it("a node that has neither is reported as too old", async () => {
+it("against an older node, latest and long filter lists fail as unsupported", async () => {
   const { url } = await playNode(stream(":\n\n"), answer(405, { code: "method_not_allowed" }));
   const client = new Jangada(url);
   await expect(client.subscribe("a", { latest: "1s" })).rejects.toMatchObject({ code: "unsupported" });

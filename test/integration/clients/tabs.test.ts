@@ -1,4 +1,4 @@
-/** Tabs that share a stream: each reader gets everything from its cursor on, once and in order, whichever tab reads for the others. */
+/** Browser tabs that share a stream: each reader gets every message after its cursor once and in order, whichever tab is connected. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { whilePageActive } from "../../../clients/js/src/page-lifecycle.js";
 import type { Cursor } from "../../../clients/js/src/stream-item.js";
@@ -13,10 +13,10 @@ afterEach(() => {
   vi.unstubAllGlobals();
 });
 
-/** Lets everything happen that needs no time, and `ms` milliseconds of what does. */
+/** Runs pending promises and advances the fake clock by `ms`. */
 const pass = (ms = 0): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
 
-/** Somebody who reads in a tab, and what they got. */
+/** A subscriber in a tab, which records what it receives. */
 class Reader {
   readonly tab: PlayedTab;
   readonly got: number[] = [];
@@ -29,7 +29,7 @@ class Reader {
     this.over = this.#read(cursor, name, retained);
   }
 
-  /** Whether it still reads, in a tab that is still there. */
+  /** Whether it is still reading, in a tab that is still open. */
   get isPresent(): boolean {
     return !this.#ending.signal.aborted && !this.tab.isGone;
   }
@@ -77,7 +77,7 @@ describe("tabs", () => {
     expect([offsets, starts[1]]).toEqual([[0], [{ after: "0" }, false]]);
   });
 
-  it("have one connection together", async () => {
+  it("share one connection", async () => {
     const site = new PlayedSite();
     const readers = [new Reader(site.open(), "live")];
     await pass();
@@ -91,7 +91,7 @@ describe("tabs", () => {
     expect(readers.map(({ states }) => states)).toEqual(readers.map(() => ["open"]));
   });
 
-  it("need no second connection for a place that a node has just given, wherever it lies in the tail or after it", async () => {
+  it("open no second connection for a fresh cursor, whether it is among the buffered messages or after them", async () => {
     const site = new PlayedSite();
     const first = new Reader(site.open(), "live");
     await pass();
@@ -107,7 +107,7 @@ describe("tabs", () => {
     expect(site.opened).toBe(1);
   });
 
-  it("have one each for different streams, and none when nobody reads", async () => {
+  it("use one connection per distinct stream, and none when there is no reader", async () => {
     const site = new PlayedSite();
     const tab = site.open();
     const readers = [
@@ -120,7 +120,7 @@ describe("tabs", () => {
     await Promise.all(readers.map((reader) => reader.leave()));
     await pass();
     expect(site.connections).toBe(0);
-    // And again.
+    // A new reader can start after all others have left.
     const later = new Reader(tab, "live", { name: "a" });
     await pass();
     site.publish();
@@ -131,7 +131,7 @@ describe("tabs", () => {
   it.each([
     ["is closed", (reader: Reader) => reader.leave()],
     ["crashes", async (reader: Reader) => reader.tab.crash()],
-  ])("go on where they were when the one that reads %s", async (_, end) => {
+  ])("resume without loss when the connected tab %s", async (_, end) => {
     const site = new PlayedSite();
     const [first, second] = [new Reader(site.open(), "live"), new Reader(site.open(), "live")];
     await pass();
@@ -147,7 +147,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("take over from one that is frozen, which misses nothing either", async () => {
+  it("take over from a frozen tab, which also misses nothing after it thaws", async () => {
     const site = new PlayedSite();
     const [first, second] = [new Reader(site.open(), "live"), new Reader(site.open(), "live")];
     await pass();
@@ -167,7 +167,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("let one that begins elsewhere read by itself until it is where the others are", async () => {
+  it("let a reader with an older cursor use its own connection until it has caught up", async () => {
     const site = new PlayedSite();
     for (let i = 0; i < 5; i += 1) site.publish();
     const first = new Reader(site.open(), "live");
@@ -184,7 +184,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("have one connection together when nothing comes for long, wherever they began", async () => {
+  it("merge into one connection on an idle stream, wherever they started", async () => {
     const site = new PlayedSite();
     site.publish();
     site.publishElsewhere();
@@ -201,14 +201,14 @@ describe("tabs", () => {
     expect(readers.map(({ got }) => got)).toEqual(readers.map(() => [4]));
   });
 
-  it("leave the reading to the same one when nothing comes for long", async () => {
+  it("do not reconnect or change the connected tab while the stream is idle", async () => {
     const site = new PlayedSite();
     for (let i = 0; i < 3; i += 1) new Reader(site.open(), "live");
     await pass(600_000);
     expect(site.opened).toBe(1);
   });
 
-  it("let one whose node is behind read by itself until that has caught up", async () => {
+  it("let a tab whose node lags use its own connection until the node has caught up", async () => {
     const site = new PlayedSite();
     site.publish();
     const behind = site.open();
@@ -227,7 +227,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("let one whose node cannot read its disk for long read by itself, and miss nothing", async () => {
+  it("let a tab whose node's disk is stalled use its own connection, and lose no message", async () => {
     const site = new PlayedSite();
     const first = new Reader(site.open(), "live");
     await pass();
@@ -251,8 +251,8 @@ describe("tabs", () => {
 
   it.each([
     ["in the same tab", (_: PlayedSite, tab: PlayedTab) => tab],
-    ["in another", (site: PlayedSite) => site.open()],
-  ])("give nothing old to one that begins live %s while others still read what was", async (_, tabOf) => {
+    ["in another tab", (site: PlayedSite) => site.open()],
+  ])("deliver no old messages to a live reader %s while another reader replays", async (_, tabOf) => {
     const site = new PlayedSite();
     for (let i = 0; i < 3; i += 1) site.publish();
     const tab = site.open();
@@ -268,7 +268,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("give each that asks for them the retained messages, and then share what comes", async () => {
+  it("deliver the retained messages to each reader that asks, and then share one connection", async () => {
     const site = new PlayedSite();
     const readers = [1, 2, 3].map(() => new Reader(site.open(), "live", { retained: true }));
     await pass();
@@ -281,7 +281,7 @@ describe("tabs", () => {
     expect(readers.map(({ got }) => got)).toEqual(readers.map(() => [0, 2]));
   });
 
-  it("go on without one whose cursor is refused", async () => {
+  it("keep working when one reader's cursor is refused", async () => {
     const site = new PlayedSite();
     const tab = site.open();
     const stale = new Reader(tab, { after: "of another stream" });
@@ -295,7 +295,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("give a reader that has fallen far behind everything all the same", async () => {
+  it("deliver every message to a reader that has fallen far behind", async () => {
     const site = new PlayedSite();
     const tab = site.open();
     new Reader(tab, "live");
@@ -317,7 +317,7 @@ describe("tabs", () => {
   });
 });
 
-/** Tabs come and go, crash, freeze and thaw at any moment, their nodes fall behind, and readers begin anywhere. */
+/** One random run: tabs open, crash, freeze and thaw, their nodes lag, and readers start at any position. */
 async function live(seed: number): Promise<void> {
   const random = seededRandom(seed);
   const below = (count: number): number => Math.floor(random() * count);
@@ -378,11 +378,11 @@ async function live(seed: number): Promise<void> {
   for (const { reader } of present) expect(reader.got.at(-1)).toBe(site.head);
   expect(site.connections).toBe(present.length === 0 ? 0 : 1);
   for (const { reader } of present) await reader.leave();
-  // Those of tabs that are gone.
+  // Clear the timers of crashed tabs.
   vi.clearAllTimers();
 }
 
-it("in whatever order things happen, nobody misses anything or has it twice", async () => {
+it("in 200 random runs, no reader misses a message or gets one twice", async () => {
   for (let seed = 1; seed <= 200; seed += 1) {
     await live(seed).catch((failure: unknown) => {
       throw new Error(`seed ${seed}`, { cause: failure });
