@@ -1,4 +1,4 @@
-/** A user fills its quota of a disk whose free space the test sets. */
+/** A user fills their disk quota, on a disk whose free space is mocked. */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -9,7 +9,7 @@ import { manage, said } from "./requests/stage.js";
 const MIB = 2 ** 20;
 const password = "a long enough password";
 
-it("shows in the node's facts, the overview, the metrics and the log, while another user goes on", async () => {
+it("a full disk quota shows in /node, the overview, the metrics and the log, and another user can still publish", async () => {
   const real = await fs.promises.statfs(".");
   // The disk counts as full below 100 MiB.
   const stats = { ...real, blocks: (1_000 * MIB) / real.bsize, bavail: (102 * MIB) / real.bsize };

@@ -6,7 +6,7 @@ import { autoClose } from "../support/cleanup.js";
 import { startTestNode } from "../support/test-node.js";
 import { Api } from "./consumers/api.js";
 
-it("a new node is ready only with the newest behaviour, also when that comes with the leader's second look", async () => {
+it("a new node becomes ready only at the newest cluster version, even if the leader's upgrade is delayed", async () => {
   const { start } = ClusterVersionUpgrader.prototype;
   const late = vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockImplementation(function (
     this: ClusterVersionUpgrader,

@@ -1,11 +1,11 @@
-/** The probes that find a slow link behind the kernel's buffers. */
+/** The probes that detect a slow link even though the kernel's buffers hide it. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
 import { Http2Probe, TcpProbe } from "../../src/base/runtime/link-probe.js";
 import { needsLinux } from "../support/linux.js";
 
-it("notices bytes that the kernel has accepted but the peer has not read", async (context) => {
+it("the TCP probe detects bytes that the kernel has accepted but the peer has not read", async (context) => {
   needsLinux(context, "the table of TCP sockets");
   const server = createServer({ pauseOnConnect: true }).listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -31,7 +31,7 @@ it("notices bytes that the kernel has accepted but the peer has not read", async
   await expect.poll(() => fresh.isDrained()).toBe(true);
 });
 
-it("waits for one PING for all streams of an HTTP/2 connection", async () => {
+it("all streams of an HTTP/2 connection share one PING", async () => {
   const pings: unknown[] = [];
   const session = { destroyed: false, ping: (callback: unknown) => pings.push(callback) > 0 };
   const probes = Array.from({ length: 20 }, () => new Http2Probe(session));

@@ -1,4 +1,4 @@
-/** A real node with a small heap, over both protocols: from the first refusal, over a kill, to deleting. `load/campaigns/memory/main.ts` does it at full size. */
+/** A real node with a small heap, from the first refusal through a kill to recovery. `load/campaigns/memory/main.ts` is the long run. */
 import { connect } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
@@ -8,10 +8,10 @@ import { askOnce } from "../../load/lib/http-client.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { LoopbackTestbed } from "../../load/lib/testbed.js";
 
-/** With its usual young generation beside so small an old one, V8 spends half of its time on full collections. */
+/** With the default young generation and such a small old one, V8 spends half of its time on full collections. */
 const SMALL_HEAP = ["--max-old-space-size=56", "--max-semi-space-size=1"];
 
-it("refuses what grows with a reason, starts again on all that it took, and is freed by deleting", async () => {
+it("a node with a full heap refuses growth, restarts with all that it accepted, and recovers after deletions", async () => {
   const directory = temporaryDirectory("memory");
   const place = await new LoopbackTestbed(directory).place(1);
   const node = new ClusterNode(1, place, [], SMALL_HEAP);
@@ -33,7 +33,7 @@ it("refuses what grows with a reason, starts again on all that it took, and is f
     expect.objectContaining({ kind: "memory_full", severity: "critical", node: "1" }),
   );
 
-  // An acknowledgement would tell a client of 3.1.1 that the message is stored.
+  // An MQTT 3.1.1 client must be disconnected, because a PUBACK would mean that the message is stored.
   const old = await connectTo(node, { protocolVersion: 4 });
   const outcome = await new Promise((resolve) => {
     old.on("error", () => undefined).once("close", () => resolve("closed"));
@@ -42,7 +42,7 @@ it("refuses what grows with a reason, starts again on all that it took, and is f
   expect(outcome).toBe("closed");
   await old.endAsync(true);
 
-  // A reader that takes no retained messages makes the node keep their list.
+  // A subscriber that does not acknowledge retained messages makes the node keep its list of them.
   const clientBytes = async () => Number(/holder="clients"} (\d+)/.exec(await get("/metrics"))?.[1]);
   const reader = connect(node.mqtt).on("error", () => undefined);
   const limited = {

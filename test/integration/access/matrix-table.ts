@@ -72,7 +72,7 @@ export function permits(acts: ReadonlySet<string>, rule: Exclude<RouteRow[0], "p
   return [rule].flat().some((act) => acts.has(act));
 }
 
-/** Keyed by the routes in /openapi.json. TOPIC is one of the client's topics with a retained message, and {name} is a consumer of the client's topics. For DELETE, neither exists. */
+/** By route in /openapi.json. TOPIC is a client's topic with a retained message, and {name} its consumer. For DELETE, neither exists. */
 export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /healthz": ["public", 200],
   "GET /readyz": ["public", 200],

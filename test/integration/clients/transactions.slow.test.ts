@@ -1,4 +1,4 @@
-/** Conditions, patches, updates, schedules and the transactions of jobs, at a real node. */
+/** Conditions, patches, updates, schedules and job transactions, against a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type Job } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -24,7 +24,7 @@ const increment = (n = 0): number => n + 1;
 const INVALID = { code: "invalid_request" };
 
 describe("a condition", () => {
-  it("guards a publish, a patch and a clearing, and its error has the current version", async () => {
+  it("guards publish, patch and clear, and its error has the current version", async () => {
     const topic = "house/é &=?/heat";
     await expect(client.clear(topic, { ifVersion: "*" })).rejects.toMatchObject({ version: null });
     const { id, offset } = await client.publish(topic, { a: 1, b: 2 }, { retain: true, ifVersion: null });
@@ -46,7 +46,7 @@ describe("a condition", () => {
     expect(versions).toEqual([id, patched.id, null]);
   });
 
-  it("that is written wrongly never becomes a plain write", async () => {
+  it("that is malformed is refused instead of becoming an unconditional write", async () => {
     for (const call of [
       () => client.publish("wrong", 1, { retain: true, ifVersion: undefined as never }),
       () => client.publish("wrong", 1, { ifVersion: null }),
@@ -60,7 +60,7 @@ describe("a condition", () => {
     expect(await textsOf("wrong")).toEqual([]);
   });
 
-  it("or a schedule goes only to routes that an older node refuses", async () => {
+  it("is sent only to routes that an older node refuses, as are schedules and patches", async () => {
     const old = await playNode((request, response) =>
       (request.method === "PATCH"
         ? answer(405, { code: "method_not_allowed" })
@@ -79,7 +79,7 @@ describe("a condition", () => {
     expect(old.asked).toEqual(["/transactions", "/transactions", "/topic/retained?topic=a"]);
   });
 
-  it("keeps the version in its error after a lost answer", async () => {
+  it("that fails after a lost response still has the version in its error", async () => {
     const failed = { code: "precondition_failed", version: "7-a", part: "if[0]" };
     const { url } = await playNode(hangUp, answer(412, failed));
     await expect(new Jangada(url).clear("a", { ifVersion: null })).rejects.toMatchObject(failed);
@@ -115,7 +115,7 @@ it("a transaction carries the largest payload and all options, or names the part
   await expect(client.transaction(parts)).rejects.toMatchObject({ part: "if[1]", version: stored.id });
 });
 
-it("a schedule repeats until it is cancelled, and follows its zone", async () => {
+it("a schedule repeats and can be cancelled, and a cron schedule uses its time zone", async () => {
   await client.publish("tick", "t", { every: 1, delay: 0, key: "k" });
   await expect.poll(async () => (await textsOf("tick")).length).toBeGreaterThan(1);
   expect(await client.cancelDelayed("tick", "k")).toBe(true);
@@ -123,7 +123,7 @@ it("a schedule repeats until it is cancelled, and follows its zone", async () =>
   expect(new Date(due).toISOString()).toContain("T21:30:00");
 });
 
-it("a subscription does not wait in silence for an end that may be removed", async () => {
+it("a subscription warns when retention has removed all messages, and keeps delivering", async () => {
   const gap = { after: "0-a", resumedAt: "9-a", nothingLeft: true };
   const record = JSON.stringify({ id: "10-a", topic: "a", offset: 9, timestamp: 1, payload: "next run" });
   const { url } = await playNode(
@@ -137,7 +137,7 @@ it("a subscription does not wait in silence for an end that may be removed", asy
   expect(warn).toHaveBeenCalledWith(expect.stringContaining("retention has removed"));
 });
 
-it("a repeated patch whose result is gone says that it was applied", async () => {
+it("a repeated patch whose result was removed by retention fails, and says that it was applied", async () => {
   await client.retention.set("gone", { last: 1 });
   const options = { idempotencyKey: "once" };
   const { id } = await client.patch("gone", { a: 1 }, options);
@@ -163,7 +163,7 @@ describe("update", () => {
     await expect(client.update("word", increment)).rejects.toThrow("is not JSON: change it with");
   });
 
-  it("counts each of 50 racing clients once, though each loses an answer", async () => {
+  it("applies each of 50 concurrent increments once, although each loses a response", async () => {
     const { url } = await balancer(node.url, losingFirstAnswers());
     const all = Array.from({ length: 50 }, (_, nth) => nth + 1);
     const results = await Promise.all(all.map(() => new Jangada(url).update("count", increment)));
@@ -171,7 +171,7 @@ describe("update", () => {
     expect(await textsOf("count")).toEqual(all.map(String));
   });
 
-  it("takes effect once if a held-up write arrives when the value is absent again", async () => {
+  it("takes effect once when a delayed write arrives after the value was cleared again", async () => {
     const passes: (() => Promise<Response>)[] = [];
     const { url } = await balancer(node.url, async (pass) => {
       if (passes.push(pass) === 1) return void (await client.publish("again", 10, { retain: true }));
@@ -182,7 +182,7 @@ describe("update", () => {
     expect(await textsOf("again")).toEqual(["10", "", "1"]);
   });
 
-  it("gives up when its time is over", async () => {
+  it("fails at its timeout when every attempt conflicts", async () => {
     const outrun = async () => (await client.publish("outrun", 0, { retain: true })).offset;
     await expect(client.update("outrun", outrun, { timeoutMs: 50 })).rejects.toMatchObject({
       code: "precondition_failed",
@@ -204,7 +204,7 @@ describe("a job", () => {
     return { job: (await jobs.next()).value as Job, leave };
   }
 
-  it("publishes once and in order without awaiting, and is not acknowledged again", async () => {
+  it("sends unawaited publishes once and in order, and its final transaction is its only acknowledgement", async () => {
     const { url, seen } = await balancer(node.url, losingFirstAnswers());
     const { job, leave } = await jobOf("order", url);
     for (const word of [new Blob(["w0"]), "w1", "w2"]) void job.publish("out/order", word);
@@ -224,16 +224,19 @@ describe("a job", () => {
   it.each([
     ["PATCH", { seek: "latest" }],
     ["DELETE", undefined],
-  ])("that a %s of its consumer took away publishes nothing, and aborts its signal", async (method, body) => {
-    const { job } = await jobOf(method);
-    await askConsumer(node.url, method, method, body);
-    await expect(job.publish("out/lost", 1)).rejects.toMatchObject({ code: "lease_lost" });
-    expect(job.signal.reason.code).toBe("lease_lost");
-    expect(await job.done({ publish: [{ topic: "out/lost", payload: 2 }] })).toBe(false);
-    expect(await textsOf("out/lost")).toEqual([]);
-  });
+  ])(
+    "whose lease is lost to a %s of its consumer publishes nothing, and aborts its signal",
+    async (method, body) => {
+      const { job } = await jobOf(method);
+      await askConsumer(node.url, method, method, body);
+      await expect(job.publish("out/lost", 1)).rejects.toMatchObject({ code: "lease_lost" });
+      expect(job.signal.reason.code).toBe("lease_lost");
+      expect(await job.done({ publish: [{ topic: "out/lost", payload: 2 }] })).toBe(false);
+      expect(await textsOf("out/lost")).toEqual([]);
+    },
+  );
 
-  it("is not done behind a failed publish or with a failed condition, and can still be answered", async () => {
+  it("is not completed after a failed publish or condition, and can still be completed later", async () => {
     const { job } = await jobOf("hole");
     const calls = await Promise.allSettled([job.publish("out/#", 1), job.publish("out/hole", 2), job.done()]);
     expect(calls).toMatchObject(Array(3).fill({ reason: { code: "invalid_topic" } }));
@@ -247,7 +250,7 @@ describe("a job", () => {
     expect(await textsOf("out/hole")).toEqual(["3"]);
   });
 
-  it("does not take its own finish for a lost lease", async () => {
+  it("does not mistake its own completion for a lost lease", async () => {
     let stale = 0;
     const { url } = await balancer(node.url, async (pass, request) => {
       const passed = await pass();

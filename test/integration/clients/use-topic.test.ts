@@ -1,4 +1,4 @@
-/** The React example, in React: it shows what is there, what comes, and lets go of the connection with its component. */
+/** The React example, run in React: it shows stored and new messages, and disconnects when its component unmounts. */
 import { Window } from "happy-dom";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -9,7 +9,7 @@ let window: Window;
 beforeAll(async () => {
   node = await startTestNode();
   window = new Window({ url: node.url });
-  // Only what React and the client look for: fetch and streams stay those of Node.
+  // Stub only the globals that React and the client use. `fetch` and streams remain Node's.
   const { document, navigator } = window;
   const globals = { window, document, navigator, location: { origin: node.url } };
   for (const [name, value] of Object.entries(globals)) vi.stubGlobal(name, value);
@@ -20,7 +20,7 @@ afterAll(async () => {
   await node.close();
 });
 
-it("shows a topic live", async () => {
+it("the React example shows stored and new messages, and disconnects when it unmounts", async () => {
   const [{ createElement }, { createRoot }, { Room }] = await Promise.all([
     import("react"),
     import("react-dom/client"),

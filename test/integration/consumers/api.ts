@@ -1,4 +1,4 @@
-/** The routes of consumers as one login calls them at one node. */
+/** Calls the consumer routes of one node as one user. */
 import { expect } from "vitest";
 import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.js";
 import { eventually } from "../../support/eventually.js";
@@ -30,7 +30,7 @@ export class Api {
     return ask(this.url, line, this.headers, body);
   }
 
-  /** The JSON of a request that must succeed. */
+  /** Sends a request that must succeed, and returns its JSON. */
   async do(line: string, body?: unknown): Promise<Awaited<ReturnType<typeof ask>>["json"]> {
     const { status, json } = await this.ask(line, body);
     expect(status, `${line}: ${json.detail}`).toBeLessThan(300);
@@ -41,7 +41,7 @@ export class Api {
     return (await fetch(`${this.url}${path}`, { headers: this.headers })).text();
   }
 
-  /** Its filter is `NAME/#` unless the settings have another. */
+  /** Adds a consumer. Its filter is `NAME/#` unless the settings override that. */
   add(name: string, settings: object = {}): Promise<ConsumerJson> {
     return this.do(`PUT /consumers/${name}`, { filters: [`${name}/#`], ...settings });
   }
@@ -55,7 +55,7 @@ export class Api {
     await eventually(async () => expect(await this.show(name)).toMatchObject(fields));
   }
 
-  /** One after the other; gives their ids. */
+  /** Publishes the payloads in sequence and returns their ids. */
   async publish(topic: string, ...payloads: readonly string[]): Promise<string[]> {
     const ids: string[] = [];
     for (const payload of payloads)
@@ -63,7 +63,7 @@ export class Api {
     return ids;
   }
 
-  /** The payloads are the numbers from 0. */
+  /** Publishes `count` messages whose payloads are the numbers from 0. */
   async publishMany(topic: string, count: number): Promise<void> {
     const lines = Array.from({ length: count }, (_, at) => at).join("\n");
     const headers = { ...this.headers, "content-type": "application/x-ndjson" };
@@ -74,7 +74,7 @@ export class Api {
     return (await this.do(`POST /consumers/${name}/pull?${query}`)).messages;
   }
 
-  /** Gives the stale receipts. */
+  /** Sends acknowledgements and returns the receipts that were stale. */
   async ack(name: string, answers: object): Promise<string[]> {
     return (await this.do(`POST /consumers/${name}/ack`, answers)).stale;
   }
@@ -87,7 +87,7 @@ export class Api {
     return [...jobs, ...(await this.drain(name))];
   }
 
-  /** Publishes to `NAME/x`, and gives the messages up. */
+  /** Publishes to `NAME/x`, then pulls the messages and marks them as dead letters. */
   async bury(name: string, ...payloads: readonly string[]): Promise<void> {
     await this.publish(`${name}/x`, ...payloads);
     expect(await this.ack(name, { dead: receiptsOf(await this.pull(name)) })).toEqual([]);

@@ -130,7 +130,7 @@ const CASES: readonly Case[] = [
   ack({ done: ["r".repeat(7_000_000)] }, "at most 6291456 bytes", "payload_too_large"),
 ];
 
-it("each mistake is named", async () => {
+it("each invalid request gets a 4xx that names the cause, and changes nothing", async () => {
   const before = await api.do("GET /consumers");
   for (const [line, body, code, cause] of CASES) {
     const { json } = await api.ask(line, body);
@@ -141,7 +141,7 @@ it("each mistake is named", async () => {
   expect(await api.do("GET /consumers")).toEqual(before);
 });
 
-it("with one receipt of another consumer, or none at all, no answer counts", async () => {
+it("an ack with one foreign or malformed receipt acknowledges nothing", async () => {
   await api.add("one", { filters: ["both"] });
   await api.add("other", { filters: ["both"] });
   await api.publish("both", "1");
@@ -154,7 +154,7 @@ it("with one receipt of another consumer, or none at all, no answer counts", asy
   expect(await api.show("one")).toMatchObject({ open: 1, done: 0 });
 });
 
-it("the largest settings are taken", async () => {
+it("settings at their maximum values are accepted", async () => {
   const filters = Array.from({ length: 64 }, (_, at) => `${at}`.padEnd(1_024, "f"));
   const largest = {
     filters,

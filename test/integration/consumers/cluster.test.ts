@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => stage?.close());
 
-it("a consumer that was just made, or made anew, is found at the other node, and a receipt is good there", async () => {
+it("a new or recreated consumer is usable at once on the other node, and receipts are valid on both", async () => {
   for (const [here, there] of [
     [one, two],
     [two, one],
@@ -30,7 +30,7 @@ it("a consumer that was just made, or made anew, is found at the other node, and
   }
 });
 
-it("pulls that wait at both nodes get one message each", async () => {
+it("two pulls waiting on different nodes get one message each", async () => {
   await one.add("shared");
   const pulls = [one, two].map((api) => api.pull("shared", "wait=300"));
   await one.shows("shared", { waitingPulls: 2 });
@@ -38,7 +38,7 @@ it("pulls that wait at both nodes get one message each", async () => {
   expect(payloadsOf((await Promise.all(pulls)).flat()).sort()).toEqual(["0", "1"]);
 });
 
-it("a pull that waits ends when its user is blocked at the other node", async () => {
+it("a waiting pull fails when its user is blocked through the other node", async () => {
   await stage.root.grant("robot", ["read"], "tokens/#");
   await one.add("tokens", { as: "robot" });
   const pulled = new Api(two.url, headersOf(tokenOf({ sub: "robot" }))).ask(

@@ -1,4 +1,4 @@
-/** A start on a copied data directory pauses webhooks, and tells the operator. */
+/** Starting on a copied data directory pauses webhooks, and reports that to the operator. */
 import { cpSync } from "node:fs";
 import { expect, it } from "vitest";
 import { examineNode } from "../../../src/cli/doctor/node-examination.js";
@@ -16,7 +16,7 @@ async function change({ url }: Logged, method: string, name: string, settings: o
   expect(response.ok, await response.text()).toBe(true);
 }
 
-it("the log and doctor name a paused webhook, and how to resume it", async () => {
+it("after a start on a copied directory, the log and doctor name the paused webhook and how to resume it", async () => {
   const { url: to } = await endpoint((_request, response) => response.end());
   const original = await started();
   await change(original, "PUT", "pager", { filters: ["$alarms/#"], to });

@@ -1,4 +1,4 @@
-/** `$dead/NAME` is a stored topic for every reader, and no client writes to it. */
+/** `$dead/NAME` can be read like any stored topic, but clients cannot write to it. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
@@ -32,7 +32,7 @@ async function stream(path: string): Promise<StreamClient> {
   return autoClose(StreamClient.open(`${node.url}${path}`));
 }
 
-it("subscribers and streams get a dead letter, but not by `#`", async () => {
+it("subscribers and streams of $dead/ get a dead letter, but those of `#` do not", async () => {
   const named = await Promise.all(["$dead/a", "$dead/+", "$share/crew/$dead/#"].map(subscriber));
   const everything = await subscriber("#");
   const live = await stream("/topic/stream?topic=$dead/a");
@@ -52,7 +52,7 @@ it("subscribers and streams get a dead letter, but not by `#`", async () => {
   expect(payloadsOf(await api.drain("all"))).toEqual(["poison", "last"]);
 });
 
-it("another consumer may read dead letters, and is not given its own", async () => {
+it("a consumer can read another consumer's dead letters, but never gets its own", async () => {
   await api.bury("b", "poison");
   const undertaker = { filters: ["$dead/b", "$dead/undertaker"], from: "earliest" };
   await api.add("undertaker", undertaker);
@@ -63,7 +63,7 @@ it("another consumer may read dead letters, and is not given its own", async () 
   expect(await api.drain("undertaker")).toMatchObject([{ topic: "$dead/b" }]);
 });
 
-it("the topic is shown, listed, changed and deleted, which discards the dead letters", async () => {
+it("a dead-letter topic can be shown, listed and changed, and deleting it discards the dead letters", async () => {
   for (const name of ["c", "d"]) await api.bury(name, "1", "2");
   expect(await api.do("GET /topics/%24dead%2Fc")).toMatchObject({ name: "$dead/c", messages: 2 });
   const { next } = await api.do("GET /topics?prefix=$dead/c&limit=1");
@@ -81,7 +81,7 @@ it("the topic is shown, listed, changed and deleted, which discards the dead let
     expect(await api.do(`POST /consumers/${name}/redrive`)).toEqual({ redriven: 0 });
 });
 
-it("no client publishes to it or creates it, although it exists and the client may do everything", async () => {
+it("even a client with every permission cannot create or publish to a dead-letter topic", async () => {
   await api.do("POST /topics", { name: "e/x" });
   await api.add("e");
   await api.bury("e", "poison");

@@ -34,7 +34,7 @@ const act = (name: string, id: string | undefined, verb: string) =>
   api.ask(`POST /consumers/${name}/jobs/${id}/${verb}`);
 const next = (name: string) => api.pull(name, "max=100&wait=20");
 
-/** Gives the ids of the messages, once they are dead letters. */
+/** Adds a consumer, turns the payloads into its dead letters, and returns their message ids. */
 async function buried(name: string, ...payloads: string[]): Promise<string[]> {
   await api.add(name);
   const ids = await api.publish(`${name}/x`, ...payloads);
@@ -43,7 +43,7 @@ async function buried(name: string, ...payloads: string[]): Promise<string[]> {
   return ids;
 }
 
-it("a failing job shows why and when, and is tried now or discarded", async () => {
+it("a failing job shows its reason and next attempt, and can be retried now or discarded", async () => {
   await api.add("slow", { backoffSeconds: [3_600] });
   const ids = await api.publish("slow/a", "1", "2", "3");
   const retry = receiptsOf(await api.pull("slow")).map((receipt) => ({ receipt, reason: "no such user" }));
@@ -65,7 +65,7 @@ it("a failing job shows why and when, and is tried now or discarded", async () =
   await api.shows("slow", { lag: 1, dead: 0 });
 });
 
-it("a dead letter is redriven or discarded once, by either of its ids", async () => {
+it("a dead letter can be redriven or discarded only once, by its message id or its letter id", async () => {
   const ids = await buried("mail", "a", "b", "c", "d");
   const rows = await listed("mail", "dead", 3);
   expect(rows).toMatchObject(ids.map((id) => ({ id, topic: "mail/x", state: "dead", attempts: 1 })));
@@ -83,7 +83,7 @@ it("a dead letter is redriven or discarded once, by either of its ids", async ()
   expect(payloadsOf(await next("mail"))).toEqual(["a", "d"]);
 });
 
-it("a redriven job keeps its id while it fails, and when it dies again", async () => {
+it("a redriven job keeps its id while it is failing and when it becomes a dead letter again", async () => {
   const [id] = await buried("again", "a");
   await act("again", id, "redrive");
   const [receipt] = receiptsOf(await next("again"));
@@ -97,7 +97,7 @@ it("a redriven job keeps its id while it fails, and when it dies again", async (
   await api.shows("again", { dead: 0, lag: 0 });
 });
 
-it("discarding all dead letters spares the jobs that were redriven", async () => {
+it("discarding all dead letters keeps the jobs that were redriven", async () => {
   const ids = await buried("all", "a", "b", "c");
   await act("all", ids[0], "redrive");
   expect(await api.do("POST /consumers/all/discard")).toEqual({ discarded: 2 });
@@ -106,7 +106,7 @@ it("discarding all dead letters spares the jobs that were redriven", async () =>
   expect(payloadsOf(await next("all"))).toEqual(["a"]);
 });
 
-it("finds the last of thousands of letters, and pages through them all", async () => {
+it("with 2,500 dead letters, the last can be discarded by id and paging lists each one once", async () => {
   await api.add("many");
   await api.publishMany("many/x", 2_500);
   let last = "";
@@ -122,7 +122,7 @@ it("finds the last of thousands of letters, and pages through them all", async (
   expect([all.length, new Set(all).size]).toEqual([2_499, 2_499]);
 });
 
-it("a preview ends between characters, and bytes that are no text have none", async () => {
+it("a preview is cut at a character boundary, and a binary payload has none", async () => {
   await api.add("odd");
   await api.publish("odd/x", "€".repeat(5_000));
   await fetch(`${node.url}/topic/messages?topic=odd/x`, { method: "POST", body: Buffer.from([0xff, 0]) });
@@ -134,7 +134,7 @@ it("a preview ends between characters, and bytes that are no text have none", as
   ]);
 });
 
-it("names what is wrong with an id, a cursor or a name", async () => {
+it("an invalid job id, cursor or consumer name gets the matching error code", async () => {
   await buried("strict", "a");
   const [foreign] = await buried("other", "b");
   const [{ letterId = "" } = {}] = await listed("other", "dead");

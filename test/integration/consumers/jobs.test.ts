@@ -1,4 +1,4 @@
-/** The life of jobs on a whole node, over HTTP. */
+/** The lifecycle of jobs on a real node, over HTTP. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RawConnection } from "../../support/raw-http.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => node.close());
 
 describe("a job", () => {
-  it("is the message's record, goes to one worker, and never comes again once it is done", async () => {
+  it("contains the message's record, goes to one worker, and is not redelivered once it is done", async () => {
     await api.add("life");
     await api.publish("life/a", 'a "text"\n', "second");
     const [record] = (await api.do("GET /topic/messages?topic=life/a")).messages;
@@ -32,7 +32,7 @@ describe("a job", () => {
     expect(await api.show("life")).toMatchObject({ lag: 0, open: 0, done: 2, lastError: null });
   });
 
-  it("comes again when its lease has ended, and the first receipt is then stale", async () => {
+  it("is redelivered when its lease expires, and the first receipt becomes stale", async () => {
     await api.add("lease", { ackWaitSeconds: 0.1 });
     await api.publish("lease/a", "1");
     const first = await api.pull("lease");
@@ -49,18 +49,18 @@ describe("a job", () => {
     });
   });
 
-  it("has a new lease after `extend`", async () => {
+  it("gets a new lease after `extend`", async () => {
     await api.add("extend", { ackWaitSeconds: 600 });
     await api.publish("extend/a", "kept", "extended");
     const [, extended] = await api.pull("extend");
-    // The new lease is the shorter one, so that no test has to wait for the old one.
+    // The new lease is shorter than the old one, so that the test can see it expire.
     await api.do("PATCH /consumers/extend", { ackWaitSeconds: 0.1 });
     await api.ack("extend", { extend: [extended?.receipt] });
     await api.do("PATCH /consumers/extend", { ackWaitSeconds: 600 });
     expect(await api.pull("extend", "max=2&wait=20")).toMatchObject([{ payload: "extended", attempt: 2 }]);
   });
 
-  it("rests after `retry` for the back-off, or as long as the worker says", async () => {
+  it("is redelivered after the backoff, or after the delay that the worker asks for", async () => {
     await api.add("retry", { backoffSeconds: [600] });
     await api.publish("retry/a", "slow", "quick");
     const [slow, quick] = receiptsOf(await api.pull("retry"));
@@ -74,7 +74,7 @@ describe("a job", () => {
     });
   });
 
-  it("becomes a dead letter after maxAttempts, and is itself again after a redrive", async () => {
+  it("becomes a dead letter after maxAttempts, and a redrive restores its id and topic", async () => {
     await api.add("fails", { maxAttempts: 2, backoffSeconds: [0] });
     const [id] = await api.publish("fails/a", "poison");
     for (const attempt of [1, 2]) {
@@ -98,7 +98,7 @@ describe("a job", () => {
     expect(await api.pull("fails")).toEqual([]);
   });
 
-  it("waits for the one before it in its topic, with `order` by topic, and for room under maxOpen", async () => {
+  it("waits for its topic's previous job when `order` is topic, and for a free slot under maxOpen", async () => {
     await api.add("order", { order: "topic", maxOpen: 2 });
     for (const topic of "abc") await api.publish(`order/${topic}`, `${topic}1`, `${topic}2`);
     const first = await api.pull("order");
@@ -112,7 +112,7 @@ describe("a job", () => {
 });
 
 describe("a consumer", () => {
-  it("begins at the head, at the earliest message, or after an id, and `from` counts only once", async () => {
+  it("starts at the head, the earliest message or after an id, and applies `from` only on creation", async () => {
     const [, second] = await api.publish("from/a", "1", "2", "3");
     for (const [from, expected] of [
       [undefined, []],
@@ -127,7 +127,7 @@ describe("a consumer", () => {
     }
   });
 
-  it("gives nothing while it is paused, and goes on where `seek` says", async () => {
+  it("delivers nothing while it is paused, and continues from the position that `seek` sets", async () => {
     await api.add("seek");
     const [first] = await api.publish("seek/a", "1", "2");
     const patch = (body: object) => api.do("PATCH /consumers/seek", body);
@@ -143,7 +143,7 @@ describe("a consumer", () => {
     expect(payloadsOf(await api.drain("seek"))).toEqual(["1", "2"]);
   });
 
-  it("keeps by PATCH what is not named, and returns by PUT to the defaults", async () => {
+  it("keeps omitted settings on PATCH, and resets them to their defaults on PUT", async () => {
     const defaults = await api.add("settings");
     expect(defaults).toMatchObject({
       to: null,
@@ -159,16 +159,16 @@ describe("a consumer", () => {
       { backoffSeconds: [0.5] },
       { filters: ["s"] },
     ];
-    // They overlap, and none may undo another.
+    // The PATCH requests are concurrent, and none may undo another.
     await Promise.all(changes.map((change) => api.do("PATCH /consumers/settings", change)));
     expect(await api.show("settings")).toEqual(Object.assign({}, defaults, ...changes));
     expect(await api.add("settings")).toEqual(defaults);
   });
 
-  it("takes the defaults of pushing when it gets an address, and keeps its secret until that is removed", async () => {
+  it("gets the webhook defaults when `to` is set, and keeps its secret until `to` is removed", async () => {
     await api.add("turn");
     const patch = (body: object) => api.do("PATCH /consumers/turn", body);
-    // Nothing is published for it, so nothing is dialled.
+    // No message matches this consumer, so the address is never called.
     const pushed = await patch({ to: `${node.url}/hook?token=1` });
     expect(pushed).toMatchObject({ order: "topic", maxOpen: 16, secret: expect.stringMatching(/^whsec_/) });
     for (const act of ["pull", "ack"])
@@ -184,7 +184,7 @@ describe("a consumer", () => {
     });
   });
 
-  it("counts a backlog that is larger than its table, and takes 10,000 receipts at once", async () => {
+  it("counts the exact lag of a large backlog, and accepts 10,000 receipts in one request", async () => {
     await api.add("many", { maxOpen: 10_000 });
     for (const topic of ["many/a", "other", "many/b"]) await api.publishMany(topic, 7_000);
     expect(await api.show("many")).toMatchObject({ lag: 14_000, lagExact: true });
@@ -211,8 +211,8 @@ describe("a consumer", () => {
   });
 });
 
-describe("a pull that waits", () => {
-  it("is answered by the first message, or without one when its time is up", async () => {
+describe("a long-polling pull", () => {
+  it("returns with the first message, or empty when its wait expires", async () => {
     await api.add("wait");
     expect(await api.pull("wait", "wait=20ms")).toEqual([]);
     const pulled = api.pull("wait", "max=100&wait=300");
@@ -221,7 +221,7 @@ describe("a pull that waits", () => {
     expect(payloadsOf(await pulled)).toEqual(["1"]);
   });
 
-  it("ends with its client, and takes no message with it", async () => {
+  it("is cancelled when its client disconnects, and leases no message", async () => {
     await api.add("left");
     const worker = await RawConnection.open(node.httpPort);
     worker.sendHead("POST /consumers/left/pull?wait=300 HTTP/1.1", "Host: localhost");
@@ -232,7 +232,7 @@ describe("a pull that waits", () => {
     expect(await api.pull("left")).toMatchObject([{ attempt: 1 }]);
   });
 
-  it("ends with its consumer", async () => {
+  it("fails with consumer_not_found when its consumer is deleted", async () => {
     await api.add("gone");
     const pulled = api.ask("POST /consumers/gone/pull?wait=300");
     await api.shows("gone", { waitingPulls: 1 });
@@ -240,7 +240,7 @@ describe("a pull that waits", () => {
     expect((await pulled).outcome).toBe("consumer_not_found");
   });
 
-  it("is answered at once when the node stops", async () => {
+  it("returns empty when the node stops", async () => {
     const stopping = await startTestNode();
     const there = new Api(stopping.url);
     await there.add("jobs");
@@ -252,9 +252,9 @@ describe("a pull that waits", () => {
   });
 });
 
-it("an answer that was not written whole gives its messages back, and spends no attempt", async () => {
+it("when a pull's response is not fully written, its jobs are released without using an attempt", async () => {
   await api.add("unread", { ackWaitSeconds: 600 });
-  // As JSON these are 24 MB, more than the sockets hold.
+  // As JSON these are 24 MB, which is more than the socket buffers hold.
   await api.publish("unread/a", ...Array<string>(4).fill("\u0001".repeat(1_000_000)));
   const worker = await RawConnection.open(node.httpPort);
   worker.socket.once("data", () => worker.close());
@@ -264,7 +264,7 @@ it("an answer that was not written whole gives its messages back, and spends no 
   expect((await api.pull("unread", "max=1"))[0]?.attempt).toBe(1);
 });
 
-it("curl's forms work, and a misspelt parameter is named", async () => {
+it("curl's default content type is accepted, and a misspelled parameter is reported in a header", async () => {
   const form = new Api(node.url, { "content-type": "application/x-www-form-urlencoded" });
   await form.add("curl");
   await form.publish("curl/a", "1");

@@ -11,7 +11,7 @@ import { autoClose } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, receiptsOf } from "./api.js";
 
-/** It answers with the status that its path names. */
+/** A webhook endpoint that responds with the status in its path. */
 const endpoint = createServer((request, response) => response.writeHead(Number(request.url?.slice(1))).end());
 let node: TestNode;
 let api: Api;
@@ -42,7 +42,7 @@ const overview = async (): Promise<OverviewReport> => shapes.overview.parse(awai
 const problemsOf = ({ problems }: OverviewReport) =>
   problems.filter(({ kind, node }) => node === null && kind !== "ceiling");
 
-it("each problem has its cause and its remedy", async () => {
+it("the overview gives a cause and a remedy for each consumer problem", async () => {
   const problem = (kind: string, subject: string, cause: RegExp, remedy: string) => ({
     kind,
     subject,
@@ -60,7 +60,7 @@ it("each problem has its cause and its remedy", async () => {
   ]);
 });
 
-it("those in trouble come first, and a report without consumers, of an older release, is read too", async () => {
+it("the overview lists unhealthy consumers first, and an older report without consumers still parses", async () => {
   const { consumers, ...older } = await overview();
   expect(consumers?.map(({ name }) => name)).toEqual(["down", "gone", "failing", "slow", "idle"]);
   expect(consumerTable(consumers?.slice(2, 4)).split("\n")).toEqual([
@@ -73,7 +73,7 @@ it("those in trouble come first, and a report without consumers, of an older rel
   expect(consumerTable(shapes.overview.parse(older).consumers)).toBe("");
 });
 
-it("the metrics have each consumer's figures", async () => {
+it("the metrics have each consumer's lag, counts and state", async () => {
   expect((await api.text("/metrics")).split("\n")).toEqual(
     expect.arrayContaining([
       'jangada_consumer_lag_messages{consumer="slow"} 1499',
@@ -91,7 +91,7 @@ it("the metrics have each consumer's figures", async () => {
   );
 });
 
-it("many consumers give a bounded number of series and problems, with those in trouble among them", async () => {
+it("with many consumers, metric series and problems are capped, and unhealthy consumers are included", async () => {
   const names = Array.from({ length: CONSUMERS_IN_METRICS }, (_, at) => `many-${at}`);
   await Promise.all(names.map((name) => api.add(name)));
   const paused = ["newest", ...names.slice(0, 6)];

@@ -1,4 +1,4 @@
-/** A consumer holds its backlog and its dead letters from retention, up to the cap that sessions have. */
+/** Retention spares a consumer's backlog and dead letters, up to the same cap as for sessions. */
 
 import { afterEach, expect, it } from "vitest";
 import { noise } from "../../../load/lib/noise.js";
@@ -9,17 +9,17 @@ import { Api, payloadsOf } from "./api.js";
 let node: TestNode;
 afterEach(() => node.close());
 
-/** Retention has its first round when a node starts. */
+/** Restarts the node, because it runs retention when it starts. */
 async function restarted(overrides: Parameters<typeof startTestNode>[0]): Promise<Api> {
   if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir: node.dataDir });
   const api = new Api(node.url);
-  // A start with stricter settings postpones their removals.
+  // After a start with stricter settings, removals have a grace period. This ends it.
   return (await api.do("POST /retention/apply")).members.length > 0 ? restarted(overrides) : api;
 }
 
-it("what is too old stays until it is done, and a dead letter until it is redriven", async () => {
+it("retention keeps an expired job until it is done, and a dead letter until it is redriven", async () => {
   node = await startTestNode();
   let api = new Api(node.url);
   const kept = (topics: readonly string[]) =>
@@ -38,7 +38,7 @@ it("what is too old stays until it is done, and a dead letter until it is redriv
   expect(await kept(["jobs/a", "$dead/jobs"])).toEqual([0, 0]);
 });
 
-it("past the cap the oldest go: the loss is counted and shown, and the rest comes in order", async () => {
+it("above the backlog cap the oldest jobs are removed and reported as lost, and the rest arrive in order", async () => {
   const small = { messageSegmentBytes: 200_000, retentionBytes: 500_000 };
   node = await startTestNode(small);
   let api = new Api(node.url);

@@ -1,4 +1,4 @@
-/** Whether a webhook's retries count as the operator's own, and the time after which it gives a message up. */
+/** When a webhook's retry settings count as custom (`ownRetries`), and how `giveUpSeconds` is stored. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   assertSettingsSupported,
@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-it("retries are the operator's own once they are given, and not by writing the defaults back", async () => {
+it("ownRetries becomes true when retry settings are customized, but not when the defaults are written back", async () => {
   const { url: to } = await receiver();
   const patch = (change: object) => api.do("PATCH /consumers/own", change);
   const { maxAttempts, backoffSeconds, ownRetries, giveUpSeconds } = await api.add("own", { to });
@@ -35,7 +35,7 @@ it("retries are the operator's own once they are given, and not by writing the d
   expect(await patch({ backoffSeconds: null })).toMatchObject(defaults);
 });
 
-it("giveUpSeconds stays until it is reset, and is only for what the cluster pushes", async () => {
+it("giveUpSeconds is kept until it is reset, and is refused for a pull consumer", async () => {
   const { url: to } = await receiver();
   const patch = (change: object) => api.do("PATCH /consumers/time", change);
   await api.add("time", { to, giveUpSeconds: 60 });
@@ -45,7 +45,7 @@ it("giveUpSeconds stays until it is reset, and is only for what the cluster push
   expect(refusal.json.detail).toContain("needs `to`");
 });
 
-it("before behaviour 7 the new settings are refused, and the flag is left out", () => {
+it("below cluster version 7, the new settings are refused and hasOwnRetries is not stored", () => {
   for (const given of [{ giveUpSeconds: 60 }, { maxRate: 1 }, { headers: { "X-A": "1" } }]) {
     expect(() => assertSettingsSupported(6, given)).toThrow(
       expect.objectContaining({ code: "upgrade_pending" }),

@@ -1,4 +1,4 @@
-/** Who may pull, see and manage a consumer, on a whole node; and where its secrets must not appear. */
+/** Who may pull from, view and manage a consumer on a real node, and where its secrets must not appear. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/runtime/logger.js";
 import { readLocalSecret } from "../../../src/services/security/local-secret.js";
@@ -29,7 +29,7 @@ async function reader(name: string, ...filters: readonly string[]): Promise<Api>
 }
 
 describe("pulling", () => {
-  it("needs the consumer's user or the right to read all its filters; others cannot tell whether it exists", async () => {
+  it("is allowed for the consumer's user and readers of all its filters; others cannot tell that it exists", async () => {
     const [own, whole, part] = [
       await reader("own", "shop/a"),
       await reader("whole", "shop/#"),
@@ -58,7 +58,7 @@ describe("pulling", () => {
     expect(await root.do("PATCH /consumers/shop", { seek: "earliest" })).toMatchObject({ lag: 2 });
   });
 
-  it("ends with the right, also while it waits", async () => {
+  it("fails when the permission is revoked during a long poll", async () => {
     const worker = await reader("fired", "work/#");
     await root.add("work");
     const pulled = worker.ask("POST /consumers/work/pull?wait=300");
@@ -82,7 +82,7 @@ describe("pulling", () => {
     expect(await worker.pull("few", "wait=1ms")).toEqual([]);
   });
 
-  it("gives no right to the dead letters, which need a grant of their own", async () => {
+  it("does not allow reading the dead letters, which need their own grant", async () => {
     const worker = await reader("digger", "#");
     await root.add("grave");
     await root.bury("grave", "1");
@@ -95,7 +95,7 @@ describe("pulling", () => {
 });
 
 describe("a consumer's user", () => {
-  it("must be able to read something of each filter", async () => {
+  it("must have read permission for at least part of each filter", async () => {
     await reader("narrow", "n/a");
     const { json } = await root.ask("PUT /consumers/n", { filters: ["n/#", "m/#"], as: "narrow" });
     expect(json).toMatchObject({
@@ -104,7 +104,7 @@ describe("a consumer's user", () => {
     });
   });
 
-  it("leaves the backlog waiting without a grant, and the overview says so", async () => {
+  it("who loses the grant leaves the backlog queued, and the overview reports it", async () => {
     const worker = await reader("lapsed", "bills/#");
     await root.add("bills", { as: "lapsed" });
     await root.publish("bills/a", "1");
@@ -123,7 +123,7 @@ describe("a consumer's user", () => {
   });
 });
 
-it("a monitor sees the figures, but no filter that it cannot read, no address and no error", async () => {
+it("a monitoring user sees the counts, but no unreadable filter, webhook address or error text", async () => {
   const monitor = await reader("monitor", "$SYS/#", "public/#");
   await root.add("private", { filters: ["public/#", "private/#"] });
   await root.publish("private/plans", "1");
@@ -143,8 +143,8 @@ it("a monitor sees the figures, but no filter that it cannot read, no address an
   expect(String(await seen(root))).toMatch(/private\/.*confidential.*\/hook/);
 });
 
-it("secrets are in no list, log or export, and each act is in the audit log", async () => {
-  // Nothing is published for it, so nothing is dialled.
+it("secrets appear in no list, log or export, and each change is in the audit log", async () => {
+  // No message matches this consumer, so the address is never called.
   const to = `http://name:hush-1@127.0.0.1:${node.httpPort}/hush-2?token=hush-3`;
   const first = (await root.add("crm", { to })).secret;
   const second = (await root.do("POST /consumers/crm/rotate", { graceSeconds: 60 })).secret;
@@ -167,7 +167,7 @@ it("secrets are in no list, log or export, and each act is in the audit log", as
   ]);
 });
 
-it("an open node that listens beyond loopback takes a destination only from the local administrator", async () => {
+it("on a public node without authentication, only the local administrator can set a webhook's destination", async () => {
   const open = await autoClose(startTestNode({ host: "0.0.0.0", allowAnonymous: true }));
   const url = `http://127.0.0.1:${open.httpPort}`;
   const stranger = new Api(url, { authorization: "Bearer jangada-local-guess" });

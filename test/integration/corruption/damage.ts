@@ -13,14 +13,14 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-/** Kinds of files, by their names below the data directory. */
+/** The kinds of files, each with a pattern for its path in the data directory. */
 export const FILE_KINDS = {
   "raft log": /^groups\/\d+\/log\/\d+\.seg$/,
   "end mark of the log": /^groups\/\d+\/log\/end\.mark$/,
   "spare segment of the log": /^groups\/\d+\/log\/spare-\d+\.free$/,
   "snapshot's state": /^groups\/\d+\/snapshots\/snapshot-\d+\/state\.bin$/,
   "snapshot's manifest": /^groups\/\d+\/snapshots\/snapshot-\d+\/manifest\.json$/,
-  /** Links to the store's own, and copies of the files that it still writes to. */
+  /** Hard links to the store's files, and copies of the files that it still writes to. */
   "snapshot's messages": /^groups\/\d+\/snapshots\/snapshot-\d+\/\d+\.(seg|idx|trims)$/,
   "message segment": /^groups\/\d+\/messages\/\d+\.seg$/,
   "index of messages": /^groups\/\d+\/messages\/\d+\.idx$/,
@@ -35,10 +35,10 @@ export type FileKind = keyof typeof FILE_KINDS;
 export const DAMAGES = ["bit flipped", "cut short", "sector zeroed", "pages swapped", "removed"] as const;
 export type Damage = (typeof DAMAGES)[number];
 
-/** One that is empty has nothing in it that could be damaged: it is there or not. */
+/** These files are empty, so the only possible damage is removing them. */
 const EMPTY_KINDS: ReadonlySet<FileKind> = new Set(["mark of the state's sum"]);
 
-/** These never have the two pages that could be swapped. */
+/** These files are always shorter than two pages, so no pages can be swapped. */
 const SHORT_KINDS: ReadonlySet<FileKind> = new Set(["snapshot's manifest", "list of trims", "node.json"]);
 
 export function damagesOf(kind: FileKind): readonly Damage[] {
@@ -48,16 +48,16 @@ export function damagesOf(kind: FileKind): readonly Damage[] {
 
 const SECTOR_BYTES = 512;
 const PAGE_BYTES = 4_096;
-/** The chance that damage aims at a file's first page: headers are small, but hold most of the structure. */
+/** The probability that damage targets a file's first page. Headers are small, but hold most of the structure. */
 const HEAD_CHANCE = 0.25;
 
-/** Damages one file of the kind; returns a description, `null` when there is no such file or it is too small for that. */
+/** Damages one file of this kind and returns a description, or `null` if there is no such file or it is too small. */
 export function damageOne(root: string, kind: FileKind, damage: Damage, random: () => number): string | null {
   const bytesMin = damage === "pages swapped" ? 2 * PAGE_BYTES : 0;
   const names = readdirSync(root, { recursive: true, encoding: "utf8" }).filter(
     (name) => FILE_KINDS[kind].test(name) && statSync(join(root, name)).size >= bytesMin,
   );
-  // Of lists of trims only the last one counts; the one before it may be there still.
+  // Only the newest trim list is in use, although the previous one may still exist.
   const first = kind === "list of trims" ? names.length - 1 : 0;
   const name = names.sort()[first + Math.floor(random() * (names.length - first))];
   if (name === undefined) return null;

@@ -1,6 +1,6 @@
 /**
- * `npm run campaign corruption [-- --rounds 1 --only TEXT --seed N]`: every kind of file damaged in every way on one of three nodes, `rounds`
- * times each; ends with 1 for a violation.
+ * `npm run campaign corruption [-- --rounds 1 --only TEXT --seed N]` damages every kind of file in every way on one of
+ * three nodes, `rounds` times each. It exits with 1 on a violation.
  */
 
 import { inDirectory } from "../../../load/campaigns/harness/campaign.js";
@@ -12,9 +12,9 @@ import { type Damage, damagesOf, FILE_KINDS, type FileKind } from "./damage.js";
 import { corruptionRound, type Outcome } from "./round.js";
 import { trimOnAll } from "./trimmed.js";
 
-/** So much is there before the first damage: segments that are closed, and snapshots. */
+/** Messages to publish before the first damage, so that closed segments and snapshots exist. */
 const FILLED = 4_000;
-/** Generous for slow machines: no fault has begun yet. */
+/** Generous for slow machines. No fault has been injected yet. */
 const FILLED_TIMEOUT_MS = 300_000;
 
 interface Row {
@@ -36,7 +36,7 @@ async function runKind(
 ): Promise<Row[]> {
   const counts = new Map<Damage, Record<Outcome, number>>();
   const plan = damages.flatMap((damage) => Array.from({ length: rounds }, () => damage));
-  /** Where a violation was: the course ends with its round. */
+  /** The latest round's damage. A run stops at the first round with a violation, so any violation belongs to it. */
   let last = plan[0];
   const conditions = {
     rounds: plan.length,
@@ -58,7 +58,7 @@ async function runKind(
     count[outcome] += 1;
     return told;
   };
-  // The nodes of this testbed have small files. None is armed.
+  // This testbed is used for its small files. No crash point is set.
   const report = await inDirectory("corruption", (directory) =>
     runCourse({ ...conditions, testbed: new ArmedTestbed(directory) }, damageAndRestart),
   );

@@ -1,7 +1,7 @@
 /**
- * A round: one of three nodes is killed under load, a file of it is damaged, and it is started again. It may go on, with nothing wrong
- * that it serves, or stop with a code that names the damaged part; then it is replaced, as docs/reference/errors.md says. The others must not
- * notice.
+ * One round: a node of three is killed under load, one of its files is damaged, and it is restarted. It must either
+ * keep running and serve only correct data, or stop with an error code that names the damaged part. In that case it is
+ * replaced, as docs/reference/errors.md describes. The other nodes must be unaffected.
  */
 
 import { readFileSync } from "node:fs";
@@ -14,11 +14,11 @@ import { type Damage, damageOne, type FileKind } from "./damage.js";
 
 export type Outcome = "no such file" | "went on" | "stopped" | "refused reads";
 
-/** Codes that say which part is damaged. One of another release, node or cluster would send people looking elsewhere. */
+/** Error codes that name the damaged part. A code about a wrong release, node or cluster would mislead the operator. */
 const CLEAR_CODES: ReadonlySet<string> = new Set(["log_corrupt", "store_corrupt", "snapshot_corrupt"]);
 const AFTERMATH_ACKNOWLEDGED = 100;
 
-/** The codes of the lines that a node printed, from `from` on. */
+/** Returns the error codes in a node's log, starting at the offset `from`. */
 function codesOf(node: ClusterNode, from: number): readonly string[] {
   return readFileSync(node.place.logFile, "utf8")
     .slice(from)
@@ -54,7 +54,7 @@ async function replace({ trial, cluster }: Course, victim: ClusterNode): Promise
   await trial.attend(await cluster.add());
 }
 
-/** Resolves with the damaged node's outcome; violations go to the trial. */
+/** Runs one round and resolves with the damaged node's outcome. Violations are reported to the trial. */
 export async function corruptionRound(
   course: Course,
   round: number,

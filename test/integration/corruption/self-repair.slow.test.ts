@@ -17,7 +17,7 @@ import { run } from "../cli/in-process.js";
 import { run as runProcess } from "../cli/support.js";
 import { clientAt } from "../edge/stage.js";
 
-/** Each message fills a block, and three fill a file. Noise is not packed, so a test can find a message's text on the disk. */
+/** Each message fills a block, and three fill a file. Noise is not compressed, so a test can find a message's text on disk. */
 const NOISE = noise(20_000);
 let padding: string;
 beforeEach(() => {
@@ -32,7 +32,7 @@ class Stage {
   readonly nodes = new Map<string, TestNode>();
   #config: Partial<ServeConfig> = {};
 
-  /** The members have been restarted, so that they have the messages only on their disks. */
+  /** Starts the members, publishes the messages and restarts, so that the messages are only on disk. */
   static async filled(...ids: string[]): Promise<Stage> {
     const stage = new Stage();
     onTestFinished(async () => {
@@ -119,7 +119,7 @@ class Stage {
       .sort();
   }
 
-  /** In place, as a disk does it, so that a snapshot's link to the file is damaged too. */
+  /** Flips a bit in place, as a disk would, so that a snapshot's hard link to the file is damaged too. */
   async flip(id: string, text: string, folder = "messages"): Promise<void> {
     // A snapshot that was replaced is removed in the background.
     if (folder === "snapshots")
@@ -135,7 +135,7 @@ class Stage {
     return { code, text: stdout + stderr };
   }
 
-  /** The bad lines of `doctor` about a directory. */
+  /** Returns the `bad` lines that `doctor` prints about a node's data directory. */
   async faults(id: string): Promise<string[]> {
     const ports = ["--http-port=0", "--mqtt-port=0"];
     const { stdout } = await run(["doctor", "--check-data", "--data-dir", join(this.root, id), ...ports]);
@@ -155,8 +155,8 @@ class Stage {
   }
 }
 
-it("a leader repairs a flipped bit in its oldest file, gives a backup, and lets a fourth member join", async () => {
-  // The first pass may be over before the bit is flipped.
+it("a leader repairs a flipped bit in its oldest file, then serves a backup and lets new members join", async () => {
+  // Scrub more often, because the first pass may finish before the bit is flipped.
   const usual = { ...limits.scrub };
   Object.assign(limits.scrub, { restMsMax: 1_000 });
   onTestFinished(() => void Object.assign(limits.scrub, usual));
@@ -173,7 +173,7 @@ it("a leader repairs a flipped bit in its oldest file, gives a backup, and lets 
   await stage.reports(leader);
   expect(await stage.metrics(leader)).toContain('jangada_damaged_files_replaced_total{outcome="repaired"} 1');
   await stage.expectBackup(leader, ALL);
-  // The new member is to get the repaired member's own snapshot.
+  // Transfer the leadership back, so that the new member gets the repaired member's snapshot.
   await eventually(
     async () => expect(await stage.jangada(leader, `cluster transfer ${leader}`)).toMatchObject({ code: 0 }),
     100,
@@ -181,13 +181,13 @@ it("a leader repairs a flipped bit in its oldest file, gives a backup, and lets 
   await stage.add("4", { nodeId: "4", joinUrl: stage.url(leader), peerPort: await freePort() });
   await stage.serves("4", ALL);
 
-  // Now a snapshot links the file, so the damage is in what the next member gets.
+  // A snapshot now links to the file, so this damage is in the data sent to the next member.
   await stage.flip(leader, ALL[2]!);
   await stage.add("5", { nodeId: "5", joinUrl: stage.url(leader), peerPort: await freePort() });
   for (const id of ["5", leader]) await stage.serves(id, ALL);
 });
 
-it("a member repairs a packed file, which then goes into a backup and to a new member", async () => {
+it("a member repairs a compressed file, which then goes into a backup and to a new member", async () => {
   padding = ".".repeat(20_000);
   const stage = await Stage.filled("1", "2", "3");
   for (const id of ["1", "2", "3"])
@@ -209,7 +209,7 @@ it("a member repairs a packed file, which then goes into a backup and to a new m
   await stage.serves("4", ALL);
 });
 
-it("two damaged members repair each other, and wait for the third for what both lack", async () => {
+it("two damaged members repair each other, and wait for the third for the data that both have lost", async () => {
   const stage = await Stage.filled("1", "2", "3");
   await stage.stop("1", "2", "3");
   await stage.flip("1", ALL[6]!);
@@ -227,7 +227,7 @@ it("two damaged members repair each other, and wait for the third for what both 
   for (const id of ["1", "2"]) await stage.serves(id, ALL);
 });
 
-it("a single node names its damage, and gives up exactly that", async () => {
+it("a single node reports its damaged messages, and damage give-up discards exactly those", async () => {
   const stage = await Stage.filled("1");
   await stage.flip("1", ALL[1]!);
   await expect(stage.history("1")).rejects.toThrow(/503.*jangada damage ls/);
@@ -264,7 +264,7 @@ it("a single node names its damage, and gives up exactly that", async () => {
   expect(await stage.faults("1")).toEqual([]);
 });
 
-it("a kept session, a share and a consumer go on behind what was given up", async () => {
+it("a persistent session, a shared subscription and a consumer continue past discarded messages", async () => {
   const stage = await Stage.filled("1");
   const filters = ["u", "$share/g/u"];
   const kept = (clientId: string) => ({ clientId, clean: false, protocolVersion: 4 as const });
@@ -334,7 +334,7 @@ it("a member that lags catches up although the leader's log is damaged", async (
   await stage.stop("3");
   const init = { method: "POST", body: "<missed>", headers: { "Idempotency-Key": "missed" } };
   await eventually(() => stage.ask("1", "topics/t/messages", init));
-  // A restart empties the cache of entries.
+  // A restart empties the cache of log entries, so they must be read from disk.
   await stage.stop("1", "2");
   await stage.start("1", "2");
   for (const id of ["1", "2"]) await stage.flip(id, init.body, "log");

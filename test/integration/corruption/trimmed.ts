@@ -1,6 +1,6 @@
 /**
- * A topic of its own that keeps little, so that retention takes something away and writes that down: the lists of trims, which there are
- * none of otherwise. It is none of those that the trial fills and checks.
+ * Makes retention trim a topic, so that the nodes write trim lists, which otherwise would not exist. The topic is
+ * separate from those that the trial publishes to and checks.
  */
 
 import { readdirSync } from "node:fs";
@@ -17,13 +17,13 @@ const BODY = "x".repeat(500);
 /** Retention is applied every ten seconds. */
 const TRIMMED_TIMEOUT_MS = 30_000;
 
-/** Publishes more than is kept, and waits until every node has trimmed some of it, or too long. */
+/** Publishes more than the topic retains, and waits until every node has a trim list or the timeout passes. */
 export async function trimOnAll({ cluster }: Course): Promise<void> {
   const leader = await cluster.leader();
   const connection = new HttpConnection(leader.http);
   try {
     const topic = JSON.stringify({ name: TOPIC, retention: { bytes: KEPT_BYTES } });
-    // The second time it is there.
+    // In later rounds the topic already exists, so the result is ignored.
     await connection.ask("POST", "/topics", topic, { "content-type": "application/json" });
     for (let nth = 0; nth < MESSAGES; nth += 1) {
       const { status, body } = await connection.ask("POST", `${topicPath(TOPIC)}/messages`, BODY);

@@ -1,8 +1,8 @@
-/** Starting the node that kills itself (node.ts), and reading the points that it printed. */
+/** Helpers that start the self-killing node (node.ts) and parse the crash points that it prints. */
 import { withVariables } from "../../../load/campaigns/faults/tool-testbed.js";
 import { builtFile } from "../../../load/lib/paths.js";
 
-/** Where a node is to die: the point, and at which passing of it, counted from its start. */
+/** Where a node must crash: at the `ordinal`-th time since its start that it reaches `point`. */
 export interface Aim {
   readonly point: string;
   readonly ordinal: number;
@@ -10,7 +10,7 @@ export interface Aim {
 
 export const program = (): string => builtFile("test", "integration", "crash-places", "node.js");
 
-/** A launcher that arms the program; none when there is no aim. */
+/** Returns a launcher that sets the crash point, or none if `aim` is null. */
 export function launcherOf(aim: Aim | null): readonly string[] {
   return aim === null ? [] : withVariables({ CRASH_AT: `${aim.ordinal} ${aim.point}` });
 }
@@ -18,7 +18,7 @@ export function launcherOf(aim: Aim | null): readonly string[] {
 const PASSED = "passed: ";
 const CRASHED = "crashed: ";
 
-/** The point that an unarmed node says it passed for the first time; null for any other line. */
+/** Parses the line that a node without a crash target prints when it first reaches a point. Returns null for other lines. */
 export function passedIn(line: string): string | null {
   return line.startsWith(PASSED) ? line.slice(PASSED.length) : null;
 }

@@ -1,4 +1,4 @@
-/** Some of the places of `npm run campaign crash-places`, which kills a node at every one: one life after the other on one directory. */
+/** A sample of the crash points of `npm run campaign crash-places`. The runs follow each other on one data directory. */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { needsLinux } from "../../support/linux.js";
 import { SingleNode } from "./single.js";
 import { Table } from "./table.js";
 
-/** The node passes every place below; a busy machine only delays that. */
+/** The node reaches every crash point below. A busy machine only delays that. */
 const LOAD_MS_MAX = 60_000;
 const PLACES = [
   "before rename ./node.json.tmp",
@@ -22,13 +22,13 @@ const PLACES = [
 
 beforeEach((context) => needsLinux(context, "/proc/self/fd"));
 
-describe("a node that is killed around one kind of call on one kind of file", () => {
+describe("a node that is killed at a crash point", () => {
   const directory = temporaryDirectory("crash-places");
   const node = new SingleNode(directory, LOAD_MS_MAX);
   afterAll(() => removeDirectory(directory));
 
   test.each(sample(PLACES.slice(0, 2), PLACES))(
-    "%s: what was acknowledged is there after the restart, once",
+    "%s keeps every acknowledged message exactly once after the restart",
     async (point) => {
       const { hit, violations } = await node.crashAt({ point, ordinal: 1 });
       expect(violations).toEqual([]);
@@ -38,7 +38,7 @@ describe("a node that is killed around one kind of call on one kind of file", ()
   );
 });
 
-test("a node that does not start again is a violation of its round, with what it said", async () => {
+test("a node that fails to start is reported as a violation, with its error", async () => {
   const directory = temporaryDirectory("crash-places");
   const noDirectory = join(directory, "file");
   writeFileSync(noDirectory, "");
@@ -48,7 +48,7 @@ test("a node that does not start again is a violation of its round, with what it
   removeDirectory(directory);
 });
 
-test("a named point that no round came to is told, scope by scope", () => {
+test("the table lists the named crash points that no round reached, for each scope", () => {
   const table = new Table();
   for (const point of CRASH_POINTS) table.add("one node", point, point !== "compacted", 0);
   expect(table.unreached("one node")).toEqual(["compacted"]);

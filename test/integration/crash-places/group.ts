@@ -1,6 +1,6 @@
 /**
- * One of three nodes: it is down until it needs a snapshot, or just long enough, and comes back with an aim, dies there under load, and
- * comes back a second time. All nodes and subscribers are checked from outside after each round.
+ * Crashes one of three nodes. It stays down until it needs a snapshot, restarts with a crash target, dies there under
+ * load, and restarts again. After each round, all nodes and subscribers are checked through the public interfaces.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -21,7 +21,7 @@ const POLL_MS = 10;
 const ABSENT_ACKNOWLEDGED = 4_000;
 const AFTERMATH_ACKNOWLEDGED = 50;
 
-/** Loopback, with nodes that can be armed between two starts. */
+/** A loopback testbed in which a node's crash target can be set before each start. */
 export class ArmedTestbed extends LoopbackTestbed {
   readonly #aims = new Map<number, Aim>();
 
@@ -52,7 +52,7 @@ function crashesOf(node: ClusterNode): number {
   return linesOf(node).filter(isCrash).length;
 }
 
-/** Absent long enough for a snapshot in every other round. */
+/** Keeps the node down until it needs a snapshot, then starts it with the crash target. Returns whether it crashed. */
 async function comeBackArmed(
   course: Course,
   victim: ClusterNode,
@@ -72,7 +72,7 @@ async function comeBackArmed(
   return crashesOf(victim) > crashes;
 }
 
-/** The caller's rounds are its aims. */
+/** There is no `rounds`, because each crash target is one round. */
 export type GroupConditions = Omit<Conditions, "testbed" | "rounds">;
 
 export interface GroupReport extends ScenarioReport {
@@ -81,7 +81,7 @@ export interface GroupReport extends ScenarioReport {
   readonly begun: number;
 }
 
-/** A round for each aim. */
+/** Runs one round for each crash target. */
 export async function runGroup(
   conditions: GroupConditions,
   testbed: ArmedTestbed,
@@ -103,7 +103,7 @@ export async function runGroup(
   return { ...report, hits, begun };
 }
 
-/** The points that three nodes pass while a follower leaves and returns. */
+/** Collects the crash points that three nodes reach while a follower leaves and returns. */
 export async function pointsOfGroup(
   conditions: GroupConditions,
   testbed: ArmedTestbed,

@@ -1,6 +1,7 @@
 /**
- * `npm run campaign crash-places -- [--ordinals 1,2,10] [--only TEXT] [--seed N] [--skip-single] [--skip-group]`: a node killed at every point that
- * it passes, alone and as one of three; ends with 1 for a violation, and for a named point that no round came to.
+ * `npm run campaign crash-places -- [--ordinals 1,2,10] [--only TEXT] [--seed N] [--skip-single] [--skip-group]` kills
+ * a node at every crash point that it reaches, both alone and as one of three. It exits with 1 on a violation, or if
+ * no round reached a named point.
  */
 
 import { CRASH_POINTS } from "../../../cluster/ready-loop.js";
@@ -13,14 +14,14 @@ import { SingleNode } from "./single.js";
 import { type Scope, Table } from "./table.js";
 
 const DISCOVERY_MS = 5_000;
-/** All that was acknowledged is read after each round: a group that gets old takes minutes for one. */
+/** Every acknowledged message is read after each round, so rounds take minutes once a cluster has run for long. */
 const AIMS_A_GROUP = 8;
 
 function log(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Each aim gets a new directory and two lives: the founding, and a restart on the files left. */
+/** Each crash target gets a new directory and two runs: the first start, and a restart on the files that it left. */
 async function alone(table: Table, only: string, ordinals: readonly number[]): Promise<void> {
   const first = temporaryDirectory("crash-places");
   const node = new SingleNode(first);
@@ -56,14 +57,14 @@ async function ofThree(table: Table, only: string, ordinals: readonly number[], 
   const points = [...new Set([...CRASH_POINTS, ...passed])].filter((point) => point.includes(only));
   const aims: Aim[] = points.flatMap((point) => ordinals.map((ordinal) => ({ point, ordinal })));
   log(`one of three: ${points.length} points`);
-  // A group ends with the round of a violation; the aims behind it are the next one's.
+  // A cluster stops at the first round with a violation. The remaining targets go to the next cluster.
   for (let at = 0; at < aims.length; ) {
     const group = aims.slice(at, at + AIMS_A_GROUP);
     at += (await oneGroup(table, conditions, group)) || group.length;
   }
 }
 
-/** Gives how many of the aims had their round. */
+/** Runs the crash targets on one cluster, and returns how many of them were attempted. */
 async function oneGroup(table: Table, conditions: GroupConditions, aims: readonly Aim[]): Promise<number> {
   const { violations, hits, begun } = await inDirectory("crash-places", (directory) =>
     runGroup(conditions, new ArmedTestbed(directory), aims),
@@ -77,7 +78,7 @@ async function oneGroup(table: Table, conditions: GroupConditions, aims: readonl
   return begun;
 }
 
-/** Says which named points no round came to; gives how many. */
+/** Logs the named crash points that no round reached, and returns their number. */
 function tellUnreached(table: Table, scope: Scope): number {
   const unreached = table.unreached(scope);
   for (const point of unreached) log(`${scope}: no round came to "${point}"`);
@@ -101,7 +102,7 @@ async function main(): Promise<number> {
   }
   const rows = table.rows();
   for (const { name, rounds, violations } of rows) log(`${name}: ${rounds} rounds, ${violations} violations`);
-  // A part of the points was chosen: of the others nothing is known.
+  // With --only, the other points were not attempted, so they do not count as unreached.
   const unreached = only === "" ? scopes.reduce((sum, scope) => sum + tellUnreached(table, scope), 0) : 0;
   return unreached > 0 || rows.some(({ violations }) => violations > 0) ? 1 : 0;
 }

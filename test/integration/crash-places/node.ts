@@ -1,6 +1,7 @@
 /**
- * `node.js serve FLAGS`: a node that kills itself at its crash point. Armed by the variable that this program alone reads, `CRASH_AT`, with
- * a point and how often it is passed first (`3 applied`); unarmed it writes down every point that it passes, once. The product knows neither.
+ * `node.js serve FLAGS` runs a node that kills itself at a crash point. The variable `CRASH_AT` gives a count and a
+ * point: `3 applied` crashes the third time that `applied` is reached. Without it, the node prints each point the
+ * first time that it reaches it. Only this test program reads the variable.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -10,7 +11,7 @@ import { loadConfig } from "../../../src/config/config.js";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
 import type { StateStoreChange } from "../../../src/store/state/state-store.js";
 
-/** Small files, so that a second of load is enough for all that happens to them. */
+/** Small files, so that one second of load causes every kind of file operation. */
 const SIZES = { logSegmentBytes: 96 * 1024, messageSegmentBytes: 96 * 1024, snapshotLogBytes: 128 * 1024 };
 const STDERR = 2;
 
@@ -49,7 +50,7 @@ function kindOf(path: unknown): string | null {
 
 type Call = (...parameters: unknown[]) => unknown;
 
-/** Points before and after a call on a path that gives a promise. */
+/** Adds crash points before and after a promise-based call that takes a path. */
 function aroundPromised(holder: object, name: string, pathAt = 0): void {
   const calls = holder as Record<string, Call>;
   const real = calls[name];
@@ -63,7 +64,7 @@ function aroundPromised(holder: object, name: string, pathAt = 0): void {
   };
 }
 
-/** The same for a call with a descriptor and a callback. */
+/** Adds crash points before and after a callback-based call that takes a file descriptor. */
 function aroundDescriptor(name: "fdatasync" | "ftruncate" | "writev" | "write"): void {
   const holder: object = fs;
   const calls = holder as Record<string, Call>;

@@ -1,6 +1,6 @@
 /**
- * One node: founded on an empty directory, or started on one that has seen much, with an aim and under load until it dies there; then
- * the product's own program is started on the same directory, and everything is checked from outside.
+ * Crashes a single node. It starts on a new or used directory with a crash target, and runs under load until it dies
+ * there. The normal program then starts on the same directory, and is checked through its public interfaces.
  */
 
 import { messageOf, type Violation } from "../../../load/campaigns/harness/campaign.js";
@@ -12,31 +12,31 @@ import { type Server, type ServerOptions, startServer } from "../../../load/lib/
 import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
 
 const TOPICS = ["crash/a", "crash/b", "crash/c/deep/er", "crash/praça"];
-/** A point that a node passes at all is passed by then, unless the machine has much else to do. */
+/** A node reaches every reachable point within this time, unless the machine is very busy. */
 const LOAD_MS_MAX = 6_000;
 const AFTERWARDS_MS = 50;
 
 export interface RoundReport {
-  /** Whether it died at its point. */
+  /** Whether the node crashed at its target. */
   readonly hit: boolean;
   readonly acknowledged: number;
   readonly violations: readonly Violation[];
 }
 
-/** A directory with its history: rounds may follow each other on it. */
+/** A data directory and the history of its publishes. Several rounds can run on it in sequence. */
 export class SingleNode {
   readonly #dataDir: string;
   readonly #loadMsMax: number;
   readonly #history = new History();
   readonly #publishers = publisherMix(6, 2);
 
-  /** `loadMsMax`: a node that has not come to its point by then is taken as one that does not. */
+  /** A point that the node has not reached within `loadMsMax` counts as unreachable. */
   constructor(dataDir: string, loadMsMax = LOAD_MS_MAX) {
     this.#dataDir = dataDir;
     this.#loadMsMax = loadMsMax;
   }
 
-  /** Runs to the point and beyond; `ordinal` counts from the start of the process. */
+  /** Runs the node until it crashes at the target, then restarts it and checks its data. */
   async crashAt(aim: Aim): Promise<RoundReport> {
     let hit = false;
     const violations: Violation[] = [];
@@ -46,13 +46,13 @@ export class SingleNode {
       });
       violations.push(...(await this.#check()));
     } catch (error) {
-      // A node that does not restart or cannot be read is a finding; the campaign goes on.
+      // A node that does not restart or cannot be read is a violation. The campaign continues.
       violations.push({ kind: "stuck", detail: messageOf(error) });
     }
     return { hit, violations, acknowledged: this.#history.acknowledgedCount };
   }
 
-  /** The points that a life of `loadMs` under load passes. */
+  /** Returns the crash points that the node reaches during `loadMs` of load. */
   async passedPoints(loadMs: number): Promise<ReadonlySet<string>> {
     const points = new Set<string>();
     await this.#run(null, loadMs, (line) => {
@@ -94,7 +94,7 @@ export class SingleNode {
     await publishFor(loadMs, this.#publishers, server, plan);
   }
 
-  /** Restarts with the product's own program, which has to hold the history and take new publishes. */
+  /** Restarts with the normal program, which must have every acknowledged message and accept new publishes. */
   async #check(): Promise<readonly Violation[]> {
     const server = await startServer(this.#options());
     try {

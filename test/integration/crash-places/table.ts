@@ -20,12 +20,12 @@ export class Table {
     row.violations += violations;
   }
 
-  /** Rounds that did not come to their point are no rounds. */
+  /** Only rounds that reached their crash point are counted. */
   rows(): readonly Row[] {
     return [...this.#rows].map(([name, { hits, violations }]) => ({ name, rounds: hits, violations }));
   }
 
-  /** The named points that no round of a scope came to. */
+  /** Returns the named crash points that no round of this scope reached. */
   unreached(scope: Scope): readonly CrashPoint[] {
     return CRASH_POINTS.filter((point) => (this.#rows.get(`${scope}: ${point}`)?.hits ?? 0) === 0);
   }

@@ -1,4 +1,4 @@
-/** `--durability acked` and `os` on real processes. A power cut is imitated by erasing an unsynced frame. */
+/** `--durability acked` and `os` on real processes. A power failure is simulated by erasing an unsynced frame. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -39,39 +39,49 @@ it.each([
   ["acked", "acked"],
   ["acked", "fsync"],
   ["os", "os"],
-])("after a cut with %s, a start with %s reports a gap and reuses no id", async (before, after) => {
-  const dataDir = testDirectory("acked");
-  const first = await serve(dataDir, before);
-  const keptId = await publishMessage(urlOf(first), "room", "acknowledged");
-  const lostId = await publishReadings(first, "unsynced 1", "unsynced 2");
-  await first.child.stop("SIGKILL");
-  const path = join(dataDir, "groups/0/log/0000000001.seg");
-  const bytes = readFileSync(path);
-  const at = bytes.indexOf("unsynced 1");
-  writeFileSync(path, bytes.fill(0, at, at + 8));
+])(
+  "after a power failure with durability %s, a start with %s reports a gap and reuses no event id",
+  async (before, after) => {
+    const dataDir = testDirectory("acked");
+    const first = await serve(dataDir, before);
+    const keptId = await publishMessage(urlOf(first), "room", "acknowledged");
+    const lostId = await publishReadings(first, "unsynced 1", "unsynced 2");
+    await first.child.stop("SIGKILL");
+    const path = join(dataDir, "groups/0/log/0000000001.seg");
+    const bytes = readFileSync(path);
+    const at = bytes.indexOf("unsynced 1");
+    writeFileSync(path, bytes.fill(0, at, at + 8));
 
-  const url = urlOf(await serve(dataDir, after));
-  await publishMessage(url, "room", "new 1");
-  expect(await publishMessage(url, "room", "new 2")).not.toBe(lostId);
-  expect((await (await follow(url, keptId)).count(2)).data).toEqual(["new 1", "new 2"]);
-  const { events } = await (await follow(url, lostId)).count(3);
-  expect(events.map(({ event, data }) => event ?? data)).toEqual(["gap", "new 1", "new 2"]);
-});
+    const url = urlOf(await serve(dataDir, after));
+    await publishMessage(url, "room", "new 1");
+    expect(await publishMessage(url, "room", "new 2")).not.toBe(lostId);
+    expect((await (await follow(url, keptId)).count(2)).data).toEqual(["new 1", "new 2"]);
+    const { events } = await (await follow(url, lostId)).count(3);
+    expect(events.map(({ event, data }) => event ?? data)).toEqual(["gap", "new 1", "new 2"]);
+  },
+);
 
-it.each(["acked", "os"])("an edge and its streams outlive a killed node with %s", async (durability) => {
-  const dataDir = testDirectory("acked");
-  const first = await serve(dataDir, durability, await freePort());
-  await publishReadings(first, "before");
-  const edge = await edgeOf([{ url: urlOf(first) }]);
-  const stream = await (await follow(edge.url)).count(1);
-  await first.child.stop("SIGKILL");
-  const id = await publishMessage(urlOf(await serve(dataDir, durability, first.http.port)), "room", "after");
-  const { events } = await stream.count(2);
-  expect(events[1]).toMatchObject({ id, data: "after" });
-  expect(id.slice(-4)).not.toBe(events[0]!.id!.slice(-4));
-});
+it.each(["acked", "os"])(
+  "an edge and its streams survive a kill of a node with durability %s",
+  async (durability) => {
+    const dataDir = testDirectory("acked");
+    const first = await serve(dataDir, durability, await freePort());
+    await publishReadings(first, "before");
+    const edge = await edgeOf([{ url: urlOf(first) }]);
+    const stream = await (await follow(edge.url)).count(1);
+    await first.child.stop("SIGKILL");
+    const id = await publishMessage(
+      urlOf(await serve(dataDir, durability, first.http.port)),
+      "room",
+      "after",
+    );
+    const { events } = await stream.count(2);
+    expect(events[1]).toMatchObject({ id, data: "after" });
+    expect(id.slice(-4)).not.toBe(events[0]!.id!.slice(-4));
+  },
+);
 
-it("prunes the backups from before a crash, although event ids have a new suffix", async () => {
+it("backup --keep prunes backups from before a crash, although the event ids have a new suffix", async () => {
   const [dataDir, backups] = [testDirectory("acked"), testDirectory("backups")];
   const names: string[] = [];
   for (const payload of ["before", "after"]) {
@@ -85,7 +95,7 @@ it("prunes the backups from before a crash, although event ids have a new suffix
   expect(names[1]).not.toBe(names[0]);
 });
 
-it("refuses to grow, and to start in a cluster's data directory", async () => {
+it("with durability acked, a node refuses new members and does not start on a cluster's data directory", async () => {
   const member = { id: "2", peer: `127.0.0.1:${await freePort()}`, learner: true };
   const single = await started({ durability: "acked", peerPort: await freePort() });
   const refusal = await sendJson(single.url, "POST /cluster/members", member);
@@ -98,7 +108,7 @@ it("refuses to grow, and to start in a cluster's data directory", async () => {
   await expect(started({ ...settings, durability: "acked" })).rejects.toThrow(REASON);
 });
 
-it("refuses the flags of a cluster", async () => {
+it("durability acked is refused together with --initial-cluster or --join", async () => {
   const [own, other] = [await freePort(), await freePort()];
   for (const flags of [
     ["--initial-cluster", `1=127.0.0.1:${own},2=127.0.0.1:${other}`],

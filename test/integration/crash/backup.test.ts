@@ -1,6 +1,6 @@
 /**
- * A node that runs alone, put back to a copy of its directory: its positions come again, and yet every reader of before gets all that is published
- * from then on.
+ * A single node is restored from a copy of its directory. It reuses positions, but every earlier reader must still get
+ * all messages published after the restore.
  */
 import { cpSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { type HistoryRecord, HttpConnection, readHistory, topicPath } from "../.
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 
-/** Publishes one after the other; gives their event ids. */
+/** Publishes the payloads in sequence and returns their event ids. */
 async function publish({ http }: Server, payloads: readonly string[]): Promise<string[]> {
   const connection = new HttpConnection(http);
   const ids: string[] = [];
@@ -32,7 +32,7 @@ async function readAfter({ http }: Server, after: string | null): Promise<(strin
   return payloads;
 }
 
-it("a restored backup gives no event id twice, and leads the readers of before past nothing", async () => {
+it("after a restore, no event id is reused and earlier readers skip no new message", async () => {
   const root = temporaryDirectory("backup");
   const [dataDir, backup] = [join(root, "data"), join(root, "backup")];
   const first = await startServer({ dataDir });

@@ -1,6 +1,6 @@
 /**
- * kill -9 in the middle of acknowledged publishes, the short version (the long one is `npm run campaign crash`). The node is
- * the built one, as a process of its own; everything is checked from outside.
+ * kill -9 during acknowledged publishes. This is the short version of `npm run campaign crash`. The built program runs
+ * in its own process, and everything is checked through its public interfaces.
  */
 import { describe, expect, it } from "vitest";
 import { runCampaign } from "../../../load/campaigns/crash/campaign.js";
@@ -10,7 +10,7 @@ const ROUNDS = 2;
 const PUBLISHES = 2_000;
 
 describe("kill -9 in the middle of publishes over HTTP and MQTT", () => {
-  it("keeps what was acknowledged, once, in order, and subscribers go on where they stopped", async () => {
+  it("keeps every acknowledged message once and in order, and subscribers resume where they stopped", async () => {
     const dataDir = temporaryDirectory("kill-test");
     const lines: string[] = [];
     const report = await runCampaign({

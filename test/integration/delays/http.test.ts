@@ -1,4 +1,4 @@
-/** Delayed publishes over HTTP, on a whole node. */
+/** Delayed publishes over HTTP, on a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
@@ -25,7 +25,7 @@ function historyOf(topic: string, count: number, url = node.url) {
   });
 }
 
-it("is published when it is due, with its options; a repeat stores nothing", async () => {
+it("a delayed message is published with its options when it is due, and an idempotent repeat stores nothing", async () => {
   const headers = { "Idempotency-Key": "i", "Jangada-User-Property": "a=b", "content-type": "text/plain" };
   const send = (delay: string) => post(`topic=one&delay=${delay}&retain=true&expires=3600`, "hi", headers);
   const first = await send("50ms");
@@ -48,7 +48,7 @@ it("is published when it is due, with its options; a repeat stores nothing", asy
   await historyOf("one", 1);
 });
 
-it("is listed, replaced and cancelled by its key", async () => {
+it("a delayed message can be listed, and replaced or cancelled by its key", async () => {
   await post("topic=lamp/off&delay=600&key=salão", "first");
   const { json } = await post("topic=lamp/off&delay=1h&key=salão", "the second");
   expect(await waiting("topic=lamp/+")).toEqual({
@@ -60,7 +60,7 @@ it("is listed, replaced and cancelled by its key", async () => {
   expect([await cancel(), await cancel()]).toEqual([204, "delayed_not_found"]);
 });
 
-it("the same URL makes a new key each time, and pages go by due time", async () => {
+it("delayed messages without a key each get their own, and are listed by due time", async () => {
   for (const delay of [300, 100, 100, 100, 200]) await post(`topic=pages/${delay}&delay=${delay}`);
   const topics: string[] = [];
   for (let cursor = ""; cursor !== null; ) {
@@ -71,7 +71,7 @@ it("the same URL makes a new key each time, and pages go by due time", async () 
   expect(topics).toEqual(["100", "100", "100", "200", "300"]);
 });
 
-it("a batch of lines or records waits as a whole", async () => {
+it("a batch of lines or records is delayed as one unit", async () => {
   await post("topic=batch&delay=1d&key=k", "1\n2\n3\n", NDJSON);
   expect((await waiting("topic=batch")).delayed).toMatchObject([{ count: 3, bytes: 3 }]);
   const records = '{"payload":"a"}\n{"payload":"b"}';
@@ -91,11 +91,11 @@ it.each([
   [`${YEAR}-01-31T14:00:00+02:00`, NOON_MS],
   [`${YEAR}-01-31%2009:00:00-03:00`, NOON_MS],
   [`${NOON_MS}`, NOON_MS],
-])("at=%s", async (at, due) => {
+])("at=%s gives the expected due time", async (at, due) => {
   expect((await post(`topic=at&key=k&at=${at}`)).json).toEqual({ topic: "at", key: "k", due });
 });
 
-it("a time that has passed means now, and a key alone delays nothing", async () => {
+it("a time in the past publishes at once, and a key without a delay delays nothing", async () => {
   await post("topic=past&at=2001-01-01T00:00:00Z");
   await historyOf("past", 1);
   expect((await post("topic=past&key=k")).json).toMatchObject({ offset: 1 });
@@ -119,7 +119,7 @@ it.each([
   ["delay=1&at=1900000000000", "not both"],
   ["delay=1&delay=2", "more than once"],
   ...["", "%0A", "k".repeat(256)].map((key) => [`delay=1&key=${key}`, "?key= is 1 to 255 bytes"]),
-])("bad input %#: refused with its cause", async (query, cause) => {
+])("an invalid delay, time or key gets a 400 that names the cause (%#)", async (query, cause) => {
   const { status, json } = await post(`topic=bad&${query}`);
   expect([status, json.detail]).toEqual([400, expect.stringContaining(cause)]);
   expect((await waiting("topic=bad")).delayed).toEqual([]);
@@ -132,17 +132,17 @@ it.each([
   ["DELETE /delayed?key=a", "invalid_request"],
   ["DELETE /delayed?topic=a&key=%00", "invalid_request"],
   ["DELETE /delayed?topic=a/%23&key=a", "invalid_topic"],
-])("%s is %s", async (line, code) => {
+])("%s fails with %s", async (line, code) => {
   expect((await ask(node.url, line)).outcome).toBe(code);
 });
 
-it("another broker's word for a delay is named", async () => {
+it("another broker's parameter name, DelaySeconds, gets a hint to use delay", async () => {
   const { headers } = await post("topic=word&DelaySeconds=5");
   expect(headers.get("jangada-unknown-parameters")).toBe("DelaySeconds; nearest=delay");
 });
 
 describe("on a node of its own", () => {
-  it("messages outlive a restart", async () => {
+  it("delayed messages survive a restart", async () => {
     const first = await startTestNode();
     await ask(first.url, "POST /topics/t/messages?delay=300ms", {}, "soon");
     const { json } = await ask(first.url, "POST /topics/t/messages?delay=1d", {}, "later");
@@ -152,7 +152,7 @@ describe("on a node of its own", () => {
     expect((await ask(second.url, "GET /delayed")).json.delayed).toMatchObject([json]);
   });
 
-  it("a client sees what it may read or write, and cancels what it may write", async () => {
+  it("a client lists delayed messages of topics that it may read or write, and cancels only with write permission", async () => {
     const { url, close } = await startTestNode();
     onTestFinished(close);
     const add = async (name: string, by: Headers) =>
@@ -179,7 +179,7 @@ describe("on a node of its own", () => {
   });
 });
 
-it("counts the topics that delays wait for against --max-topics, and still takes a renewal", async () => {
+it("topics that only have delayed messages count against --max-topics, but a renewal is still accepted", async () => {
   const { url, close } = await startTestNode({ topicsMax: 2 });
   const statuses = [];
   for (const topic of ["a", "b", "c", "a"]) {

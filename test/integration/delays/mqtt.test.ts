@@ -1,4 +1,4 @@
-/** Publishes to `$delayed/`, on a whole node. */
+/** MQTT publishes to `$delayed/`, on a real node. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { IClientOptions, IPublishPacket } from "mqtt";
@@ -33,17 +33,20 @@ const waiting = async (topic: string) => (await ask(node.url, `GET /delayed?topi
 const keyed = (key: string | string[]) =>
   ({ qos: 1, properties: { userProperties: { "jangada-key": key } } }) as const;
 
-it.each([3, 4, 5] as const)("protocol level %i, at every QoS", async (protocolVersion) => {
-  const topic = `level/${protocolVersion}`;
-  const packets = await listen(topic);
-  const client = await connect({ protocolVersion, protocolId: protocolVersion === 3 ? "MQIsdp" : "MQTT" });
-  await client.publishAsync(`$delayed/600/${topic}`, "much later", { qos: 1 });
-  for (const qos of [0, 1, 2] as const)
-    await client.publishAsync(`$delayed/20ms/${topic}`, `at ${qos}`, { qos });
-  await until(() => packets.length === 3);
-  expect(packets.map(({ qos, payload }) => `${qos} ${payload}`)).toEqual(["0 at 0", "1 at 1", "2 at 2"]);
-  expect(await waiting(topic)).toMatchObject([{ bytes: 10 }]);
-});
+it.each([3, 4, 5] as const)(
+  "$delayed/ works with protocol level %i at every QoS",
+  async (protocolVersion) => {
+    const topic = `level/${protocolVersion}`;
+    const packets = await listen(topic);
+    const client = await connect({ protocolVersion, protocolId: protocolVersion === 3 ? "MQIsdp" : "MQTT" });
+    await client.publishAsync(`$delayed/600/${topic}`, "much later", { qos: 1 });
+    for (const qos of [0, 1, 2] as const)
+      await client.publishAsync(`$delayed/20ms/${topic}`, `at ${qos}`, { qos });
+    await until(() => packets.length === 3);
+    expect(packets.map(({ qos, payload }) => `${qos} ${payload}`)).toEqual(["0 at 0", "1 at 1", "2 at 2"]);
+    expect(await waiting(topic)).toMatchObject([{ bytes: 10 }]);
+  },
+);
 
 it("a client's messages of equal delay keep their order", async () => {
   const packets = await listen("order");
@@ -54,7 +57,7 @@ it("a client's messages of equal delay keep their order", async () => {
   expect(packets.map(({ payload }) => `${payload}`)).toEqual(sent);
 });
 
-it("mosquitto_pub", async (context) => {
+it("mosquitto_pub can publish a delayed message and replace it by its key", async (context) => {
   const program = findProgram("mosquitto_pub") ?? context.skip("mosquitto_pub is not installed here");
   const publish = (delay: string, payload: string) =>
     promisify(execFile)(program, [
@@ -69,7 +72,7 @@ it("mosquitto_pub", async (context) => {
   expect([`${packets[0]?.payload}`, await waiting("lamp/off")]).toEqual(["second", []]);
 });
 
-it("keeps the retain flag and the properties", async () => {
+it("a delayed message keeps its retain flag and properties", async () => {
   const packets = await listen("kept");
   const properties = {
     contentType: "a/b",
@@ -87,7 +90,7 @@ it("keeps the retain flag and the properties", async () => {
   expect(packets[0]?.properties?.messageExpiryInterval).toBeGreaterThan(3_500);
 });
 
-it("an alias stands for the delay too, and for its refusal", async () => {
+it("a topic alias for a $delayed/ topic keeps the delay, and an invalid one is refused each time", async () => {
   const client = await v5.connected(node.mqttPort, "aliases");
   onTestFinished(() => client.drop());
   const send = (id: number, topic: string) =>
@@ -100,7 +103,7 @@ it("an alias stands for the delay too, and for its refusal", async () => {
 it.each([
   ["clean", {}],
   ["kept", v5.KEPT],
-])("a repeat at QoS 2 of a %s session stores nothing", async (name, options) => {
+])("a duplicate QoS 2 publish in a %s session is stored only once", async (name, options) => {
   const client = await v5.connected(node.mqttPort, name, options);
   onTestFinished(() => client.drop());
   for (const dup of [false, true]) {
@@ -141,7 +144,7 @@ it("a will under $delayed/ is dropped, and a subscription there gets nothing", a
   expect([delayed, plain.map(({ payload }) => `${payload}`)]).toEqual([[], ["alive"]]);
 });
 
-it("the right is that to the real topic", async () => {
+it("a delayed publish needs write permission for its target topic", async () => {
   const { url, mqttPort, close } = await startTestNode();
   onTestFinished(close);
   const { password } = (await ask(url, "POST /access/users", {}, { name: "root" })).json;
@@ -166,13 +169,19 @@ it("the right is that to the real topic", async () => {
 it.each([
   ["delayed_full", "97"],
   ["upgrade_pending", "83"],
-] as const)("%s: 5.0 is told, and 3.1.1 gets no acknowledgement", async (code, reason) => {
-  const server = await autoClose(startMqtt());
-  const [newer, older] = [await v5.connected(server.port, "5"), await RawClient.connected(server.port, "4")];
-  server.broker.refusal = code;
-  newer.send(v5.publishPacket("$delayed/1/t", "x", { id: 1 }));
-  await newer.expect(`40 03 00 01 ${reason}`);
-  older.send(publishPacket("$delayed/1/t", "x", 1));
-  await older.expectClosed();
-  server.broker.refusal = null;
-});
+] as const)(
+  "on %s, MQTT 5.0 gets a reason code and 3.1.1 is disconnected without a PUBACK",
+  async (code, reason) => {
+    const server = await autoClose(startMqtt());
+    const [newer, older] = [
+      await v5.connected(server.port, "5"),
+      await RawClient.connected(server.port, "4"),
+    ];
+    server.broker.refusal = code;
+    newer.send(v5.publishPacket("$delayed/1/t", "x", { id: 1 }));
+    await newer.expect(`40 03 00 01 ${reason}`);
+    older.send(publishPacket("$delayed/1/t", "x", 1));
+    await older.expectClosed();
+    server.broker.refusal = null;
+  },
+);

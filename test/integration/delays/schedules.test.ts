@@ -1,4 +1,4 @@
-/** Schedules over HTTP and MQTT, on a whole node. */
+/** Schedules over HTTP and MQTT, on a real node. */
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { autoClose } from "../../support/cleanup.js";
@@ -16,7 +16,7 @@ const post = (query: string, body = "x", headers = {}) =>
 const waiting = async (topic: string) => (await ask(node.url, `GET /delayed?topic=${topic}`)).json.delayed;
 const cancel = async (topic: string) => (await ask(node.url, `DELETE /delayed?topic=${topic}&key=k`)).outcome;
 
-it("repeats on its grid until it is cancelled", async () => {
+it("a schedule repeats at fixed times until it is cancelled", async () => {
   const streams = [await streamAt(node, "topic=every"), await streamAt(node, "topic=cron")];
   const { json } = await post("topic=every&every=1&delay=0&key=k");
   await post("topic=cron&cron=*+*+*+*+*+*&key=k");
@@ -26,7 +26,7 @@ it("repeats on its grid until it is cancelled", async () => {
   expect([await cancel("every"), await cancel("cron"), await waiting("%23")]).toEqual([204, 204, []]);
 });
 
-it("answers and lists the first occurrence at or after its start", async () => {
+it("a schedule's due time is its first occurrence at or after its start", async () => {
   const at = `${new Date().getUTCFullYear() + 2}-07-01T01:00:00Z`;
   const schedule = {
     topic: "night",
@@ -42,7 +42,7 @@ it("answers and lists the first occurrence at or after its start", async () => {
   expect((await post("topic=grid&key=k&every=1h&at=1970-01-01T00:00:00Z")).json.due % 3_600_000).toBe(0);
 });
 
-it("is one schedule with one time, however often and by whichever route it is registered", async () => {
+it("registering a schedule again, by any route, keeps one schedule with the same due time", async () => {
   const answers = await Promise.all(Array.from({ length: 10 }, () => post("topic=same&every=60m&key=k")));
   const publish = [{ topic: "same", payload: "newer", every: "1h", key: "k" }];
   expect((await ask(node.url, "POST /transactions", {}, { publish })).status).toBe(201);
@@ -50,7 +50,7 @@ it("is one schedule with one time, however often and by whichever route it is re
   for (const { json } of answers) expect(listed).toMatchObject([{ due: json.due, every: "1h", bytes: 5 }]);
 });
 
-it("a repeated request does not bring a cancelled schedule back", async () => {
+it("an idempotent repeat does not restore a cancelled schedule", async () => {
   const send = (cron: string) => post(`topic=once&cron=${cron}&key=k`, "x", { "idempotency-key": "i" });
   const { json } = await send("@daily");
   await cancel("once");
@@ -71,16 +71,16 @@ it.each([
   ["key=k&cron=0+0+30+2+*", "never occurs"],
   ["key=k&cron=@daily&zone=Mars/Olympus", "does not know the zone"],
   ["key=k&cron=@daily&at=999999999999999", "at most 3660 days"],
-])("refuses %s", async (query, cause) => {
+])("the invalid schedule %s gets a 400 that names the cause", async (query, cause) => {
   const { status, json } = await post(`topic=bad&${query}`);
   expect([status, json.detail, await waiting("bad")]).toEqual([400, expect.stringContaining(cause), []]);
 });
 
-it("ignores a zone without a schedule", async () => {
+it("a zone without a schedule is ignored", async () => {
   expect((await post("topic=plain&zone=kitchen")).json).toMatchObject({ offset: 0 });
 });
 
-it("over MQTT, user properties make a delay repeat, and a single delay ends that", async () => {
+it("over MQTT, user properties create a schedule, and a plain delay with the same key replaces it", async () => {
   const client = await clientAt(node, { protocolVersion: 5 });
   const send = (rule: Record<string, string | string[]>) =>
     client.publishAsync("$delayed/1h/pump", "x", {
@@ -99,7 +99,7 @@ it("over MQTT, user properties make a delay repeat, and a single delay ends that
   expect((await waiting("pump"))[0]).not.toHaveProperty("cron");
 });
 
-it("keeps the meaning of a weekday from Quartz and warns of it, and names a year as the cause of a refusal", async () => {
+it("a Quartz-style weekday is read as in standard cron with a warning, and a year field is refused", async () => {
   const answer = await fetch(`${node.url}/topic/messages?topic=quartz&key=k&cron=0+0+9+?+*+2`, {
     method: "POST",
   });
@@ -108,7 +108,7 @@ it("keeps the meaning of a weekday from Quartz and warns of it, and names a year
   expect((await post("topic=quartz&key=k&cron=0+0+9+?+*+2+*")).json.detail).toContain("no year");
 });
 
-it("the client and the command line pass that warning on", async () => {
+it("the client and the CLI print the warning about a Quartz-style weekday", async () => {
   const warn = vi.spyOn(console, "warn").mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   await new Jangada(node.url).publish("quartz", "x", { cron: "0 0 9 ? * 3", key: "k" });
@@ -117,12 +117,12 @@ it("the client and the command line pass that warning on", async () => {
   expect(notes).toMatch(/THU.*Quartz/);
 });
 
-it("after a downtime, a valve is opened and closed in the order of the last missed times", async () => {
+it("after downtime, missed schedules are published in the order of their last missed occurrences", async () => {
   const first = await autoClose(startTestNode());
   const send = async (query: string, body: string): Promise<number> =>
     (await ask(first.url, `POST /topic/messages?topic=valve&key=${body}&${query}`, {}, body)).json.due;
   const startMs = Date.now();
-  // The node is down from between an opening and its closing until after the next closing.
+  // The downtime begins between an opening and its closing, and ends after the next day's closing.
   const openMs = await send(`every=24h&at=${startMs - HOUR_MS}`, "open");
   const closeMs = await send(`every=24h&at=${startMs + HOUR_MS}`, "close");
   const checkMs = await send(`at=${startMs + 24 * HOUR_MS}`, "check");

@@ -1,4 +1,4 @@
-/** Some of the calls of `npm run campaign disk-calls`, which lets every one fail. */
+/** A sample of `npm run campaign disk-calls`, which makes every disk call fail in turn. */
 
 import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -9,16 +9,16 @@ import { needsLinux } from "../../support/linux.js";
 import { FailingCalls } from "./failing-calls.js";
 import { FAILURES, sweep } from "./sweep.js";
 
-/** A prime: the calls that fail are of all kinds. */
+/** The step is a prime, so that the sampled calls are of every kind. */
 const STEP = sample(79, 23);
 
 beforeEach((context) => needsLinux(context, "/proc/self/fd"));
 
 describe("a disk call that fails", () => {
   test.each(FAILURES)(
-    "%s: the node goes on or stops and says so; what was acknowledged is there afterwards, once",
+    "with %s lets the node continue or stop with an error code, and loses or duplicates no acknowledged message",
     async (failure) => {
-      // No start does without its first calls. Later ones come in varying order, and a node may outlive all that a sample hits.
+      // Every start needs its first calls. Later calls vary in order, and a node may survive all the sampled ones.
       const first = 2 + FAILURES.indexOf(failure);
       const report = await sweep({ failure, first, step: STEP, width: 2 });
       expect(report.violations).toEqual([]);
@@ -29,12 +29,12 @@ describe("a disk call that fails", () => {
   );
 });
 
-describe("a file of which a sync failed", () => {
+describe("in the simulated disk, a file whose sync failed", () => {
   /** Writes and syncs the parts in turn, and returns the content that a real disk would hold. */
   async function heldAfter(offsets: number[], parts: string[], failing: number): Promise<string> {
     const directory = temporaryDirectory("disk-calls");
     const path = join(directory, "file");
-    // Each part is a write and a sync, behind the call that opens.
+    // Call 1 opens the file. Each part then takes a write and a sync.
     const disk = new FailingCalls(directory, 1 + 2 * failing, "EIO");
     const file = await open(path, "w+");
     for (const [at, text] of parts.entries()) {

@@ -1,16 +1,16 @@
 /**
- * Node's own file calls, of this process, below one directory: counted, and one of them made to fail. It stands below everything that
- * the product has, whether that goes through a port or not; LMDB alone writes by itself and is not seen here, nor are the few calls
- * that wait (readSync, statSync). After a sync that failed, a file holds only its synced bytes.
+ * Intercepts this process's file system calls under one directory, counts them, and makes one fail. It patches
+ * `node:fs`, so it sees all of the product's I/O except LMDB's native writes and a few synchronous calls (readSync,
+ * statSync). After a failed sync, a file keeps only its synced bytes.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { type BegunSync, LostBytes } from "./lost-bytes.js";
 
-/** `short`: a write takes half, and says so. The others are the system's own names; `EMFILE` befalls calls that open a file. */
+/** `short` is a partial write of half the bytes. The others are errno names; `EMFILE` affects only calls that open a file. */
 export type Failure = "EIO" | "ENOSPC" | "EMFILE" | "short";
 
-/** Calls by path; the last parameter is a callback, or a promise is given back. */
+/** Calls that take a path, in both their callback and their promise form. */
 const BY_PATH = [
   "open",
   "opendir",
@@ -84,18 +84,18 @@ interface Made {
 /** A call fails, is halved, or goes through (null). */
 type Fate = { readonly code: Exclude<Failure, "short"> } | { readonly given: unknown[] } | null;
 
-/** The calls below one directory. */
+/** Counts the calls under one directory, and fails one of them. */
 export class FailingCalls {
-  /** So far. */
+  /** The number of calls so far. */
   calls = 0;
-  /** The name of the call that failed; "" before it. */
+  /** The name of the call that failed, or "" until one has. */
   failed = "";
   readonly lost = new LostBytes();
   readonly #directory: string;
   readonly #at: number;
   readonly #failure: Failure;
 
-  /** The first call from number `at` on that can fail in this way does; 0 for none. */
+  /** Fails the first call from number `at` on that can fail in this way. With 0, no call fails. */
   constructor(directory: string, at: number, failure: Failure) {
     this.#directory = directory;
     this.#at = at;
@@ -114,7 +114,7 @@ export class FailingCalls {
     return typeof path === "string" && path.startsWith(this.#directory);
   }
 
-  /** Counts a call and decides its fate. */
+  /** Counts a call and decides whether it fails. */
   next(made: Made): Fate {
     this.calls += 1;
     if (this.#at === 0 || this.calls < this.#at || this.failed !== "") return null;
@@ -138,10 +138,10 @@ type Whose = FailingCalls | "another" | "closed";
 
 const watched = new Set<FailingCalls>();
 const descriptors = new Map<number, Whose>();
-/** Descriptors of which a write is on the disk when it is done. */
+/** Descriptors opened with O_DSYNC, whose writes are durable when they complete. */
 const durable = new Set<number>();
 let isInstalled = false;
-/** Where a descriptor was closed that was closed already. */
+/** Stack traces of the calls that closed an already closed descriptor. */
 export const closedTwice: string[] = [];
 
 function ownerOf(path: unknown): FailingCalls | undefined {
@@ -153,7 +153,7 @@ function active(calls: Whose | undefined): FailingCalls | undefined {
   return calls instanceof FailingCalls && watched.has(calls) ? calls : undefined;
 }
 
-/** One call with a callback at its end. */
+/** Wraps a callback-based call. */
 function wrapCallback(name: string, isByPath: boolean): void {
   const real = callOf(fs, name);
   if (real === null) return;
@@ -204,7 +204,7 @@ function heard(
   };
 }
 
-/** Opens a file and remembers whose its descriptor is. */
+/** Opens a file and records which watcher owns its descriptor. */
 function opening(real: Call, given: unknown[], owner: FailingCalls | "another"): unknown {
   const [, flags] = given;
   const done = given.at(-1);
@@ -218,7 +218,7 @@ function opening(real: Call, given: unknown[], owner: FailingCalls | "another"):
   return real(...given.slice(0, -1), opened);
 }
 
-/** One call that gives a promise. */
+/** Wraps a promise-based call. */
 function wrapPromise(name: string): void {
   const real = callOf(fs.promises, name);
   if (real === null) return;
@@ -235,7 +235,7 @@ function wrapPromise(name: string): void {
   Reflect.set(fs.promises, name, wrapped);
 }
 
-/** The methods of one open file. */
+/** Wraps the methods of one open file handle. */
 function wrapHandle(handle: object, owner: FailingCalls): void {
   for (const name of BY_HANDLE) {
     const real = callOf(handle, name);
@@ -262,7 +262,7 @@ function wrapClose(): void {
   const wrapped: Call = (...given) => {
     const descriptor = Number(given[0]);
     const whose = descriptors.get(descriptor);
-    // By then the number may be another file's.
+    // A double close is a bug, because the number may belong to another file by then.
     if (whose === "closed") closedTwice.push(new Error(`descriptor ${descriptor}`).stack ?? "");
     if (whose !== undefined) descriptors.set(descriptor, "closed");
     durable.delete(descriptor);
@@ -271,7 +271,7 @@ function wrapClose(): void {
   Reflect.set(fs, "close", wrapped);
 }
 
-/** Once for the process. */
+/** Patches `node:fs`, once per process. */
 function install(): void {
   if (isInstalled) return;
   isInstalled = true;

@@ -24,11 +24,11 @@ export class LostBytes {
   readonly #synced = new Map<string, Buffer>();
   readonly #losses = new Map<string, Loss>();
 
-  /** Null for a directory: no bytes of it are lost. */
+  /** Records the start of a sync. Returns null for a directory, which has no bytes to lose. */
   begin(descriptor: number): BegunSync | null {
     const stats = fstatSync(descriptor, EXACT);
     if (!stats.isFile()) return null;
-    // Opened anew: the descriptor may be one that only writes.
+    // Reopen the file to read it, because the descriptor may be write-only.
     return { file: identityOf(stats), content: readFileSync(`/proc/self/fd/${descriptor}`) };
   }
 
@@ -37,12 +37,12 @@ export class LostBytes {
     this.#synced.set(file, loss === undefined ? content : without(content, loss));
   }
 
-  /** Unsynced data is gone for good: the system takes it for written, and no later sync writes it. */
+  /** Records a failed sync. Its data is lost: the kernel marks the pages as clean, so no later sync writes them. */
   failed({ file, content }: BegunSync): void {
     this.#losses.set(file, { synced: this.#synced.get(file) ?? EMPTY, content });
   }
 
-  /** A write that is on the disk when it is done (O_DSYNC). */
+  /** Records a write that is durable when it completes (O_DSYNC). */
   written(descriptor: number, bytes: Buffer, position: number): void {
     const file = identityOf(fstatSync(descriptor, EXACT));
     const before = this.#synced.get(file) ?? EMPTY;
@@ -52,7 +52,7 @@ export class LostBytes {
     this.#synced.set(file, content);
   }
 
-  /** Puts files back that lost something, wherever below the directory they are by now. Gives how many. */
+  /** Resets each file that lost bytes to its synced content, even if it was renamed. Returns how many were reset. */
   settle(directory: string): number {
     if (this.#losses.size === 0) return 0;
     let lost = 0;
@@ -72,7 +72,7 @@ export class LostBytes {
   }
 }
 
-/** A file's number is given to the next one when it is removed; the time of its birth is not. */
+/** Inode numbers are reused after a file is removed, so the identity includes the creation time. */
 function identityOf({ ino, birthtimeNs }: { readonly ino: bigint; readonly birthtimeNs: bigint }): string {
   return `${ino} ${birthtimeNs}`;
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run campaign disk-calls [-- --only EIO|ENOSPC|EMFILE|short] [--step 1]`: each call of a scripted run fails once, in every way; ends with
- * 1 for a violation.
+ * `npm run campaign disk-calls [-- --only EIO|ENOSPC|EMFILE|short] [--step 1]` fails each disk call of a scripted run
+ * once, in every way. It exits with 1 on a violation.
  */
 import { Options } from "../../../load/lib/options.js";
 import { runMain } from "../../../load/lib/support.js";

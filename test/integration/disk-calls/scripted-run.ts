@@ -1,6 +1,7 @@
 /**
- * A short life of a whole node over a disk of which one call fails: it starts, takes publishes, makes a checkpoint, snapshots, cuts its
- * log, stops. It may go on or stop with its code; afterwards, on a disk that is well, everything acknowledged is there, once.
+ * A short run of a real node in which one disk call fails. The node starts, accepts publishes, writes a checkpoint and
+ * snapshots, compacts its log and stops. It may continue or stop with an error code. After a restart on a healthy
+ * disk, every acknowledged message must exist exactly once.
  */
 
 import { mkdtemp, rm } from "node:fs/promises";
@@ -19,13 +20,13 @@ import { FailingCalls, type Failure } from "./failing-calls.js";
 /** The error codes allowed after a disk failure. */
 const HONEST: ReadonlySet<string> = new Set(["disk_failed", "disk_full", "directory_unusable"]);
 const TOPICS = ["t/a", "t/b", "t/c"];
-/** A round is a publish to each topic; between some of them a checkpoint falls. */
+/** A round publishes once to each topic. A checkpoint happens between some rounds. */
 const ROUNDS = 6;
 const ROUND_PAUSE_MS = 110;
 const PADDING = ".".repeat(1_495);
 const ANSWER_MS = 3_000;
 
-/** Small enough that everything comes to be done in a second. */
+/** Sizes so small that every kind of disk operation happens within a second. */
 const SMALL = {
   mqttPort: 0,
   httpPort: 0,
@@ -36,7 +37,7 @@ const SMALL = {
 } satisfies Partial<ServeConfig>;
 
 export interface RunOutcome {
-  /** Calls that were made before the disk was made well. */
+  /** The number of calls made before fault injection ended. */
   readonly calls: number;
   /** The name of the call that failed; "" when the run ended before it. */
   readonly failed: string;
@@ -110,7 +111,7 @@ class ScriptedRun {
       if (answer.ok) this.#history.ok(attempt);
       await answer.arrayBuffer();
     } catch {
-      // Not answered: it may be there or not.
+      // Without a response, the message may or may not be stored.
     }
   }
 
@@ -119,7 +120,7 @@ class ScriptedRun {
     if (!HONEST.has(code)) this.#violations.push(`${when}: it says "${code}": ${String(error)}`);
   }
 
-  /** On a disk that is well. */
+  /** Restarts the node on a healthy disk and checks its messages. */
   async #comesBack(): Promise<void> {
     let node: RunningNode;
     try {
@@ -155,7 +156,7 @@ class ScriptedRun {
   }
 }
 
-/** One run in a directory of its own. `at`: the call that fails, from 1; 0 for none. */
+/** Does one run in a temporary directory. `at` is the number of the call that fails, from 1, or 0 for none. */
 export async function scriptedRun(at: number, failure: Failure): Promise<RunOutcome> {
   const dataDir = await mkdtemp(join(tmpdir(), "jangada-disk-calls-"));
   try {

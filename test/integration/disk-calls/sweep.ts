@@ -7,14 +7,14 @@ export const FAILURES: readonly Failure[] = ["EIO", "ENOSPC", "EMFILE", "short"]
 
 export interface SweepOptions {
   readonly failure: Failure;
-  /** The first call that fails, and how far it is to the next. */
+  /** The number of the first call to fail. `step` is the distance to the next. */
   readonly first: number;
   readonly step: number;
-  /** Runs at a time: most of a run is waiting. */
+  /** The number of concurrent runs. A run spends most of its time waiting. */
   readonly width: number;
 }
 
-/** Figures of one kind of failure. */
+/** The results for one kind of failure. */
 export interface SweepReport {
   readonly runs: number;
   /** Runs in which the call was made and failed. */
@@ -26,10 +26,10 @@ export interface SweepReport {
   readonly violations: readonly string[];
 }
 
-/** The script is over when the runs for this many call numbers in a row end before their call. */
+/** The sweep ends when the runs for this many consecutive call numbers finish before reaching their call. */
 const BEYOND_THE_END = 8;
 
-/** Goes on until the script makes no more calls than were tried. */
+/** Fails later and later calls, until the run ends before the call is made. */
 export async function sweep({ failure, first, step, width }: SweepOptions): Promise<SweepReport> {
   const outcomes: [number, RunOutcome][] = [];
   let at = first - step;

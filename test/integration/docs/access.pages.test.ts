@@ -1,4 +1,4 @@
-/** The commands of docs/access.md in one shell, in their order, beside a real node. */
+/** Runs the commands of docs/access.md in order, in one shell, against a real node. */
 import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ const OF_MOSQUITTO = commandsIn(readText("docs/mosquitto.md")).filter(({ text })
   text.includes("access import"),
 );
 
-it("do what the page says", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/access.md work as documented", { timeout: 120_000 }, async (context) => {
   for (const program of ["mosquitto_pub", "mosquitto_passwd", "curl"])
     if (spawnSync(program, ["--help"]).error) context.skip(`${program} is not installed here`);
   const cwd = emptyFolder();

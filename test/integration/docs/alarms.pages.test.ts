@@ -9,7 +9,7 @@ import { Shell } from "./shell.js";
 const PAGE = readText("docs/alarms.md");
 const script = parse(/```yaml\n(.*?)```/s.exec(PAGE)![1]!);
 
-/** The notification that a request leads to. */
+/** For each service path, renders the notification that a request would produce. */
 const SERVICES: Record<string, (call: Call, json: Record<string, string>) => string | undefined> = {
   [`/api/services/script/${script.alias}`]: ({ headers }, json) =>
     headers.authorization === "Bearer YOUR-TOKEN"
@@ -17,7 +17,7 @@ const SERVICES: Record<string, (call: Call, json: Record<string, string>) => str
       : undefined,
 };
 
-it("the commands work, and the recipe shows the sentence, in which a device's words stay text", {
+it("the commands of docs/alarms.md work, and markup in a topic name is neutralized in the notification", {
   timeout: 120_000,
 }, async () => {
   const [shell, mock] = [await Shell.open(), await receiver()];

@@ -1,4 +1,4 @@
-/** The commands of docs/bridges.md in their order, beside a real node and a second one as the other broker. */
+/** Runs the commands of docs/bridges.md in order against a real node, with a second node as the remote broker. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -13,7 +13,7 @@ import { commandsIn } from "./doc-commands.js";
 
 const COMMANDS = commandsIn(readText("docs/bridges.md"));
 
-it("the commands do what the page says", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/bridges.md work as documented", { timeout: 120_000 }, async (context) => {
   needs(context, "curl");
   const other = await startJangada();
   const { url, mqttPort, close } = await startTestNode();

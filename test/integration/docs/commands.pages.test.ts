@@ -1,4 +1,4 @@
-/** Every command of README and docs, run in the order of its page, or named here with what shows that it works. */
+/** Runs every command in the README and the docs in page order, or lists the other test that covers it. */
 import { existsSync, readdirSync } from "node:fs";
 import { EventSource } from "eventsource";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -26,7 +26,7 @@ function hasOwnTest(page: string): boolean {
 
 const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 
-/** What needs more than Node, or is this test itself. */
+/** Commands that need more than Node, or that would run this test itself, each with the test that covers it. */
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/external/deploy/fresh-clone.test.ts (npm run suite deploy)"],
   [/^npm ci && npm test$/, ".ci/run"],
@@ -48,8 +48,8 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
 ];
 
 /**
- * A comment such as `<!-- run with one node -->` begins a chapter, and says what is there before its first command. The commands up to the
- * next such comment are run one after the other on the same machines.
+ * A comment such as `<!-- run with one node -->` begins a chapter, and says what must be running before its first
+ * command. The commands up to the next such comment run in order on the same machines.
  */
 const CHAPTER = /^<!-- run (with one node|with nothing|with three machines) -->$/gm;
 
@@ -66,7 +66,7 @@ function commandsOf(page: string, sections: readonly string[]): readonly DocComm
   return sections.flatMap((section) => commands.filter((command) => command.section === section));
 }
 
-/** Those before a place in the page. */
+/** Returns the commands before the offset `end` in the page. */
 const commandsBefore = (page: string, end?: number): readonly DocCommand[] =>
   commandsIn(readText(page).slice(0, end)).filter((command) => !isElsewhere(command));
 
@@ -79,17 +79,17 @@ const CHAPTERS = PAGES.flatMap((page) =>
   }),
 );
 
-describe("every command", () => {
+describe("the documented commands", () => {
   const all = PAGES.flatMap((page) => commandsIn(readText(page)).map((command) => ({ page, ...command })));
 
-  it("of a page is run here, or shown elsewhere", () => {
+  it("are each run here or covered by another test", () => {
     expect(PAGES.flatMap((page) => commandsBefore(page, marksOf(page)[0]?.index))).toEqual([]);
     expect(CHAPTERS.filter(({ commands }) => commands.length === 0)).toEqual([]);
     const used = ELSEWHERE.filter(([pattern]) => all.some(({ text }) => pattern.test(text)));
     expect(used).toEqual(ELSEWHERE);
   });
 
-  it("within a sentence stands in a block too", () => {
+  it("that are mentioned in a sentence also appear in a code block", () => {
     const said = PAGES.flatMap((page) => commandsSaid(readText(page)).map((text) => ({ page, text })));
     expect(said.length).toBeGreaterThan(0);
     // The blocks of a page with its own test are run too.
@@ -97,9 +97,9 @@ describe("every command", () => {
     expect(said.filter(({ text }) => !blocks.some((command) => begins(command.text, text)))).toEqual([]);
   });
 
-  // One after the other, they would outlast all other files of the suite.
+  // These run concurrently, because in sequence they would take longer than any other file of the suite.
   it.concurrent.for(CHAPTERS)(
-    "of $page, from $section, works",
+    "in $page, starting at $section, succeed",
     async ({ commands, begins }, { onTestFinished }) => {
       const terminal = await Terminal.open();
       onTestFinished(() => terminal.close());
@@ -113,11 +113,11 @@ describe("every command", () => {
   const readme = readText("README.md");
   const starts = commandsIn(readme).flatMap(({ section, text }) => (section === STARTS ? [text] : []));
 
-  it("of the README starts one node or three", () => {
+  it("in the README start either one node or three", () => {
     expect(starts).toEqual(["npm start -- --single-node", "npm run cluster"]);
   });
 
-  it.each(starts)("after %s, the README's stream gets what it publishes", async (start) => {
+  it.each(starts)("in the README publish messages that its EventSource receives, after %s", async (start) => {
     const terminal = await Terminal.open();
     onTestFinished(() => terminal.close());
     await terminal.type([start]);
@@ -136,13 +136,13 @@ function textsOf(page: string, sections: readonly string[]): readonly string[] {
   return commandsOf(page, sections).flatMap(typed);
 }
 
-/** As it is written; the page that says "and on the others with their own number" is followed. */
+/** Returns the command as written, but once per node where the page says to repeat it on the other machines. */
 function typed({ text, section }: DocCommand): readonly string[] {
   const isOnEach = section === "On several machines" && text.includes("--node-id 1 ");
   return isOnEach ? [1, 2, 3].map((id) => text.replace("--node-id 1 ", `--node-id ${id} `)) : [text];
 }
 
-describe("a command is run as it is written, but for", () => {
+describe("a documented command is adapted only in its ports, hosts and paths", () => {
   const ports = { mqtt: 20_000, http: 21_000, peer: 22_000, edge: 23_000, front: 24_000 };
   it.each([
     ["curl http://127.0.0.1:8081/topics", "curl http://127.0.0.1:21001/topics"],

@@ -1,4 +1,4 @@
-/** The commands of docs/background-work.md in one shell, in their order, and its Python worker, beside a real node. */
+/** Runs the commands of docs/background-work.md in order, in one shell, and its Python worker, against a real node. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -13,7 +13,7 @@ import { Shell } from "./shell.js";
 const PAGE = readText("docs/background-work.md");
 const DOCUMENTED_URL = "http://127.0.0.1:8080";
 
-it("the commands do what the page says", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/background-work.md work as documented", { timeout: 120_000 }, async (context) => {
   needs(context, "curl");
   const shell = await Shell.open();
   const printed = await shell.type(commandsIn(PAGE).map(({ text }) => text));
@@ -26,7 +26,7 @@ it("the commands do what the page says", { timeout: 120_000 }, async (context) =
 
 const WORK = "print(topic, payload.decode(), flush=True)";
 
-/** The page's worker, whose work goes on with `more` after it has printed its job. */
+/** Starts the page's worker, with the Python statement `more` added after it prints a job. */
 function pythonWorker(url: string, more: string): ChildProcessWithoutNullStreams {
   const program = /```python\n(.*?)\n```/s.exec(PAGE)?.[1] ?? "";
   const changed = program.replace(DOCUMENTED_URL, url).replace(WORK, `${WORK}; ${more}`);
@@ -35,7 +35,7 @@ function pythonWorker(url: string, more: string): ChildProcessWithoutNullStreams
   return worker;
 }
 
-it("the Python worker does its jobs, and has one that fails retried", async (context) => {
+it("the Python worker completes jobs, and a job that raises an exception is retried", async (context) => {
   needs(context, "python3");
   const { url, close } = await startTestNode();
   onTestFinished(close);
@@ -50,7 +50,7 @@ it("the Python worker does its jobs, and has one that fails retried", async (con
     .toMatchObject({ done: 2, retried: 1, dead: 1, lastError });
 });
 
-it("the Python worker keeps a long job, and finishes it through an outage and SIGTERM", async (context) => {
+it("the Python worker extends a long job's lease, and finishes it despite an outage and SIGTERM", async (context) => {
   needs(context, "python3");
   const { url, close } = await startTestNode();
   onTestFinished(close);
@@ -70,7 +70,7 @@ it("the Python worker keeps a long job, and finishes it through an outage and SI
   expect(await askConsumer(url, "jobs")).toMatchObject({ done: 1, lag: 0 });
 });
 
-/** Stands before a node, and hangs up on each request while it is cut. It notes the requests' bodies. */
+/** Starts a proxy for a node that records request bodies, and drops every connection while `isCut` is set. */
 async function cutLink(url: string) {
   const link = { url: "", isCut: false, passed: [] as string[], refused: [] as string[] };
   const front = await standIn(async ({ url: path, body }, response) => {

@@ -1,4 +1,4 @@
-/** The balancer of docs/deploying.md that asks devices for certificates, with the real HAProxy, where a machine has it. */
+/** The HAProxy configuration in docs/deploying.md that requires device certificates. It runs if HAProxy is installed. */
 import { execFileSync } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes
 const directory = temporaryDirectory("certificates");
 const at = (name: string): string => join(directory, name);
 
-/** A key and a certificate, `NAME.key` and `NAME.pem`, which `issuer` signs or its own key. */
+/** Creates `NAME.key` and `NAME.pem`, signed by `issuer`, or self-signed if that is null. */
 function certify(name: string, issuer: string | null): void {
   const signed = issuer === null ? [] : ["-CA", at(`${issuer}.pem`), "-CAkey", at(`${issuer}.key`)];
   const subject = ["-subj", `/CN=${name}`, "-addext", "subjectAltName=IP:127.0.0.1"];
@@ -38,7 +38,9 @@ afterEach(async () => {
   removeDirectory(directory);
 });
 
-it("lets in devices that have one, and nobody else", { timeout: 120_000 }, async (context) => {
+it("HAProxy accepts a device certificate from its CA, and refuses a self-signed one", {
+  timeout: 120_000,
+}, async (context) => {
   for (const program of ["haproxy", "openssl"])
     if (findProgram(program) === null) context.skip(`${program} is not installed here`);
   terminal = await Terminal.open();
@@ -46,7 +48,7 @@ it("lets in devices that have one, and nobody else", { timeout: 120_000 }, async
   certify("devices-ca", null);
   for (const name of ["broker", "device"]) certify(name, "devices-ca");
   certify("stranger", null);
-  // HAProxy wants them in one file.
+  // HAProxy needs the certificate and the key in one file.
   appendFileSync(at("broker.pem"), readFileSync(at("broker.key")));
 
   const frontend = /```\n(frontend mqtts[\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";

@@ -1,4 +1,4 @@
-/** The commands that a page shows: its indented blocks, a line each, under their section; and those within its sentences. Pure. */
+/** Extracts the commands from a Markdown page: those in indented blocks, with their section, and those inside sentences. */
 
 export interface DocCommand {
   readonly section: string;
@@ -11,11 +11,11 @@ interface Line {
   readonly isBlock: boolean;
 }
 
-/** How a command begins that stands within a sentence. A name alone (`mosquitto_pub`) speaks of the program. */
+/** Matches the start of a command inside a sentence. A name without arguments (`mosquitto_pub`) only refers to the program. */
 const COMMAND =
   /^(caddy|curl|docker|docker-compose|helm|jangada|journalctl|kubectl|mosquitto|mosquitto_pub|mosquitto_sub|nginx|node|npm|npx|openssl|pip|python3|sudo|systemctl) /;
 
-/** Without what is fenced as another language. */
+/** Returns the page's lines, without fenced code blocks. */
 function linesOf(markdown: string): readonly Line[] {
   const lines: Line[] = [];
   let section = "";
@@ -27,7 +27,7 @@ function linesOf(markdown: string): readonly Line[] {
     if (isFence) isFenced = !isFenced;
     if (isFence || isFenced) continue;
     section = /^#+ (.*)$/.exec(text)?.[1] ?? section;
-    // Indented lines are code where a paragraph has ended before them, and inside a list they are not.
+    // Indented lines are code only after a blank line. Directly after text, they continue a list item.
     isBlock = text.startsWith("    ") && (isBlock || before === "");
     lines.push({ section, text, isBlock });
     before = text;
@@ -40,7 +40,7 @@ export function commandsOf(markdown: string, section: string): readonly string[]
   return commandsIn(markdown).flatMap((one) => (one.section === section ? [one.text] : []));
 }
 
-/** The commands of all blocks. A line that ends in a backslash goes on in the next. */
+/** The commands of all blocks. A line that ends in a backslash continues on the next. */
 export function commandsIn(markdown: string): readonly DocCommand[] {
   const commands: DocCommand[] = [];
   let isContinued = false;
@@ -62,7 +62,7 @@ export function commandsSaid(markdown: string): readonly string[] {
   return code.filter((text) => COMMAND.test(text));
 }
 
-/** Whether what a sentence says is how this command begins; a word in capitals stands for any. `jangada` is `npx jangada`. */
+/** Whether `command` starts with the words of `said`. A word in capitals matches any word, and `npx` is ignored. */
 export function begins(command: string, said: string): boolean {
   const wanted = said.replace(/^npx /, "").split(" ");
   const words = command.replace(/^npx /, "").split(/\s+/);

@@ -1,4 +1,4 @@
-/** docs/recipes/kubernetes-edges.yaml without Kubernetes: how its objects fit those of the members, and an edge with its variables. */
+/** Checks docs/recipes/kubernetes-edges.yaml without Kubernetes: its objects match the members', and an edge runs with its variables. */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -21,14 +21,14 @@ const [container] = pod.containers;
 const variables: Record<string, string> = Object.fromEntries(
   container.env.map(({ name, value }: Record<string, string>) => [name, value]),
 );
-/** Kubernetes describes each Service to every pod. */
+/** Kubernetes injects variables like these into every pod, for each Service. */
 const OF_SERVICE = {
   JANGADA_EDGES_PORT: "tcp://10.0.0.9:1883",
   JANGADA_EDGES_PORT_8080_TCP_ADDR: "10.0.0.9",
   JANGADA_EDGES_SERVICE_PORT_MQTT: "1883",
 };
 
-it("selects the edges, and no member", () => {
+it("the recipe's selectors match the edges and not the members", () => {
   for (const labels of [
     service.spec.selector,
     budget.spec.selector.matchLabels,
@@ -40,7 +40,7 @@ it("selects the edges, and no member", () => {
   expect(scaler.spec.scaleTargetRef).toEqual({ apiVersion, kind, name: deployment.metadata.name });
 });
 
-it("names each member, and has their image and their secret as its only volume", () => {
+it("the edges list every member, use the members' image, and mount only the cluster secret", () => {
   const { serviceName, replicas, template } = members.spec;
   const urls = Array.from({ length: replicas }, (_, at) => `http://jangada-${at}.${serviceName}:8080`);
   const config = loadConfig({ argv: [], environment: variables, readFile: () => "" });
@@ -52,7 +52,7 @@ it("names each member, and has their image and their secret as its only volume",
   expect(pod.volumes).toEqual([template.spec.volumes[0]]);
 });
 
-it("an edge with these variables is alive without a member, ready with one, and writes no file", async () => {
+it("an edge with the recipe's variables is live without a member, ready with one, and writes no file", async () => {
   const directory = testDirectory("edge-recipe");
   const [clusterSecretFile, dataDir] = [join(directory, "secret"), join(directory, "data")];
   writeFileSync(clusterSecretFile, "0123456789abcdef".repeat(4), { mode: 0o440 });

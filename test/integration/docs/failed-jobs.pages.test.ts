@@ -4,7 +4,7 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the commands do what the page says", { timeout: 120_000 }, async () => {
+it("the commands of docs/failed-jobs.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
   const printed = await shell.type(commandsIn(readText("docs/failed-jobs.md")).map(({ text }) => text));
   expect(printed).toMatch(/\tmail\/rui\tattempts 1\tnext \S+\t.*3/);

@@ -18,7 +18,7 @@ const SECTIONS: readonly (readonly [string, RegExp])[] = [
   ["Device certificates (mTLS)", /dev-18\.pem/],
 ];
 
-it("the commands do what the page says", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/fleet.md work as documented", { timeout: 120_000 }, async (context) => {
   if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
   expect([...new Set(commandsIn(PAGE).map(({ section }) => section))]).toEqual(
     SECTIONS.map(([name]) => name),
@@ -29,13 +29,15 @@ it("the commands do what the page says", { timeout: 120_000 }, async (context) =
   expect(await shell.type(["npx jangada sub devices/dev-18/heat --retained --count 1"])).toBe("19\n");
 });
 
-it("so do the README's commands for a real device", { timeout: 60_000 }, async (context) => {
+it("the README's commands for connecting a real device work as documented", {
+  timeout: 60_000,
+}, async (context) => {
   if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
   const shell = await Shell.open();
   await shell.type(commandsOf(readText("README.md"), "Connect a real device"));
   const read = "npx jangada sub house/kitchen --retained --count 1 --data-dir data/house";
   expect(await shell.type([read])).toBe("21.5\n");
-  // The guides go on with the default folder, whose node must still be open.
+  // The guides continue with the default data directory, whose node must still need no authentication.
   const publish = "curl -sf -d hello http://127.0.0.1:8080/topics/room/messages";
   expect(await shell.type(["npx jangada serve", publish])).toContain('"offset":0');
 });

@@ -41,7 +41,7 @@ const DEVICES = {
   },
 };
 
-it("do what the page says", { timeout: 240_000 }, async () => {
+it("the commands of docs/home.md work as documented", { timeout: 240_000 }, async () => {
   const { url, mqttPort, dataDir, close } = await startTestNode();
   onTestFinished(close);
   const logIn = (username = "", password = "") =>

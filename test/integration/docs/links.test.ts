@@ -1,4 +1,4 @@
-/** The pages lead to files, headings and scripts that exist; the manual's index leads to every page. */
+/** Links in the docs point to files, headings and scripts that exist, and the manual's index links to every page. */
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
@@ -38,7 +38,7 @@ function anchorsOf(page: string): string[] {
   return headings.map((heading) => heading.replace(/[^\w -]/g, "").replaceAll(" ", "-"));
 }
 
-it("every link leads to a file and its heading", () => {
+it("every link points to an existing file and heading", () => {
   const links = PAGES.flatMap((page) => linksOf(page).map((link) => ({ page, ...link })));
   const broken = links.filter(
     ({ file, anchor }) => !existsSync(file) || (anchor !== "" && !anchorsOf(file).includes(anchor)),
@@ -48,7 +48,7 @@ it("every link leads to a file and its heading", () => {
 
 /** npm packs these whatever `files` says. */
 const ALWAYS_PACKED = ["README.md", "LICENSE"];
-/** Their readers change the code, so they have a clone. */
+/** These pages are for contributors, who have a clone, so they may link to any file. */
 const FOR_CONTRIBUTORS = [
   "ARCHITECTURE.md",
   "CONTRIBUTING.md",
@@ -73,10 +73,13 @@ it("every script that a page names exists", () => {
   expect(named.filter((name) => !scripts.includes(name))).toEqual([]);
 });
 
-it.each(PAGES.filter((page) => !GENERATED.includes(page)))("%s has short lines", (page) => {
-  // Table rows and commands cannot be wrapped.
-  expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
-});
+it.each(PAGES.filter((page) => !GENERATED.includes(page)))(
+  "%s has no prose line over 120 characters",
+  (page) => {
+    // Table rows and commands cannot be wrapped.
+    expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
+  },
+);
 
 it.each(["ARCHITECTURE.md", "docs/internals.md", "docs/formats.md"])(
   "every path that %s names exists",
@@ -93,7 +96,7 @@ it("README has its first command on the first screen", () => {
   expect(lines.slice(0, 15)).toContain("    npm ci && npm start");
 });
 
-it("README leads to the manual's index, and that to every page", () => {
+it("the README links to the manual's index, which links to every page", () => {
   const filesOf = (page: string): string[] => linksOf(page).map(({ file }) => file);
   expect(filesOf("README.md")).toContain("docs/README.md");
   expect(["docs/README.md", ...filesOf("docs/README.md")]).toEqual(

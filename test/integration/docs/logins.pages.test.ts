@@ -10,7 +10,7 @@ const page = readText("docs/logins.md");
 const service = /```js\n(.*?)```/s.exec(page)![1]!;
 const commands = commandsIn(page).map(({ text }) => text);
 
-it("the commands do what the page says", { timeout: 120_000 }, async () => {
+it("the commands of docs/logins.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
   writeFileSync(join(shell.folder, "logins.mjs"), shell.localised(service));
   expect(await shell.type(commands)).toContain('"open"');
@@ -23,7 +23,9 @@ it("the commands do what the page says", { timeout: 120_000 }, async () => {
     expect(await statusOf(login, "acme")).toBe("401");
 });
 
-it("the service does not let a customer's name act as a placeholder", { timeout: 120_000 }, async () => {
+it("the example service does not let a customer's name act as a placeholder", {
+  timeout: 120_000,
+}, async () => {
   const shell = await Shell.open();
   writeFileSync(join(shell.folder, "logins.mjs"), shell.localised(service.replace('"acme"', '"%c"')));
   await shell.type(commands.slice(0, 2));

@@ -6,7 +6,9 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the commands work, and each service gets an alarm", { timeout: 120_000 }, async () => {
+it("the commands of docs/notifications.md work, and each service gets an alarm", {
+  timeout: 120_000,
+}, async () => {
   const shell = await Shell.open();
   const services = await Promise.all(PRESET_NAMES.map(notificationService));
   const commands = commandsIn(readText("docs/notifications.md")).map(({ text }) => {

@@ -1,20 +1,20 @@
 /**
- * Commands and files of the pages as they run here: their ports and machines become free ports of this one, `npx jangada` the built program.
- * The rest is run as it is written. Pure.
+ * Adapts the docs' commands and files to this machine. Their ports and hosts become free local ports, and `npx
+ * jangada` becomes the built program. Everything else runs as written.
  */
 
-/** Where ports of the pages are: 8080 is `http`, 8081 the next one, and so on. */
+/** The local ports that replace the documented ones: 8080 becomes `http`, 8081 becomes `http + 1`, and so on. */
 export interface Ports {
   readonly mqtt: number;
   readonly http: number;
   readonly peer: number;
   /** A mosquitto at a remote site. */
   readonly edge: number;
-  /** What stands in front of the nodes. */
+  /** The reverse proxy in front of the nodes. */
   readonly front: number;
 }
 
-/** So many ports follow each of them. */
+/** The number of consecutive ports reserved for each kind. */
 export const PORTS_EACH = 5;
 
 const DOCUMENTED: readonly (readonly [keyof Ports, number])[] = [
@@ -25,7 +25,7 @@ const DOCUMENTED: readonly (readonly [keyof Ports, number])[] = [
   ["front", 8000],
 ];
 
-/** The port that stands for a documented one. */
+/** Returns the local port that replaces a documented one. */
 function portFor(ports: Ports, documented: number, machine = 1): number {
   for (const [what, first] of DOCUMENTED) {
     const place = documented - first + machine - 1;
@@ -34,15 +34,15 @@ function portFor(ports: Ports, documented: number, machine = 1): number {
   throw new Error(`the pages use port ${documented}, which stands for nothing here`);
 }
 
-/** Machine N of the pages is 10.0.0.N, this one is the first. */
+/** In the docs, machine N is 10.0.0.N, and 127.0.0.1 is machine 1. */
 function address(ports: Ports, host: string, port: string): string {
   const machine = host.startsWith("10.") ? Number(host.split(".")[3]) : 1;
   return `127.0.0.1:${portFor(ports, Number(port), machine)}`;
 }
 
-/** Flags that a node on a machine of its own does without: it has the ports to itself, and its own directory. */
+/** Adds the port and directory flags that a node would not need on a machine of its own. */
 function nodeFlags(text: string, ports: Ports): string {
-  // An edge has no id, and gets the machine after those of three members.
+  // An edge has no id, so it counts as machine 4, after the three members.
   const machine = Number(/--node-id (\d+)/.exec(text)?.[1] ?? (text.includes("--edge-of") ? 4 : 1));
   const missing = [
     ["--mqtt-port", portFor(ports, 1883, machine)],
@@ -60,7 +60,7 @@ function nodeFlags(text: string, ports: Ports): string {
     .concat(...added);
 }
 
-/** What is run for a command of the pages. `dist` is where the built program is. */
+/** Returns the command to run in place of a documented one. `dist` is the built program's directory. */
 export function translated(text: string, ports: Ports, dist: string): string {
   const here = text
     .replace(/\b(127\.0\.0\.1|10\.0\.0\.\d+):(\d+)/g, (_, host, port) => address(ports, host, port))
@@ -71,7 +71,7 @@ export function translated(text: string, ports: Ports, dist: string): string {
     .replace(/^cp data\/.*/, (copying) => copying.replaceAll("data/", "machine-1/"))
     // The tutorial counts slowly only to give its reader time to kill a node.
     .replace("; sleep 0.1;", ";")
-    // In the foreground and with its own files beside the others: so it ends with the rest.
+    // Run nginx in the foreground with its files in the test directory, so that it stops with the test.
     .replace(/^nginx -p \/tmp/, "nginx -p . -g 'daemon off; pid nginx.pid; error_log stderr notice;'")
     .replace(
       /^npm run cluster$/,
@@ -81,11 +81,11 @@ export function translated(text: string, ports: Ports, dist: string): string {
   return ofNode.replace(/^npx jangada\b/, `node ${dist}/jangada.js`);
 }
 
-/** A file of docs/recipes, as it is given to its program. */
+/** Adapts a file from docs/recipes to the local ports. */
 export function translatedFile(name: string, text: string, ports: Ports): string {
   const here = text
     .replace(/\b(127\.0\.0\.1):(\d+)/g, (_, host, port) => address(ports, host, port))
     .replace(/^listener (\d+)/m, (_, port) => `listener ${portFor(ports, Number(port))}`);
-  // Otherwise it listens at a port that this machine may need.
+  // Otherwise Caddy's admin endpoint listens on a port that may be in use.
   return name === "Caddyfile" ? `{\n\tadmin off\n}\n${here}` : here;
 }

@@ -1,4 +1,4 @@
-/** The recipes of docs/ with the programs that they are for, typed as the page has them, where a machine has these programs. */
+/** Runs the recipes in docs/ as documented, with the real nginx, Caddy and mosquitto if they are installed. */
 import { networkInterfaces } from "node:os";
 import { Jangada } from "@jangada/client";
 import mqtt from "mqtt";
@@ -12,19 +12,19 @@ import { Terminal } from "./terminal.js";
 const TIMEOUT_MS = 120_000;
 const PATIENCE_MS = 30_000;
 
-/** Skips a test whose program is not there, or cannot run: nginx keeps bodies in a directory of the system's own. */
+/** Skips the test if its program is missing or cannot run. nginx needs root to buffer bodies in a system directory. */
 function needs(program: string, context: TestContext): void {
   if (findProgram(program) === null) context.skip(`${program} is not installed here`);
   if (program === "nginx" && process.getuid?.() !== 0) context.skip("nginx needs the rights of root");
 }
 
-/** Where other machines would find this one. */
+/** Returns this machine's non-loopback IPv4 addresses. */
 function outerAddresses(): readonly string[] {
   const all = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
   return all.flatMap(({ internal, family, address }) => (internal || family !== "IPv4" ? [] : [address]));
 }
 
-/** The commands for one of the two programs that stand in front of nodes. */
+/** Returns the documented commands for one reverse proxy, nginx or Caddy. */
 const inFront = (program: string): readonly string[] =>
   commandsOf(readText("docs/deploying.md"), "Behind nginx or Caddy").filter((text) =>
     text.startsWith(program),
@@ -35,7 +35,7 @@ afterEach(() => terminal?.close());
 
 describe.each(["nginx", "caddy"])("behind %s", (program) => {
   it(
-    "one address publishes, streams and takes MQTT over WebSocket, also when a node dies",
+    "one address serves publishes, streams and MQTT over WebSocket, and HTTP continues when a node dies",
     async (context) => {
       needs(program, context);
       terminal = await Terminal.open();
@@ -71,7 +71,7 @@ describe.each(["nginx", "caddy"])("behind %s", (program) => {
   );
 });
 
-it("nginx ends as the page has it", { timeout: TIMEOUT_MS }, async (context) => {
+it("the documented stop command stops nginx", { timeout: TIMEOUT_MS }, async (context) => {
   needs("nginx", context);
   terminal = await Terminal.open();
   const [start = "", stop = "", ...others] = inFront("nginx");
@@ -85,7 +85,7 @@ it("nginx ends as the page has it", { timeout: TIMEOUT_MS }, async (context) => 
 
 describe("a mosquitto at a remote site", () => {
   it(
-    "passes on what its devices say, and gets its commands",
+    "forwards its devices' messages, and receives commands for them",
     async (context) => {
       needs("mosquitto", context);
       terminal = await Terminal.open();
@@ -95,7 +95,7 @@ describe("a mosquitto at a remote site", () => {
       );
       expect(more).toEqual([]);
       await terminal.type(["npx jangada serve", bridge ?? ""]);
-      // It ends with its first line, and only the bridge publishes there.
+      // The listener returns at its first line, and only the bridge publishes to that topic.
       let isHeard = false;
       const heard = terminal.type([listen ?? ""]).then(() => {
         isHeard = true;

@@ -4,7 +4,7 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the commands do what the page says", { timeout: 120_000 }, async () => {
+it("the commands of docs/requests.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
   const commands = commandsIn(readText("docs/requests.md")).map(({ text }) => text);
   const printed = await shell.type(["npx jangada serve", ...commands]);

@@ -7,7 +7,9 @@ import { ask } from "../http/access/closed-host.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("leave two delays, one nightly report, and no sweep", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/schedules.md leave two delayed messages and only the nightly schedule", {
+  timeout: 120_000,
+}, async (context) => {
   needs(context, "curl");
   if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
   const shell = await Shell.open();

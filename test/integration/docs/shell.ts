@@ -1,6 +1,7 @@
 /**
- * A reader's two terminals for a guide, in a folder of their own: the node runs in one, and all other commands are typed into one
- * shell, which keeps its variables and background jobs. Only the ports differ from the page, and the node stays on loopback.
+ * Simulates a reader who follows a guide in a temporary folder. The node runs in one terminal, and all other commands
+ * run in one shell, which keeps its variables and background jobs. Only the ports differ from the page, and the node
+ * stays on loopback.
  */
 import { spawn } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
@@ -13,7 +14,7 @@ import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib
 
 const PATIENCE = { timeout: 30_000, interval: 20 } as const;
 const JANGADA = `${quoted(process.execPath)} ${quoted(builtFile("jangada.js"))}`;
-/** In the order of the free ports that stand for them. */
+/** The documented ports, in the order of the free ports that replace them. */
 const DOCUMENTED_PORTS = ["8080", "1883", "8443", "8883", "3000", "8000"];
 
 export class Shell {
@@ -48,7 +49,7 @@ export class Shell {
     return text.replace(ports, (port) => String(this.#firstPort + DOCUMENTED_PORTS.indexOf(port)));
   }
 
-  /** Types the commands one after the other, and gives what they printed. Throws when one fails. */
+  /** Runs the commands in order and returns their output. Throws if one fails. */
   async type(commands: readonly string[]): Promise<string> {
     let printed = "";
     for (const command of commands) {

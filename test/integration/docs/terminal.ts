@@ -1,6 +1,6 @@
 /**
- * Whoever follows a page: types its commands one after the other, in a directory of their own, and opens another terminal for what does not end.
- * Something is published all the while, so that subscribers have something to show.
+ * Simulates a reader who follows a page. It runs the commands in order in a temporary directory, and leaves
+ * long-running ones in the background. It also publishes messages, so that subscribers have something to print.
  */
 import { execFile } from "node:child_process";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
@@ -21,19 +21,19 @@ import { PORTS_EACH, type Ports, translated, translatedFile } from "./pretend-ne
 
 const run = promisify(execFile);
 
-/** What does not end by itself. */
+/** Commands that run until they are stopped. */
 const GOES_ON =
   /^(npx jangada (serve|sub)|npm (start|run cluster)|docker compose .* up|curl -N|mosquitto_sub|mosquitto -c|nginx(?!.* -s stop)|caddy)\b/;
-/** Has processes of its own, and stops them when it is asked to end. */
+/** Commands that have child processes, and stop them on SIGTERM. */
 const ENDS_OTHERS = /^(npm run cluster|docker compose|nginx)\b/;
 const STARTS_NODES = /^(npx jangada serve|npm (start|run cluster)|docker compose .* up)\b/;
 
-/** Topics of the pages that something is published to. */
+/** The topics used in the docs that get background messages. */
 const LIVELY = ["room/1", "jobs/1", "lights/1", "house/garden", "doors/back", "chat/lobby/said"];
 const PUBLISH_EVERY_MS = 250;
 const PATIENCE_MS = 30_000;
 
-/** Programs of the pages that a machine may lack, and what stands in for them. */
+/** Programs used in the docs that may not be installed. Each has a replacement in stand-ins/. */
 const STAND_INS = ["curl", "mosquitto_pub", "mosquitto_sub", "openssl"] as const;
 
 export class Terminal {
@@ -54,7 +54,7 @@ export class Terminal {
         mode: 0o755,
       });
     }
-    // Behind the others: the real programs come first, where there are any.
+    // The replacements come last in PATH, so that the real programs are used if they are installed.
     this.#environment = {
       PATH: [process.env["PATH"], bin].join(delimiter),
       JANGADA_URL: `http://127.0.0.1:${ports.http}`,
@@ -74,7 +74,7 @@ export class Terminal {
     return new Terminal({ mqtt, http, peer, edge: await freeStretch(), front: await freeStretch() });
   }
 
-  /** Types commands. Throws when one fails, or shows nothing where something is expected. */
+  /** Runs commands. Throws if one fails, or if a long-running one prints nothing. */
   async type(commands: readonly string[]): Promise<void> {
     for (const command of commands) {
       const [, name, value] = /^export (\w+)=(.*)$/.exec(command) ?? [];
@@ -82,11 +82,11 @@ export class Terminal {
       else if (GOES_ON.test(command)) await this.#leaveRunning(command);
       else await this.#run(command);
     }
-    // What was started last has come up too.
+    // Wait for the nodes, in case the last command started one.
     await this.#nodesServe();
   }
 
-  /** Closes the terminal in which a command goes on: it is gone at once. */
+  /** Kills a long-running command, as if its terminal were closed. */
   async kill(command: string): Promise<void> {
     const other = this.#others.find((one) => one.command === command);
     if (other === undefined) throw new Error(`this does not go on: ${command}`);
@@ -137,7 +137,7 @@ export class Terminal {
     return { cwd: this.#directory, env: this.#environment };
   }
 
-  /** Waits until the first node can take traffic; the last id that somebody saw is in `$id` from then on. */
+  /** Waits until the first node is ready, and sets `$id` to a valid event id for later commands. */
   async #nodesServe(): Promise<void> {
     if (!this.#hasNodes) return;
     if (!(await waitUntil(() => isReady(this.#environment["JANGADA_URL"] ?? ""), PATIENCE_MS)))

@@ -1,4 +1,4 @@
-/** Nodes with the variables of the files of docs/tls-recipes.md, and its HAProxy files. Paths and ports differ, and hosts are loopback. */
+/** Runs nodes with the variables and HAProxy files of docs/tls-recipes.md. Paths and ports differ, and all hosts are loopback. */
 import { execFile } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -52,7 +52,7 @@ beforeAll(async () => {
   const env = { ...compose.certs.environment, PATH: `${cwd}:${process.env["PATH"]}` };
   await run(shell, args, { cwd, env });
   await jangada(`certs client dev-17 --groups devices --dir ${at("certs")}`, {});
-  // The second `up` has to keep the CA of that client.
+  // A second `docker compose up` must keep the CA that signed this client certificate.
   await run(shell, args, { cwd, env });
   for (const [, key, file = ""] of PAGE.matchAll(/--from-file=(\S+)=(\S+)/g))
     copyFileSync(at(file), at(`mounted/${key}`));
@@ -88,7 +88,7 @@ it.each<[string, Variables]>([
   ["Compose", compose.node1.environment],
   ["Kubernetes", Object.fromEntries(pod.map(({ name, value }) => [name, value]))],
   ["systemd", Object.fromEntries(unit.map(([, name, value]) => [name, value]))],
-])("%s has TLS and logins on", async (_, variables) => {
+])("the %s recipe turns on TLS and authentication", async (_, variables) => {
   expect(variables["JANGADA_ALLOW_ANONYMOUS"]).toBe("false");
   expect(existsSync(at("mounted/ca.key"))).toBe(false);
   await publishAsDevice((await nodeWith(variables)).node.tls?.https);
@@ -112,7 +112,7 @@ async function haproxy(
   return { https, mqtts, child };
 }
 
-/** Connects from another loopback address than the proxy's, and gives the node's list of clients. */
+/** Connects from a different loopback address than the proxy's, and returns the node's list of clients. */
 async function clientsAfter({ url, dataDir }: TestNode, options: object): Promise<string> {
   const endpoint = { host: "127.0.0.1", localAddress: "127.0.0.9", ...options };
   const client = new mqtt.MqttClient(() => connect(endpoint), { reconnectPeriod: 0 });

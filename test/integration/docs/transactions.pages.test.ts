@@ -6,12 +6,12 @@ import { ask } from "../http/access/closed-host.js";
 import { commandsIn } from "./doc-commands.js";
 import { Terminal } from "./terminal.js";
 
-it("leave the values that the page names", async () => {
+it("the commands of docs/transactions.md leave the documented retained values", async () => {
   const terminal = await autoClose(Terminal.open());
   await terminal.type(["npx jangada serve"]);
   const lines = commandsIn(readText("docs/transactions.md")).map(({ text }) => text);
   const ofMqtt = lines.splice(lines.findIndex((line) => line.startsWith("mosquitto_")));
-  // The others share a shell, because they set a variable and one has several lines.
+  // The non-MQTT commands share one shell, because they set a variable and one spans several lines.
   await terminal.type([["set -e", ...lines].join("\n"), ...ofMqtt]);
   const { json } = await ask(`http://127.0.0.1:${terminal.ports.http}`, "GET /retained?topic=%23");
   // The lock may have expired on a busy machine.

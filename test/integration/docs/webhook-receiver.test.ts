@@ -31,14 +31,17 @@ async function startReceiver(body: "record" | "payload", work: string = WORK) {
   };
 }
 
-it.each(["record", "payload"] as const)("takes text, bytes and nothing as a %s", async (body) => {
-  const { child, send } = await startReceiver(body, `console.log(topic, payload.toString("hex"));`);
-  const payloads = [Buffer.from("olá"), Buffer.from([0xff, 0, 0xfe]), Buffer.alloc(0)];
-  for (const payload of payloads) expect(await send(payload)).toEqual({ kind: "done" });
-  await saying(child.stdout, payloads.map((bytes) => `orders/1 ${bytes.toString("hex")}\n`).join(""));
-});
+it.each(["record", "payload"] as const)(
+  "the example receiver handles text, binary and empty payloads with the body format %s",
+  async (body) => {
+    const { child, send } = await startReceiver(body, `console.log(topic, payload.toString("hex"));`);
+    const payloads = [Buffer.from("olá"), Buffer.from([0xff, 0, 0xfe]), Buffer.alloc(0)];
+    for (const payload of payloads) expect(await send(payload)).toEqual({ kind: "done" });
+    await saying(child.stdout, payloads.map((bytes) => `orders/1 ${bytes.toString("hex")}\n`).join(""));
+  },
+);
 
-it("refuses another secret's signature and a huge body, and goes on after its work has thrown", async () => {
+it("the example receiver refuses a wrong signature and a huge body, and survives a handler that throws", async () => {
   const { send, sendForged } = await startReceiver(
     "payload",
     `if (payload.length === 3) throw new Error("no");`,
@@ -49,7 +52,7 @@ it("refuses another secret's signature and a huge body, and goes on after its wo
   expect(await send(Buffer.from("good"))).toEqual({ kind: "done" });
 });
 
-it("finishes its work at SIGTERM, and then ends", async () => {
+it("on SIGTERM, the example receiver finishes its current request and exits 0", async () => {
   const work = `${WORK} await new Promise((resolve) => process.once("SIGTERM", resolve));`;
   const { child, send } = await startReceiver("record", work);
   const ended = once(child, "exit");

@@ -4,7 +4,7 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the commands do what the page says", { timeout: 120_000 }, async () => {
+it("the commands of docs/webhooks.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
   const printed = await shell.type(commandsIn(readText("docs/webhooks.md")).map(({ text }) => text));
   expect(printed.match(/whsec_\S{20,}/g)).toHaveLength(2);

@@ -1,19 +1,19 @@
-/** A node that looks well serves, and one that cannot serve says so. All times are those of the cluster's stepped clock. */
+/** Partitioned nodes: one that looks healthy serves clients, and one that cannot serve reports it. Times use the simulated clock. */
 import { describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { Api, payloadsOf } from "../consumers/api.js";
 import { clientAt, post, streamAt, subscribed } from "./stage.js";
 import { SteppedCluster } from "./stepped-cluster.js";
 
-/** A client pings by the real clock, and its node would wait by the stepped one. */
+/** Turns keep-alive off, because a client pings by the real clock while its node waits by the simulated one. */
 const NO_PINGS = { keepalive: 0 };
 const AS_EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
 
-describe("a pull that waits gets the next job", () => {
+describe("a waiting pull gets the next job after a partition heals", () => {
   it.each([
     ["a member", 5_000],
     ["an edge", 12_500],
-  ])("at %s that was counted as down", async (kind, cutMs) => {
+  ])("at %s that was declared down", async (kind, cutMs) => {
     const cluster = await SteppedCluster.start();
     const [leader, follower] = await cluster.byRole();
     const node = kind === "an edge" ? await cluster.edge() : follower;
@@ -31,14 +31,14 @@ describe("a pull that waits gets the next job", () => {
 });
 
 it.each(["isolated", "mute", "lagging"] as const)(
-  "an edge keeps its publishers when its member is %s",
+  "an edge keeps its publishers connected when its member is %s",
   async (cut) => {
     const cluster = await SteppedCluster.start();
     const edge = await cluster.edge();
     const client = await cluster.during(clientAt(edge, NO_PINGS));
     const { edges, leaderId } = await cluster.status();
     const member = cluster.members[Number(edges[0]!.member) - 1]!;
-    // A leader that is not heard steps down, and so knows of its trouble.
+    // Make the member a follower. A partitioned leader would notice by itself and step down.
     if (member.node.nodeId === leaderId)
       await cluster.during(new Api(member.url, {}).do("POST /cluster/leader"));
     cluster.cut(member, cut);
@@ -49,7 +49,7 @@ it.each(["isolated", "mute", "lagging"] as const)(
       });
       await cluster.pass(50);
     }
-    // TCP may hold the last packets back, and it does not run by the stepped clock.
+    // TCP may delay the last packets, and it does not follow the simulated clock.
     await cluster.during(until(() => !client.connected || acknowledged === 160));
     expect([client.connected, acknowledged], JSON.stringify(edge.lines)).toEqual([true, 160]);
   },
@@ -59,7 +59,7 @@ it.each([
   ["a member", "isolated"],
   ["a member", "mute"],
   ["an edge", "isolated"],
-] as const)("%s that is %s sends its subscribers away after 15 s", async (kind, cut) => {
+] as const)("%s that is %s disconnects its subscribers after 15 s", async (kind, cut) => {
   const cluster = await SteppedCluster.start();
   const [leader, follower] = await cluster.byRole();
   const node = kind === "an edge" ? await cluster.edge() : follower;
@@ -83,7 +83,7 @@ it.each([
 
   cluster.cut(node, cut);
   await cluster.pass(13_000);
-  // A mute member hears that it was declared down, and may then end the others by itself.
+  // A mute member learns that it was declared down, and may close the MQTT connection and the pull earlier.
   expect(ended).not.toContain("stream");
   await cluster.pass(2_500);
   expect(ended.splice(0).sort()).toEqual(["mqtt", "pull", "stream"]);

@@ -28,7 +28,7 @@ async function readThrough(node: TestNode, query: string, lastId: string): Promi
   return recordsOf(stream);
 }
 
-it("ends with the state of a full reader, across nodes, expiry, cleared values and deletions", async () => {
+it("a latest stream reaches the same state as a full reader, across nodes, expiry, clearing and deletions", async () => {
   const first = await started();
   const nodes = [first, await edgeOf([first])];
   const publisher = await connectMqttJs(first.mqttPort);
@@ -45,7 +45,7 @@ it("ends with the state of a full reader, across nodes, expiry, cleared values a
       await sendJson(first.url, `DELETE /topics/${encodeURIComponent(topic)}`);
       deleted.add(topic);
     } else if (kind < 3) {
-      // The connection breaks in the middle of the round.
+      // Keep only some of the messages, as if the connection broke partway.
       seen.push(...(await resume(nodes[step % 2] ?? first, await mark())).slice(0, byte % 5));
     } else {
       const properties = byte % 4 === 0 ? { messageExpiryInterval: 1 } : {};
@@ -81,7 +81,7 @@ it("ends with the state of a full reader, across nodes, expiry, cleared values a
   expect(String(stdout)).toBe(state.map(({ payload }) => `${payload}\n`).join(""));
 });
 
-it("follows the permissions of a ticket's user as they change", async () => {
+it("a latest stream follows changes to the permissions of its ticket's user", async () => {
   const host = await closedHost([grant("ann", "read", "cars/1")]);
   const publish = (car: number, text: string) => host.admin(`POST /topic/messages?topic=cars/${car}`, text);
   await publish(1, "1");

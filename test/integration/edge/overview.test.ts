@@ -1,4 +1,4 @@
-/** What an operator sees of edges and their clients, from whichever member or edge is asked. */
+/** What an operator sees of edges and their clients, through any member or edge. */
 import { expect, it } from "vitest";
 import { version } from "../../../src/base/runtime/package.js";
 import { edgeTable } from "../../../src/cli/cluster.js";
@@ -18,7 +18,7 @@ const reportAt = async (node: TestNode, path: string) => clientReport.parse(awai
 const kick = async ({ url }: TestNode, path: string) =>
   (await fetch(url + path, { method: "DELETE" })).status;
 
-it("lists the edges, and finds, explains and disconnects their clients from every member and edge", async () => {
+it("every member and edge lists the edges, and can find, inspect and disconnect their clients", async () => {
   const [first, second, third] = (await threeMembers()) as [Logged, Logged, Logged];
   const [near, far] = await Promise.all([edgeOf([first]), edgeOf([second])]);
   const name = far.node.nodeId;
@@ -77,7 +77,7 @@ it("lists the edges, and finds, explains and disconnects their clients from ever
   });
 });
 
-it("counts the lag of an edge's client, also in messages that only the member has", async () => {
+it("the lag of an edge's client includes messages that only the member has", async () => {
   const member = await started();
   const kept = {
     clientId: "slow",
@@ -90,7 +90,7 @@ it("counts the lag of an edge's client, also in messages that only the member ha
   const publisher = await clientAt(member);
   await Promise.all(Array.from({ length: 30 }, () => publisher.publishAsync("jobs", "x", { qos: 1 })));
   const edge = await edgeOf([member]);
-  // It acknowledges nothing.
+  // This client acknowledges nothing.
   await clientAt(edge, { ...kept, customHandleAcks: () => undefined });
 
   const lag = { lag: 30, lagExact: true };
@@ -101,7 +101,7 @@ it("counts the lag of an edge's client, also in messages that only the member ha
   });
 });
 
-it("an edge speaks for itself, and has no zeros for what only a member knows", async () => {
+it("an edge reports its own clients and counters, and omits member-only metrics instead of showing zeros", async () => {
   const member = await started({ durability: "os" });
   await Promise.all([post(member, "a", "one"), post(member, "b", "two"), clientAt(member), clientAt(member)]);
   const edge = await edgeOf([member], { durability: "fsync" });
@@ -122,7 +122,7 @@ it("an edge speaks for itself, and has no zeros for what only a member knows", a
   );
 });
 
-it("names an edge that does not answer, and shows what the sessions say of its clients", async () => {
+it("the overview names an unresponsive edge, and its clients are still listed from their sessions", async () => {
   const member = await started();
   const proxy = await proxyTo(member.node.http);
   const edge = await edgeOf([{ url: `http://${proxy.authority}` }]);
@@ -141,7 +141,7 @@ it("names an edge that does not answer, and shows what the sessions say of its c
   expect(found).toMatchObject({ clients: [{ id: "bell" }, { id: "lamp", node: name }], unanswered: [name] });
 });
 
-it("a request that is passed on keeps the guards against pages and against strangers' webhooks", async () => {
+it("a request forwarded by an edge is still checked for a browser origin and unauthorized webhooks", async () => {
   const member = await started();
   const edge = await edgeOf([member], { host: "0.0.0.0", allowAnonymous: true });
   const url = `http://127.0.0.1:${edge.httpPort}`;

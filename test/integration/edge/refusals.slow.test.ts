@@ -1,4 +1,4 @@
-/** An edge that cannot serve says why, and what to do. */
+/** An edge that cannot serve reports the cause and the remedy. */
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
@@ -24,7 +24,7 @@ it.each([
   });
 });
 
-it("the first user shuts out the edges of a cluster without a secret", async () => {
+it("adding the first user disconnects the edges of a cluster that has no secret", async () => {
   const member = await started();
   const edge = await edgeOf([member]);
   const headers = { ...asLocalAdministrator(member), "content-type": "application/json" };
@@ -36,12 +36,12 @@ it("the first user shuts out the edges of a cluster without a secret", async () 
   await expect(edgeOf([member])).rejects.toMatchObject({ code: "edge_refused" });
 });
 
-it("an edge feeds no other edge", async () => {
+it("an edge cannot attach to another edge", async () => {
   const edge = await edgeOf([await started()]);
   await expect(edgeOf([edge])).rejects.toThrow("name members in --edge-of");
 });
 
-it("an edge waits for a member that is not there yet, and says so in /readyz", async () => {
+it("an edge waits for a member that has not started yet, and reports that in /readyz", async () => {
   const [httpPort, memberPort] = [await freePort(), await freePort()];
   const starting = edgeOf([{ url: `http://127.0.0.1:${memberPort}` }], { httpPort });
   await eventually(async () => {
@@ -71,7 +71,7 @@ it("an edge that has lost its member acknowledges nothing until it has one again
   expect((await post(edge, "a", "3")).status).toBe(201);
 });
 
-it("an edge stops when its member comes back with other data", async () => {
+it("an edge stops when its member restarts with different data", async () => {
   const member = await started({ httpPort: await freePort() });
   const edge = await edgeOf([member]);
   await member.stop();
@@ -82,7 +82,7 @@ it("an edge stops when its member comes back with other data", async () => {
 it.each([
   ["edge_too_old", { behaviour: NEWEST_CLUSTER_VERSION - 1 }, "upgrade it to the members' release"],
   ["member_too_old", { feedVersion: FEED_VERSION + 1 }, "upgrade the members first"],
-])("a member answers an edge of another release with %s", async (code, release, remedy) => {
+])("a member refuses an edge of an incompatible release with %s", async (code, release, remedy) => {
   const member = await started();
   const notices: Notice[] = [];
   const nothing = (): void => undefined;

@@ -27,7 +27,7 @@ function warningsOf(given: Files): Line[] {
   return lines;
 }
 
-it("an edge and a member connect only if they are at most one step apart", async () => {
+it("an edge and a member connect only if they are at most one rotation step apart", async () => {
   const steps = [files(OLD), files(OLD, NEW), files(NEW, OLD), files(NEW)];
   for (const [memberStep, ofMember] of steps.entries()) {
     const { url } = await started(ofMember);
@@ -39,7 +39,7 @@ it("an edge and a member connect only if they are at most one step apart", async
   }
 });
 
-it("an error names the additional secret's setting", () => {
+it("an invalid additional secret gives an error that names its flag", () => {
   expect(() => warningsOf(files(null, NEW))).toThrow(
     "--additional-cluster-secret-file: needs --cluster-secret-file",
   );

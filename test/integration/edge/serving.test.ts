@@ -20,7 +20,7 @@ import {
 
 const JSON_TYPE = { "content-type": "application/json" };
 
-it("serves MQTT, streams and what was stored before it came, and writes no file", async () => {
+it("an edge serves MQTT, streams and messages from before its start, and writes no file", async () => {
   const member = await started();
   await post(member, "a/1", "before");
   await (await clientAt(member)).publishAsync("a/2", "retained", { qos: 1, retain: true });
@@ -36,7 +36,7 @@ it("serves MQTT, streams and what was stored before it came, and writes no file"
   expect(readdirSync(first.dataDir)).toEqual([]);
 });
 
-it("begins a stream with the last messages, or those since a time, also if only its member has them", async () => {
+it("an edge replays with last or since, even when only its member has the messages", async () => {
   const member = await started();
   for (const payload of ["1", "2", "3"]) await post(member, "a/1", payload);
   const edge = await edgeOf([member]);
@@ -45,7 +45,7 @@ it("begins a stream with the last messages, or those since a time, also if only 
   expect((await (await streamAt(edge, "topic=a/1&since=1h")).count(4)).data).toEqual(["1", "2", "3", "4"]);
 });
 
-it("gives a series and a range as its member does, and the member finds a time without reading", async () => {
+it("an edge returns the same series and ranges as its member, which finds a time without a scan", async () => {
   const member = await started();
   for (const payload of ["1", "2", "x"]) await post(member, "a", payload);
   const edge = await edgeOf([member]);
@@ -63,7 +63,7 @@ it("gives a series and a range as its member does, and the member finds a time w
   expect(searches.mock.calls[0]?.[0].last).toBe(Number.POSITIVE_INFINITY);
 });
 
-it("a stream and a session go on at another edge when theirs has stopped", async () => {
+it("a stream and a session resume at another edge when theirs has stopped", async () => {
   const member = await started();
   const [first, second] = await Promise.all([edgeOf([member]), edgeOf([member])]);
   const kept = { clientId: "kept", clean: false, properties: { sessionExpiryInterval: 60 } };
@@ -83,7 +83,7 @@ it("a stream and a session go on at another edge when theirs has stopped", async
   await eventually(() => expect(got.at(-1)).toBe("2"));
 });
 
-it("takes another member when its own stops, and its clients stay connected", async () => {
+it("an edge switches to another member when its own stops, and its clients stay connected", async () => {
   const members = await threeMembers({ electionTimeoutMs: 500 });
   const edge = await edgeOf(members, { electionTimeoutMs: 500 });
   const client = await clientAt(edge);
@@ -101,7 +101,7 @@ it("takes another member when its own stops, and its clients stay connected", as
   expect(fedBy()).not.toBe(first);
 });
 
-it("passes management on with the client's login, and a revocation holds before the next message", async () => {
+it("an edge forwards management requests as the client's user, and a revocation applies before the next message", async () => {
   const clusterSecretFile = secretFile();
   const member = await started({ clusterSecretFile });
   const edge = await edgeOf([member], { clusterSecretFile });
@@ -128,7 +128,7 @@ it("passes management on with the client's login, and a revocation holds before 
   expect((await stream.ended()).text).not.toContain("secret");
 });
 
-it("reaches a member at its HTTPS port, whose certificate it does not know", async () => {
+it("an edge can attach to a member's HTTPS port without trusting its certificate", async () => {
   const clusterSecretFile = secretFile();
   const member = await autoClose(startTlsNode({ clusterSecretFile }));
   const edge = await edgeOf([{ url: `https://${member.https}` }], { clusterSecretFile });

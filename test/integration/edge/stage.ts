@@ -1,4 +1,4 @@
-/** Whole members and edges in this process, which end with the test. */
+/** Starts real members and edges in this process, and stops them when the test ends. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePort } from "../../../load/lib/support.js";
@@ -41,7 +41,7 @@ export function clientAt(node: TestNode, options: Parameters<typeof mqttAt>[1] =
   return mqttAt(`mqtt://${node.node.mqtt}`, options);
 }
 
-/** The payloads that the client gets from now on. */
+/** Subscribes, and returns a list that collects the payloads as they arrive. */
 export async function subscribed(client: Awaited<ReturnType<typeof mqttAt>>, filter: string) {
   const payloads: string[] = [];
   client.on("message", (_topic, payload) => payloads.push(String(payload)));

@@ -1,6 +1,7 @@
 /**
- * Three whole members and their edges in this process, with links that a test can cut. Their clock moves only while the test waits,
- * and stands still while a disk works or a socket connects. A minute therefore passes quickly, and a busy machine changes no outcome.
+ * Three real members and their edges in this process, with links that a test can cut. Their simulated clock advances
+ * only while the test waits, and pauses during disk I/O and socket connects. A minute therefore passes quickly, and a
+ * busy machine does not change the outcome.
  */
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
@@ -11,7 +12,7 @@ import { proxyTo } from "../../support/endpoints.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
 
-// A node would take the real time that a slow step needs for a suspension of its machine.
+// Otherwise a node would mistake the real time that a slow step takes for a suspension of its machine.
 vi.mock("node:os", async (original) => ({ ...(await original<object>()), uptime: () => 0 }));
 
 const STEP_MS = 25;
@@ -19,7 +20,7 @@ const PATIENCE_MS = 600_000;
 /** A round trip over the loopback takes two turns of the event loop. */
 const TURNS_PER_STEP = 4;
 
-/** A "mute" member hears its peers, which do not hear it. A "lagging" one gets everything but entries. */
+/** A "mute" member receives from its peers but cannot send to them. A "lagging" one receives everything but log entries. */
 export type Cut = "isolated" | "mute" | "lagging";
 
 export class SteppedCluster {
@@ -34,7 +35,7 @@ export class SteppedCluster {
     cluster.#takeClock();
     cluster.#takeLinks();
     cluster.members = await cluster.#started(threeMembers({ durability: "os", ...settings }));
-    // The leader adopts the newest behaviour meanwhile.
+    // Give the leader time to adopt the newest cluster version.
     await cluster.pass(3_000);
     return cluster;
   }
@@ -53,7 +54,7 @@ export class SteppedCluster {
     return JSON.parse(await this.during(fetch(`${url}/cluster`).then((answer) => answer.text())));
   }
 
-  /** The leader comes first. */
+  /** Returns the members, with the leader first. */
   async byRole(): Promise<readonly [Logged, Logged, Logged]> {
     const at = Number((await this.status()).leaderId) - 1;
     return [this.members[at]!, this.members[(at + 1) % 3]!, this.members[(at + 2) % 3]!];
@@ -99,7 +100,7 @@ export class SteppedCluster {
     }
   }
 
-  /** A stop needs time too, and the hooks of a test run in reverse order. */
+  /** Waits for a start, then registers a hook that runs the clock during shutdown. Test hooks run in reverse order. */
   async #started<Result>(start: Promise<Result>): Promise<Result> {
     const result = await this.during(start);
     onTestFinished(() => void this.#runFreely());

@@ -1,4 +1,4 @@
-/** Who may become an edge, and what a member believes of a request that an edge passes on. */
+/** Who may attach as an edge, and how far a member trusts a request that an edge forwards. */
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import type { Socket } from "node:net";
@@ -27,7 +27,7 @@ const FORGED = {
   ),
 };
 
-/** The socket is there if the member has switched protocols. */
+/** Requests an upgrade. The result has a socket only if the member switched protocols. */
 function upgrade(url: string, headers: object): Promise<{ status?: number | undefined; socket?: Socket }> {
   return new Promise((resolve, reject) =>
     request(url, { headers: { ...headers }, agent: false })
@@ -46,12 +46,12 @@ function sendJson(url: string, method: string, body: object, headers = {}): Prom
   return fetch(url, { method, headers: all, body: JSON.stringify(body) });
 }
 
-describe("without a secret", () => {
-  it("only a direct request at the edges' path becomes an edge", async () => {
+describe("without a cluster secret", () => {
+  it("only a direct, unproxied request to /cluster/edges can attach as an edge", async () => {
     const { url } = await started();
     const statusOf = async (path: string, headers: object) => (await upgrade(url + path, headers)).status;
     expect(await statusOf("/cluster/edges", DIRECT)).toBe(101);
-    // What nginx's usual lines for WebSockets leave of a client's request.
+    // These are the headers that a typical nginx WebSocket configuration would forward.
     expect(await statusOf("/cluster/edges", UPGRADE)).toBe(403);
     expect(await statusOf("/cluster/edges", { ...DIRECT, "x-forwarded-for": "192.0.2.1" })).toBe(403);
     expect(await statusOf("/mqtt", DIRECT)).toBe(426);
@@ -60,33 +60,36 @@ describe("without a secret", () => {
   it.each([
     ["/access/grants", { to: "the-marker", rights: ["read"], filter: "a" }],
     ["/access/users", { name: "the-marker" }],
-  ])("an edge does not get the entry of POST %s, which has the key of the cookies", async (path, body) => {
-    const member = await started();
-    const frames: Buffer[] = [];
-    const nothing = (): void => undefined;
-    const link = new Link({
-      socket: feedSocketOf(await dialMember(member.url, "feed", null)),
-      ...{ clock: systemClock, limits: feedLimits(defaultConfig()), silenceBeats: 100 },
-      ...{ onNotice: nothing, onBeat: nothing, onClose: nothing },
-      onFrame: ({ content }) => void frames.push(Buffer.from(content)),
-    });
-    onTestFinished(() => link.close("the test ends"));
-    link.tell({
-      ...{ kind: "hello", name: "edge-curious", streamTag: "", index: 0, term: 0 },
-      ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_CLUSTER_VERSION },
-      facts: { version: "0.0.1", mqtt: "", http: "", clients: 0 },
-    });
-    await eventually(() => expect(frames).not.toEqual([]));
-    await post(member, "a", "still open");
-    await eventually(() => expect(Buffer.concat(frames).includes("still open")).toBe(true));
+  ])(
+    "an edge does not receive the log entry of POST %s, which contains the cookie signing key",
+    async (path, body) => {
+      const member = await started();
+      const frames: Buffer[] = [];
+      const nothing = (): void => undefined;
+      const link = new Link({
+        socket: feedSocketOf(await dialMember(member.url, "feed", null)),
+        ...{ clock: systemClock, limits: feedLimits(defaultConfig()), silenceBeats: 100 },
+        ...{ onNotice: nothing, onBeat: nothing, onClose: nothing },
+        onFrame: ({ content }) => void frames.push(Buffer.from(content)),
+      });
+      onTestFinished(() => link.close("the test ends"));
+      link.tell({
+        ...{ kind: "hello", name: "edge-curious", streamTag: "", index: 0, term: 0 },
+        ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_CLUSTER_VERSION },
+        facts: { version: "0.0.1", mqtt: "", http: "", clients: 0 },
+      });
+      await eventually(() => expect(frames).not.toEqual([]));
+      await post(member, "a", "still open");
+      await eventually(() => expect(Buffer.concat(frames).includes("still open")).toBe(true));
 
-    expect((await sendJson(member.url + path, "POST", body)).status).toBe(201);
-    await eventually(() => expect(link.isOpen).toBe(false));
-    expect(Buffer.concat(frames).includes("the-marker")).toBe(false);
-    await expect(dialMember(member.url, "feed", null)).rejects.toThrow("openssl rand");
-  });
+      expect((await sendJson(member.url + path, "POST", body)).status).toBe(201);
+      await eventually(() => expect(link.isOpen).toBe(false));
+      expect(Buffer.concat(frames).includes("the-marker")).toBe(false);
+      await expect(dialMember(member.url, "feed", null)).rejects.toThrow("openssl rand");
+    },
+  );
 
-  it("a connection from before the first user vouches for no login", async () => {
+  it("an edge connection opened before the first user cannot assert a client's identity", async () => {
     const member = await started();
     const socket = await dialMember(member.url, "request", null);
     await Admin.close(member.url);
@@ -95,7 +98,7 @@ describe("without a secret", () => {
     expect(answer?.resume().statusCode).toBe(401);
   });
 
-  it("the answer to the request that adds the first user is not lost, because it has the password", async () => {
+  it("the response that adds the first user still reaches the edge, because it contains the password", async () => {
     const socket = await dialMember((await started()).url, "request", null);
     const headers = { ...FORGED, "content-type": "application/json" };
     const options = { method: "POST", path: "/access/users", headers, createConnection: () => socket };
@@ -104,8 +107,8 @@ describe("without a secret", () => {
   });
 });
 
-describe("with a secret", () => {
-  it("a client that claims to have it gets no byte of the state, and no answer", async () => {
+describe("with a cluster secret", () => {
+  it("a client that only claims to have the secret gets no data and no response", async () => {
     const member = await started({ clusterSecretFile: secretFile() });
     const headers = { ...DIRECT, "jangada-has-secret": "yes", "jangada-purpose": "request" };
     const { socket } = await upgrade(`${member.url}/cluster/edges`, headers);
@@ -115,7 +118,7 @@ describe("with a secret", () => {
     expect((await text(socket as Socket).catch(() => "")).replaceAll("\0", "")).toBe("");
   });
 
-  it("an edge that lets every client in gives strangers no backup and no webhook of a closed member", async () => {
+  it("an edge that allows anonymous clients does not let them take a backup or add a webhook", async () => {
     const shared = { clusterSecretFile: secretFile(), host: "0.0.0.0" };
     const member = await started(shared);
     const url = `http://127.0.0.1:${member.httpPort}`;
@@ -130,7 +133,7 @@ describe("with a secret", () => {
     expect([backup.status, (await backup.arrayBuffer()).byteLength > 0]).toEqual([200, true]);
   });
 
-  it("an edge that asks for a login lists only the readable topics of an open member", async () => {
+  it("an edge that requires authentication lists only readable topics, even if its member requires none", async () => {
     const clusterSecretFile = secretFile();
     const member = await started({ clusterSecretFile });
     for (const topic of ["public", "private"]) await post(member, topic, "1");
@@ -144,7 +147,7 @@ describe("with a secret", () => {
     expect(await answer.json()).toMatchObject({ topics: [{ name: "public" }] });
   });
 
-  it("passed-on routes keep a certificate's rights and a cookie's origin, and take no login from a header", async () => {
+  it("forwarded requests keep certificate permissions and cookie origin checks, and ignore an identity header", async () => {
     const clusterSecretFile = secretFile();
     const member = await started({ clusterSecretFile });
     for (const topic of ["d/lamp", "d/other"]) await post(member, topic, "1");
@@ -174,7 +177,7 @@ describe("with a secret", () => {
     expect(await statusOf("/topics", { ...lamp, headers: { origin } })).toBe(401);
     expect(await statusOf("/backup", { auth, method: "POST", headers: { origin } })).toBe(403);
 
-    // The edge's cookie is the member's too, and so is its logout.
+    // The edge's cookie is also valid at the member, and a logout there ends it everywhere.
     expect((await fetch(`${member.url}/logout`, { method: "POST", headers: { cookie } })).status).toBe(204);
     expect(await statusOf("/access", { headers: { cookie } })).toBe(401);
   });

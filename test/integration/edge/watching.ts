@@ -1,4 +1,4 @@
-/** Reads what a node or an edge says of itself. */
+/** Helpers that read a node's or an edge's status, metrics and $SYS topics. */
 import type { MqttClient } from "mqtt";
 import { expect } from "vitest";
 
@@ -9,7 +9,7 @@ export async function read({ url }: { url: string }, path: string): Promise<Reco
   return JSON.parse(text);
 }
 
-/** The values of GET /metrics by name and labels. No series may come twice. */
+/** Returns the values of GET /metrics by name and labels, and asserts that no series is duplicated. */
 export async function seriesAt({ url }: { url: string }): Promise<Record<string, number>> {
   const text = await (await fetch(`${url}/metrics`)).text();
   const rows = [...text.matchAll(/^([^#\n].*) (\S+)$/gm)].map(([, name, value]) => [name, Number(value)]);

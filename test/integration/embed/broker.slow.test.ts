@@ -29,7 +29,7 @@ async function takenPort(): Promise<number> {
   return (taker.address() as { port: number }).port;
 }
 
-it("serves MQTT 5 and HTTP on free ports of loopback, and its close ends readers and removes its folder", async () => {
+it("a broker serves MQTT 5 and HTTP on free loopback ports; close ends its readers and removes its folder", async () => {
   const broker = await started();
   expect([broker.url, broker.mqttUrl].join()).toMatch(
     /^http:\/\/127\.0\.0\.1:\d+,mqtt:\/\/127\.0\.0\.1:\d+$/,
@@ -50,7 +50,7 @@ it("serves MQTT 5 and HTTP on free ports of loopback, and its close ends readers
   await expect(broker.client.publish("room/1", "late")).rejects.toMatchObject({ code: "client_closed" });
 });
 
-it("keeps messages and users in a dataDir, which one broker at a time may use", async () => {
+it("a dataDir keeps messages and users across a restart, and only one broker at a time can use it", async () => {
   const dataDir = join(testDirectory("embed"), "with space", "data");
   const first = await started({ dataDir });
   await first.client.publish("a", "kept");
@@ -65,11 +65,11 @@ it("keeps messages and users in a dataDir, which one broker at a time may use", 
   expect((await fetch(`${second.url}/topics/a/messages`)).status).toBe(401);
 });
 
-it("a page with a ticket goes on when the broker returns on another port", async () => {
+it("a subscription with a ticket resumes when the broker restarts on another port", async () => {
   const dataDir = testDirectory("embed");
   let broker = await started({ dataDir });
   await using page = new Jangada();
-  // As a back end does that is down for a moment.
+  // The ticket function fails while the broker is down, as a back end would.
   const ticket = () => broker.client.createTicket("a").catch(() => Promise.reject(new Error("away")));
   const messages = await page.subscribe({ ticket });
   await broker.close();
@@ -78,7 +78,7 @@ it("a page with a ticket goes on when the broker returns on another port", async
   expect((await messages.next()).value?.text()).toBe("meanwhile");
 });
 
-it("serves TLS, and worker processes", async () => {
+it("a broker serves TLS with worker processes", async () => {
   const tlsCert = join(testDirectory("embed"), "server.pem");
   writeFileSync(tlsCert, server.cert + middle.cert + server.key);
   const broker = await started({ tlsCert, workers: 2 });
@@ -87,7 +87,7 @@ it("serves TLS, and worker processes", async () => {
   expect(broker.httpsUrl).toMatch(/^https:/);
 });
 
-describe("a start that fails", () => {
+describe("startBroker", () => {
   it.each<[unknown, string]>([
     [1883, "takes an object of options"],
     [{ port: 1883 }, "give mqttPort or httpPort"],
@@ -100,7 +100,7 @@ describe("a start that fails", () => {
     [{ authorizePublish: () => true }, "option authorizePublish"],
     [{ tlsKey: server.key }, "option tlsKey: must be the path of a file, not its content"],
     [{ tlsCert: "no-such.pem" }, "there is no such file"],
-  ])("names a bad option (%#)", async (options, words) => {
+  ])("rejects an invalid option and names it (%#)", async (options, words) => {
     await expect(startBroker(options as BrokerOptions)).rejects.toMatchObject({
       name: "BrokerError",
       code: "invalid_option",
@@ -120,13 +120,13 @@ describe("a start that fails", () => {
     },
   );
 
-  it("says so if the dataDir cannot be made", async () => {
+  it("rejects with directory_unusable if the dataDir cannot be created", async () => {
     await expect(startBroker({ dataDir: "/proc/no/such" })).rejects.toMatchObject({
       code: "directory_unusable",
     });
   });
 
-  it("can be called off while it waits for other nodes", async () => {
+  it("can be aborted while it waits for other nodes", async () => {
     const silent = `http://127.0.0.1:${await takenPort()}`;
     for (const options of [{ edgeOf: silent }, { join: silent, nodeId: 2, peerPort: 0 }])
       await expect(startBroker({ ...options, signal: AbortSignal.timeout(1_500) })).rejects.toMatchObject({
@@ -135,7 +135,7 @@ describe("a start that fails", () => {
   });
 });
 
-it("gives a logger the facts in the place where it expects them", async () => {
+it("a console-style logger gets the message first, and a pino-style logger gets the fields first", async () => {
   const calls: unknown[][] = [];
   const note = (...values: unknown[]): number => calls.push(values);
   const logger = { debug: note, info: note, warn: note, error: note };
@@ -147,7 +147,7 @@ it("gives a logger the facts in the place where it expects them", async () => {
   expect(calls.flat()).not.toContain("ready");
 });
 
-it("asks the host's authenticate at each login, and lets no one in when that throws", async () => {
+it("authenticate is called for each login, and the client is refused when it throws", async () => {
   const asked: string[] = [];
   const broker = await started({
     async authenticate({ user, password }) {
@@ -171,7 +171,7 @@ it("asks the host's authenticate at each login, and lets no one in when that thr
   await page.publish("of/bob", "over HTTP");
 });
 
-it("refuses to grow beyond its memory, and goes on serving", async () => {
+it("a broker at its memory limit refuses to grow and keeps serving reads", async () => {
   const broker = await started({ memory: "128MiB" });
   const payload = "x".repeat(100);
   const fill = async (): Promise<void> => {
@@ -188,7 +188,7 @@ it("refuses to grow beyond its memory, and goes on serving", async () => {
   expect((await broker.client.retained(`${payload}/0/0`))?.text()).toBe(payload);
 });
 
-it("three form a cluster that survives the closing of its leader, also for an edge", async () => {
+it("three brokers form a cluster that keeps serving, also through an edge, when its leader closes", async () => {
   const first = await started({ peerPort: 0 });
   const others = await Promise.all([2, 3].map((nodeId) => started({ nodeId, join: first.url, peerPort: 0 })));
   const edge = await started({ edgeOf: others.map(({ url }) => url) });

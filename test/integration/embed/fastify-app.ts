@@ -1,4 +1,4 @@
-/** Apps with the built plugin, and readers of their streams. All of them close when the test is over. */
+/** Fastify apps with the built plugin, and readers of their streams. All of them close when the test ends. */
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { fastifySSE } from "@fastify/sse";
@@ -29,7 +29,7 @@ export function bareApp(options: FastifyServerOptions = {}): App {
   return Object.assign(app, { logged });
 }
 
-/** `routes` declares them. The app is wrapped, since a Fastify instance is thenable. */
+/** Starts an app with the routes that `routes` declares. The result wraps the app, since a Fastify instance is thenable. */
 export async function serve(
   options: JangadaOptions,
   routes: (app: App) => unknown,
@@ -48,14 +48,14 @@ interface Extras {
   readonly heartbeatInterval?: number;
 }
 
-/** Resolves when the stream has told its position. */
+/** Opens a stream and resolves once it has sent its position. */
 export async function read(url: string, lastId?: string): Promise<StreamClient> {
   const reader = await StreamClient.open(url, lastId === undefined ? {} : { "last-event-id": lastId });
   onTestFinished(() => reader.close());
   return reader.until(({ events }) => events.some(({ event }) => event === "position"));
 }
 
-/** The payload of each record, and the name and data of each other event but `position`. */
+/** Returns each record's payload, and the name and data of every other event except `position`. */
 export function seen({ events }: Pick<StreamClient, "events">): string[] {
   return events
     .filter(({ event }) => event !== "position")
@@ -66,13 +66,13 @@ export async function seenUpTo(reader: StreamClient, last: string): Promise<stri
   return seen(await reader.until(() => seen(reader).includes(last)));
 }
 
-/** Closes the reader, and gives the id with which a browser would come back. */
+/** Closes the reader, and returns the Last-Event-ID that a browser would reconnect with. */
 export function leave(reader: StreamClient): string {
   reader.close();
   return reader.events.findLast(({ id }) => id !== undefined)!.id!;
 }
 
-/** A reader that takes the head, and then nothing. */
+/** Opens a stream, receives its headers and then stops reading. */
 export async function stall(url: string): Promise<IncomingMessage> {
   const request = get(url, { agent: false }).on("error", () => undefined);
   onTestFinished(() => void request.destroy());
@@ -80,7 +80,7 @@ export async function stall(url: string): Promise<IncomingMessage> {
   return response.on("error", () => undefined);
 }
 
-/** The streams that a broker without users serves. */
+/** Lists the open streams of a broker without authentication. */
 export async function streamsAt(url: string): Promise<{ behind: boolean; subscriptions: string[] }[]> {
   const { clients } = (await (await fetch(`${url}/clients`)).json()) as { clients: [] };
   return clients;

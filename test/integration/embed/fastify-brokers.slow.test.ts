@@ -38,7 +38,7 @@ async function started(options: BrokerOptions = {}) {
 const startOf = (options: unknown, app = bareApp()) =>
   app.register(jangada, options as JangadaOptions).ready();
 
-describe("a broker of the app's own", () => {
+describe("an embedded broker", () => {
   it("needs no @fastify/sse, logs to the app, and closes after the app's own hooks", async () => {
     const app = bareApp();
     await app.register(jangada);
@@ -59,11 +59,11 @@ describe("a broker of the app's own", () => {
     [{ url: "http://127.0.0.1:1", dataDir: "d" }, /dataDir: with url no broker is started/],
     [{ url: "mqtt://127.0.0.1:1" }, /not a node address/],
     [{ secret: "short" }, /32 characters/],
-  ])("%j fails the start", async (options, message) => {
+  ])("with the options %j fails the app's start", async (options, message) => {
     await expect(startOf(options)).rejects.toThrow(message);
   });
 
-  it("fails the start if its port is taken, and if it is registered twice", async () => {
+  it("fails the app's start if its port is in use or the plugin is registered twice", async () => {
     const taken = createServer().listen(0, "127.0.0.1");
     onTestFinished(() => void taken.close());
     await once(taken, "listening");
@@ -74,7 +74,7 @@ describe("a broker of the app's own", () => {
     await expect(startOf({}, app)).rejects.toThrow(/registered twice/);
   });
 
-  it("is called off when Fastify stops waiting for it", async () => {
+  it("stops starting when Fastify's pluginTimeout expires", async () => {
     const [port, app] = [await freePort(3), bareApp({ pluginTimeout: 3_000 })];
     const initialCluster = Object.fromEntries([0, 1, 2].map((n) => [n + 1, `127.0.0.1:${port + n}`]));
     await expect(startOf({ nodeId: 1, initialCluster, peerPort: port }, app)).rejects.toThrow(
@@ -84,7 +84,7 @@ describe("a broker of the app's own", () => {
     await expect.poll(() => accepts(port)).toBe(false);
   });
 
-  it("says so when it fails, and readers are told to come back instead of an end", async () => {
+  it("reports its failure, and its streams close with a retry instead of an end event", async () => {
     const dataDir = testDirectory("fastify");
     const routes = streaming({ topics: "job", until: "end" });
     const { app, url, client } = await serve({ dataDir, logSegmentBytes: "17MiB" }, routes);
@@ -99,7 +99,7 @@ describe("a broker of the app's own", () => {
     expect(await (await fetch(url)).text()).toMatch(ONLY_RETRY);
   });
 
-  it("lets the app close while a reader is still in the login or in the route's function", async () => {
+  it("lets the app close while a request is still in an authentication hook or the route's function", async () => {
     let waiting = 0;
     const { app, url } = await serve({}, (app) => {
       const closing = new Promise<void>((resolve) => app.addHook("preClose", async () => resolve()));
@@ -124,7 +124,7 @@ describe("a broker of the app's own", () => {
     for (const answer of answers) expect(await answer).toMatch(ONLY_RETRY);
   });
 
-  it("keeps its secret without auto-creation, and refuses a missing topic", async () => {
+  it("stores its signing secret with autoCreate off, and responds 404 for a missing topic", async () => {
     const { url, client } = await serve({ autoCreate: false }, streaming("made"));
     const statuses = await Promise.all([1, 2, 3].map(async () => (await fetch(url)).status));
     expect(statuses).toEqual([404, 404, 404]);
@@ -132,7 +132,7 @@ describe("a broker of the app's own", () => {
     await read(url);
   });
 
-  it("tells a reader what retention has removed", async () => {
+  it("sends a gap event when retention has removed messages", async () => {
     const { url, client } = await serve({}, streaming("short"));
     const id = leave(await read(url));
     // A node keeps recent messages in memory for as long as their filter has a reader.
@@ -143,17 +143,20 @@ describe("a broker of the app's own", () => {
     expect(await seenUpTo(await read(url, id), "3")).toEqual(['gap {"reason":"retention"}', "3"]);
   });
 
-  it.each([undefined, SECRET])("takes an id of another cluster for unknown (secret: %s)", async (secret) => {
-    const [one, other] = [await serve({ secret }, streaming("a")), await serve({ secret }, streaming("a"))];
-    await other.client.publish("a", "past");
-    const reader = await read(other.url, leave(await read(one.url)));
-    await other.client.publish("a", "new");
-    expect(await seenUpTo(reader, "new")).toEqual(['gap {"reason":"unknown_id"}', "new"]);
-  });
+  it.each([undefined, SECRET])(
+    "treats another cluster's event id as unknown (secret: %s)",
+    async (secret) => {
+      const [one, other] = [await serve({ secret }, streaming("a")), await serve({ secret }, streaming("a"))];
+      await other.client.publish("a", "past");
+      const reader = await read(other.url, leave(await read(one.url)));
+      await other.client.publish("a", "new");
+      expect(await seenUpTo(reader, "new")).toEqual(['gap {"reason":"unknown_id"}', "new"]);
+    },
+  );
 });
 
-describe("a broker elsewhere", () => {
-  it("is reached with a login, whose refusals do not look like the user's", async () => {
+describe("a remote broker", () => {
+  it("is accessed with the app's credentials, whose failures are not reported as the end user's", async () => {
     const { url, client } = await started();
     const login = { url, user: "app", password: "the app's password" };
     await client.users.set("admin", { password: "the first user administers" });
@@ -182,7 +185,7 @@ describe("a broker elsewhere", () => {
     expect(await answerOf(mine.url)).toMatchObject({ statusCode: 502, code: "login_failed" });
   });
 
-  it("may be away when the app starts, when a reader comes, and during a stream", async () => {
+  it("may be down when the app starts, when a reader connects, or during a stream", async () => {
     const options = { dataDir: testDirectory("fastify"), httpPort: await freePort() };
     const { app, url } = await serve({ url: `http://127.0.0.1:${options.httpPort}` }, streaming("a"));
     expect((await (await StreamClient.open(url)).ended()).text).toMatch(ONLY_RETRY);
@@ -198,7 +201,7 @@ describe("a broker elsewhere", () => {
     expect(await seenUpTo(reader, "back")).toEqual(["while away", "back"]);
   });
 
-  it("may be a cluster: a reader resumes at an app on another node, and an app outlives its node", async () => {
+  it("may be a cluster: a reader resumes at an app on another node, and an app survives losing its node", async () => {
     const port = await freePort(3);
     const initialCluster = Object.fromEntries([0, 1, 2].map((n) => [n + 1, `127.0.0.1:${port + n}`]));
     const member = (n: number) =>

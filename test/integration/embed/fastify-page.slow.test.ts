@@ -1,4 +1,4 @@
-/** The code of docs/fastify.md, in a project of its own, with a page that lives through a restart of the app. */
+/** Runs the code of docs/fastify.md in its own project, with a page that stays open while the app restarts. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -54,7 +54,7 @@ it("the app streams each user's notes, and the page misses none across a restart
   await note("ana", "1");
   await expect.poll(() => shown).toEqual(["1"]);
   await stop();
-  // At a port that the page does not know, so that it certainly misses this note.
+  // Use a port that the page does not know, so that it cannot receive this note live.
   const stopOther = await run(port + 1);
   await note("ana", "2", port + 1);
   await stopOther();

@@ -43,7 +43,7 @@ async function publish(name: string, ...payloads: string[]): Promise<string> {
 const served = (routes: (app: App) => unknown, server: Parameters<typeof serve>[2] = {}) =>
   serve({ url: broker.url }, routes, server);
 
-/** The address of a route that streams what `choose` gives. */
+/** Returns the URL of a route that streams the topics that `choose` returns. */
 async function route(choose: () => StreamChoice | Promise<StreamChoice>): Promise<string> {
   return (await served((app) => app.get("/", SSE, streamTopics(choose)))).url;
 }
@@ -51,8 +51,8 @@ async function route(choose: () => StreamChoice | Promise<StreamChoice>): Promis
 const streamsOf = async (filter: string) =>
   (await streamsAt(broker.url)).filter(({ subscriptions }) => subscriptions.includes(filter));
 
-describe("where a stream begins", () => {
-  it("has what is published while the route chooses, and nothing from before", async () => {
+describe("a stream", () => {
+  it("includes messages published while the route's function runs, and no earlier ones", async () => {
     await publish("start", "before");
     const url = await route(async () => {
       await publish("start", "during");
@@ -63,7 +63,7 @@ describe("where a stream begins", () => {
     expect(await seenUpTo(reader, "after")).toEqual(['state {"n":1}', "during", "after"]);
   });
 
-  it("resumes exactly, also before the first message, and by the query", async () => {
+  it("resumes exactly, even before its first message, from the header or the query", async () => {
     const url = await route(() => ({
       topics: ["resume/a", "resume/+/b"],
       first: [{ event: "hi", data: "" }],
@@ -79,7 +79,7 @@ describe("where a stream begins", () => {
     expect(await seenUpTo(await read(`${url}?lastEventId=${early}`, late), "3")).toEqual(["3"]);
   });
 
-  it("resumes a stream of the last messages at its own start, however many have followed", async () => {
+  it("with `last` resumes from its original start, however many messages have followed", async () => {
     await publish("last", "1", "2", "3");
     const url = await route(() => ({ topics: "last", last: 2 }));
     const first = await read(url);
@@ -88,7 +88,7 @@ describe("where a stream begins", () => {
     expect(await seenUpTo(await read(url, first.events[0]?.id), "6")).toEqual(["2", "3", "4", "5", "6"]);
   });
 
-  it("sends retained messages again only to a reader that may lack some", async () => {
+  it("resends retained messages only to a reader that may have missed some", async () => {
     await broker.client.publish("kept/1", "old", { retain: true });
     const url = await route(() => ({ topics: "kept/#", retained: true }));
     const first = await read(url);
@@ -102,7 +102,7 @@ describe("where a stream begins", () => {
     expect(await seenUpTo(await read(url, after), "next")).toEqual(["next"]);
   });
 
-  it("opens for a crowd with no ticket and one reading of the secret", async () => {
+  it("opens for 20 concurrent readers without a ticket, and reads the secret once", async () => {
     const { signal } = new AbortController();
     const { url, client } = await served((app) =>
       app.get(
@@ -116,7 +116,7 @@ describe("where a stream begins", () => {
       vi.spyOn(client, "update"),
       vi.spyOn(process, "emitWarning"),
     ];
-    // The secret is kept for a time, which a busy machine must not use up.
+    // Freeze the clock, so that the cached secret cannot expire on a busy machine.
     vi.spyOn(performance, "now").mockReturnValue(performance.now());
     onTestFinished(() => void vi.restoreAllMocks());
     const readers = await Promise.all(Array.from({ length: 20 }, () => read(url)));
@@ -133,8 +133,8 @@ describe("where a stream begins", () => {
   });
 });
 
-describe("a reader's id", () => {
-  it("shows no past unless this route has given it for these filters", async () => {
+describe("a stream's event id", () => {
+  it("allows a replay only if this route issued it for these filters", async () => {
     const { url } = await served((app) => {
       app.get<{ Params: { id: string } }>(
         "/live/:id",
@@ -159,7 +159,7 @@ describe("a reader's id", () => {
     for (const reader of readers) expect(await seenUpTo(reader, "public")).toEqual([UNKNOWN, "public"]);
   });
 
-  it.each(["from", "since"])("does not lead before the route's %s", async (name) => {
+  it.each(["from", "since"])("cannot replay from before the route's %s", async (name) => {
     let floor = {};
     const url = await route(() => ({ topics: `floor/${name}`, ...floor }));
     const old = leave(await read(url));
@@ -172,7 +172,7 @@ describe("a reader's id", () => {
     expect(await seenUpTo(await read(url, old), "a member again")).toEqual(["a member again"]);
   });
 
-  it("is signed with a secret that no stream shows", async () => {
+  it("is signed with a secret that no stream delivers", async () => {
     const reader = await read(await route(() => ({ topics: "jangada/#", from: "earliest", retained: true })));
     await publish("jangada/other", "x");
     expect(await broker.client.retained("jangada/fastify/secret")).toBeDefined();
@@ -181,7 +181,7 @@ describe("a reader's id", () => {
 });
 
 describe("events", () => {
-  it("are records that keep every byte, and no response topic", async () => {
+  it("are records with the exact payload and without the response topic", async () => {
     const reader = await read(await route(() => "bytes"));
     const options = { responseTopic: "answers/1", event: "e", contentType: "text/x" };
     const { id, timestamp } = await broker.client.publish("bytes", "a\r\n\rü", options);
@@ -193,28 +193,31 @@ describe("events", () => {
     expect([bytes.payloadBase64, bytes.payload, empty.payload]).toEqual(["/wAN", undefined, ""]);
   });
 
-  it.each(["\r", "\n", "\r\n"])("get no forged field from %j in data or a name", async (end) => {
-    const text = `a${end}event: admin${end}id: 1${end}retry: 9${end}${end}data: b`;
-    const first = [text, "gap", "", "fine"].map((event) => ({ event, data: text }));
-    const reader = await read(
-      await route(() => ({ topics: "forged", first, toEvent: (it) => ({ data: it.bytes() }) })),
-    );
-    await publish("forged", text);
-    await broker.client.publish("forged", new Uint8Array([0xff]));
-    await reader.until(({ events }) => events.some(({ event }) => event === "binary"));
-    const data = text.replaceAll(end, "\n");
-    const id = expect.stringMatching(/^\d+-.+\./);
-    expect(reader.events).toEqual([
-      ...[{ data }, { data }, { data }, { event: "fine", data }],
-      ...[
-        { event: "position", data: "", id },
-        { data, id },
-        { event: "binary", data: "/w==", id },
-      ],
-    ]);
-  });
+  it.each(["\r", "\n", "\r\n"])(
+    "cannot have a field injected through %j in their data or name",
+    async (end) => {
+      const text = `a${end}event: admin${end}id: 1${end}retry: 9${end}${end}data: b`;
+      const first = [text, "gap", "", "fine"].map((event) => ({ event, data: text }));
+      const reader = await read(
+        await route(() => ({ topics: "forged", first, toEvent: (it) => ({ data: it.bytes() }) })),
+      );
+      await publish("forged", text);
+      await broker.client.publish("forged", new Uint8Array([0xff]));
+      await reader.until(({ events }) => events.some(({ event }) => event === "binary"));
+      const data = text.replaceAll(end, "\n");
+      const id = expect.stringMatching(/^\d+-.+\./);
+      expect(reader.events).toEqual([
+        ...[{ data }, { data }, { data }, { event: "fine", data }],
+        ...[
+          { event: "position", data: "", id },
+          { data, id },
+          { event: "binary", data: "/w==", id },
+        ],
+      ]);
+    },
+  );
 
-  it("go on after a message that toEvent leaves out or fails on", async () => {
+  it("continue after a message that toEvent skips or throws on", async () => {
     const toEvent = async (message: { json(): unknown }) =>
       message.json() ? { event: "n", data: message.json() } : undefined;
     const { app, url } = await served((app) =>
@@ -232,7 +235,7 @@ describe("events", () => {
     ]);
   });
 
-  it("leave out what does not fit the route's schema", async () => {
+  it("skip messages that fail the route's schema", async () => {
     const schema = z.object({ n: z.number() });
     const choose = (): StreamChoice => ({
       topics: "checked",
@@ -246,7 +249,7 @@ describe("events", () => {
     expect(app.logged.filter(({ level }) => level >= 40)).toMatchObject([{ topic: "checked" }]);
   });
 
-  it("end with the last message, after which a browser is stopped", async () => {
+  it("stop at the end marker, and a later reconnect gets a 204", async () => {
     await broker.client.publish("job", "an earlier end", { end: true });
     const url = await route(() => ({ topics: "job", until: "end" }));
     const reader = await read(url, leave(await read(url)));
@@ -257,14 +260,14 @@ describe("events", () => {
     expect((await fetch(url, { headers: { "last-event-id": ofEnd! } })).status).toBe(204);
   });
 
-  it("tell that the only topic was deleted", async () => {
+  it("include `deleted` when the only topic is deleted", async () => {
     await publish("doomed", "x");
     const reader = await read(await route(() => "doomed"));
     await broker.client.topics.delete("doomed");
     expect(seen(await reader.ended())).toEqual(["deleted {}"]);
   });
 
-  it("stop without a word at the route's signal", async () => {
+  it("stop without a final event when the route's signal is aborted", async () => {
     const logout = new AbortController();
     const url = await route(() => ({ topics: "logout", signal: logout.signal }));
     const reader = await read(url);
@@ -284,12 +287,12 @@ describe("refusals", () => {
     [{ topics: "a", first: ["text"] }, 500, /needs data/],
     [undefined, 500, /must return a topic/],
     [[], 204, /^$/],
-  ])("%j gets %i", async (choice, status, text) => {
+  ])("a route that returns %j responds with %i", async (choice, status, text) => {
     const answer = await fetch(await route(() => choice as StreamChoice));
     expect([answer.status, await answer.text()]).toEqual([status, expect.stringMatching(text)]);
   });
 
-  it("the route may refuse, also a HEAD, which holds no stream", async () => {
+  it("the route can refuse GET and HEAD, and a HEAD opens no stream", async () => {
     const { url } = await served((app) =>
       app.get<{ Params: { id: string } }>(
         "/:id",
@@ -311,7 +314,7 @@ describe("refusals", () => {
     expect(await streamsOf("u/ana/#")).toEqual([]);
   });
 
-  it("topic takes text and numbers, and nothing that is missing", () => {
+  it("the topic tag accepts strings and numbers, and throws for empty or other values", () => {
     expect(topic`a/${7}/${"ü $"}/${encodeURIComponent("$a+b/#")}/#`).toBe("a/7/ü $/%24a%2Bb%2F%23/#");
     for (const value of [undefined, null, "", Number.NaN, ["a"], {}])
       expect(() => topic`a/${value as string}`).toThrow(/encodeURIComponent/);
@@ -338,7 +341,7 @@ describe("a reader that stalls", () => {
       server,
     );
     const response = await stall(url);
-    // The kernel's buffers are full once the app's stay so while a whole other stream passes.
+    // By the time that a second reader has received everything, the stalled reader's kernel buffers are full.
     let bytes = 0;
     const other = (await stall(url)).on("data", (part) => (bytes += part.length));
     await until(() => bytes > COUNT * 100_000);
@@ -347,7 +350,7 @@ describe("a reader that stalls", () => {
     return { app, response, state };
   }
 
-  it("holds back only itself, costs little memory, and misses nothing", async () => {
+  it("does not slow other readers, uses little memory and misses nothing", async () => {
     const { response, state } = await stalled();
     expect(state.responses[0]!.writableLength).toBeLessThan(300_000);
     expect(await streamsOf("flood")).toContainEqual(expect.objectContaining({ behind: true }));
@@ -358,7 +361,7 @@ describe("a reader that stalls", () => {
     expect(seen({ events }).map((text) => Number.parseInt(text, 10))).toEqual([...Array(COUNT).keys()]);
   });
 
-  it("and leaves frees its handler and its subscription", async () => {
+  it("and then disconnects frees its handler and its subscription", async () => {
     const { response, state } = await stalled();
     response.destroy();
     await until(() => state.settled === 2);
@@ -372,9 +375,9 @@ describe("a reader that stalls", () => {
   });
 });
 
-describe("in Fastify", () => {
+describe("a streaming route in Fastify", () => {
   it.each(["GET", "POST"])(
-    "%s sends the headers of hooks at once, passes onSend by, and outlasts handlerTimeout",
+    "with %s sends the hooks' headers at once, bypasses onSend and is exempt from handlerTimeout",
     async (method) => {
       const onResponse = vi.fn(async () => undefined);
       const { app, url } = await served((app) => {
@@ -412,7 +415,7 @@ describe("in Fastify", () => {
     },
   );
 
-  it("writes nothing after Fastify has answered for a slow route", async () => {
+  it("opens no stream after Fastify has already responded with a timeout", async () => {
     let choose = (_: string): void => undefined;
     const chosen = new Promise<string>((resolve) => (choose = resolve));
     let handling: Promise<void> | undefined;
@@ -426,7 +429,7 @@ describe("in Fastify", () => {
     expect(await streamsOf("late")).toEqual([]);
   });
 
-  it("has heartbeats, and none for a reader that has left, even during the login", async () => {
+  it("sends heartbeats, and leaves no timer for a reader that has left, even during a preHandler", async () => {
     const [set, cleared] = [vi.spyOn(globalThis, "setInterval"), vi.spyOn(globalThis, "clearInterval")];
     onTestFinished(() => void vi.restoreAllMocks());
     const leaving = new AbortController();
@@ -450,7 +453,7 @@ describe("in Fastify", () => {
     await expect.poll(() => streamsOf("beats")).toEqual([]);
   });
 
-  it("streams over HTTP/2 without a warning, and closes", async () => {
+  it("works over HTTP/2 without a warning, and lets the app close", async () => {
     const warn = vi.spyOn(process, "emitWarning");
     onTestFinished(() => warn.mockRestore());
     const routes = (app: App) =>
@@ -477,7 +480,7 @@ describe("in Fastify", () => {
     expect(warn).not.toHaveBeenCalled();
   });
 
-  it.each([false, true])("closes though a reader's machine has gone to sleep (HTTP/2: %s)", async (http2) => {
+  it.each([false, true])("lets the app close when a reader is unresponsive (HTTP/2: %s)", async (http2) => {
     const routes = (app: App) =>
       app.get(
         "/",
@@ -488,7 +491,7 @@ describe("in Fastify", () => {
     const socket = connectTcp({ host: "127.0.0.1", port: Number(new URL(url).port), allowHalfOpen: true });
     onTestFinished(() => void socket.destroy());
     socket.on("error", () => undefined).resume();
-    // Its requests go out, and it hears nothing.
+    // A socket that sends its requests but never reads, like a machine that has gone to sleep.
     const deaf = new Duplex({
       read: () => undefined,
       write: (part, _, done) => void socket.write(part, done),
@@ -503,7 +506,7 @@ describe("in Fastify", () => {
     await expect.poll(() => streamsOf("asleep")).toEqual([]);
   });
 
-  it("works with inject, and with a serializer of the app", async () => {
+  it("works with inject, and ignores the app's own SSE serializer", async () => {
     const app = bareApp();
     await app.register(jangada, { url: broker.url });
     await app.register(fastifySSE, { serializer: () => "spoilt" });
@@ -526,7 +529,7 @@ describe("in Fastify", () => {
     await Promise.all([once(live.stream(), "end"), app.close()]);
   });
 
-  it("types a route of HTTP/2, with its parameters", async () => {
+  it("has typed parameters on an HTTP/2 instance", async () => {
     const app = Fastify({ http2: true });
     onTestFinished(() => app.close());
     await app.register(fastifySSE).register(jangada, { url: broker.url });

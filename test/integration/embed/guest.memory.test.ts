@@ -6,7 +6,7 @@ import { CLEAN, host } from "./host-program.js";
 const WARM_UP = sample(20, 50);
 const MEASURED = sample(40, 150);
 
-it("many brokers leave no handle, thread, folder or growing memory", {
+it("starting and closing many brokers leaks no descriptor, thread, folder or memory", {
   timeout: 900_000,
 }, async (context) => {
   needsLinux(context, "/proc");
@@ -38,8 +38,8 @@ it("many brokers leave no handle, thread, folder or growing memory", {
   expect(outcome).toEqual(CLEAN);
   const [early, late, control] = said;
   expect(late).toMatchObject({ files: early.files, threads: early.threads, maps: [] });
-  // The `fetch` of Node 20 keeps 25 KiB for each address that it has ever asked, as the plain servers show.
+  // Node 20's `fetch` keeps 25 KiB for each address that it has contacted. The plain servers measure that overhead.
   expect(late.heap - early.heap - (control.heap - late.heap)).toBeLessThan(1);
-  // One broker that stayed would take more.
+  // A single leaked broker would use more than this.
   expect(late.rss - early.rss).toBeLessThan(40);
 });

@@ -1,4 +1,4 @@
-/** What a broker does to the process of its host. Each host is a program of its own, which has to end by itself. */
+/** How an embedded broker affects its host process. Each host is a separate program, which must exit by itself. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -21,7 +21,7 @@ function endWithTest(child: ChildProcess): void {
   });
 }
 
-it("it writes nothing, listens for nothing of the process, and lets it end after a close", async () => {
+it("a broker prints nothing, adds only an exit listener, and lets the host exit after close", async () => {
   const outcome = await host(`
     const listened = () => process.eventNames().map((name) => [String(name), process.listenerCount(name)]);
     console.log();
@@ -71,7 +71,7 @@ it("starts that fail leave nothing behind", async () => {
   });
 });
 
-it("a failure is an event, or else a warning, and never ends the host", async () => {
+it("a broker's failure is an error event, or a warning without a listener, and never ends the host", async () => {
   const outcome = await host(`
     for (const listens of [true, false]) {
       const broker = await startBroker({ logSegmentBytes: "17MiB" });
@@ -92,7 +92,7 @@ it.each([
   ['({ user: "ana", expiresIn: Number("1h") })', /expiresIn must be a number of seconds/],
   ['({ user: "ana", expiresAt: new Date("soon") })', /expiresAt must be a Date/],
   ["true", /its response is not valid: the response must be an object/],
-])("without a logger, an authenticate that gives %s is one warning", async (answer, words) => {
+])("without a logger, an authenticate that returns %s causes one warning", async (answer, words) => {
   const { stderr, ...outcome } = await host(`
     const broker = await startBroker({ authenticate: () => ${answer} });
     for (const login of ["ana:zq1", "ana:zq2"])
@@ -103,7 +103,7 @@ it.each([
   expect(stderr.match(/JangadaWarning: authenticate has failed.*/g)).toEqual([expect.stringMatching(words)]);
 });
 
-it("a logger that throws costs only its own line", async () => {
+it("a logger that throws does not affect the broker", async () => {
   const outcome = await host(`
     const fail = () => { throw new Error("the log is closed"); };
     const broker = await startBroker({ logger: { debug: fail, info: fail, warn: fail, error: fail } });
@@ -134,13 +134,13 @@ it("a host that blocks its event loop for five seconds causes no election, and o
 it.each([
   ["--max-old-space-size=128", "", 128],
   ["", "--max-old-space-size=128 --max-semi-space-size=64", 128],
-  // This one leaves no trace in the flags.
+  // This limit is set at run time, so it does not appear in the flags.
   ["", "", 128, 'v8.setFlagsFromString("--max-old-space-size=128");'],
   ["--max-semi-space-size=64", "", 384],
   ["--max-old-space-size=2048", "", 384],
   ["", "", 384, 'process.env.NODE_OPTIONS = "--max-semi-space-size=256";'],
 ])(
-  "with the flags %j and the options %j, it counts on a heap of %i MiB",
+  "with the flags %j and NODE_OPTIONS %j, the broker assumes a heap of %i MiB",
   async (flag, NODE_OPTIONS, mib, first = "") => {
     const code = `import v8 from "node:v8"; ${first}
     const skip = () => {};
@@ -157,7 +157,7 @@ it.each([
   },
 );
 
-it("in a host with a small heap it refuses to grow, and names the flag", async () => {
+it("in a host with a small heap, the broker refuses to grow and names the flag to raise", async () => {
   const code = `const skip = () => {};
     let error;
     const logged = new Promise((resolve) => (error = resolve));
@@ -181,7 +181,7 @@ it("in a host with a small heap it refuses to grow, and names the flag", async (
   expect(said).toEqual([advice, "memory_full", true]);
 });
 
-it("under node --watch, no report of a loaded file passes for a login", async () => {
+it("under node --watch, messages about loaded files are not mistaken for login requests", async () => {
   const app = join(testDirectory("host"), "app.mjs");
   writeFileSync(
     app,
@@ -199,7 +199,7 @@ it("under node --watch, no report of a loaded file passes for a login", async ()
   expect(await saying(child.stdout, "]]")).toContain('[200,["ana"]]');
 });
 
-it("a node and its workers ignore such reports on their channel", async () => {
+it("a node and its workers ignore node --watch messages on their IPC channel", async () => {
   const reporter = `const send = process.send?.bind(process);
     if (send) process.send = (...args) => {
       send(...args);
@@ -217,7 +217,7 @@ it("a node and its workers ignore such reports on their channel", async () => {
   expect((await fetch(`http://${http}/topics/a/messages`, { method: "POST", body: "b" })).status).toBe(201);
 });
 
-it("the programs of the manual work", async () => {
+it("the programs in docs/embedding.md work", async () => {
   const [first, withOptions, cluster] = Array.from(
     readText("docs/embedding.md").matchAll(/```js\n(.*?)```/gs),
     ([, code]) => code!,
@@ -236,13 +236,24 @@ it("the programs of the manual work", async () => {
   expect(await program(local + device)).toEqual({ ...CLEAN, said: [201] });
 });
 
-it.each(["esm", "cjs"] as const)("in a bundle (%s) it names the remedy", async (format) => {
-  const outfile = join(testDirectory("host"), format === "esm" ? "app.mjs" : "app.cjs");
-  const contents = `${PRELUDE} startBroker().catch(({ code, message }) => say([code, message]));`;
-  const stdin = { contents, resolveDir: join(repositoryRoot(), "dist") };
-  await build({ stdin, outfile, format, bundle: true, platform: "node", logLevel: "error", tsconfigRaw: {} });
-  expect(await run([outfile])).toEqual({
-    ...CLEAN,
-    said: [["bundled", expect.stringContaining("--external:jangada")]],
-  });
-});
+it.each(["esm", "cjs"] as const)(
+  "in a bundle (%s), startBroker fails and names the remedy",
+  async (format) => {
+    const outfile = join(testDirectory("host"), format === "esm" ? "app.mjs" : "app.cjs");
+    const contents = `${PRELUDE} startBroker().catch(({ code, message }) => say([code, message]));`;
+    const stdin = { contents, resolveDir: join(repositoryRoot(), "dist") };
+    await build({
+      stdin,
+      outfile,
+      format,
+      bundle: true,
+      platform: "node",
+      logLevel: "error",
+      tsconfigRaw: {},
+    });
+    expect(await run([outfile])).toEqual({
+      ...CLEAN,
+      said: [["bundled", expect.stringContaining("--external:jangada")]],
+    });
+  },
+);

@@ -31,7 +31,7 @@ function host(code: string, env = {}) {
   return promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program], options);
 }
 
-it("the variables that name a proxy do not lead it there", async () => {
+it("broker.client ignores the HTTP proxy variables", async () => {
   let connections = 0;
   const proxy = createServer().on("connection", (socket) => {
     connections += 1;
@@ -51,7 +51,7 @@ it("the variables that name a proxy do not lead it there", async () => {
   expect(connections).toBe(0);
 });
 
-it("it works among the globals of happy-dom", async () => {
+it("broker.client works when happy-dom has replaced the globals", async () => {
   const code = `
     const window = new (await import("happy-dom")).Window({ url: "http://localhost:3000/" });
     for (const name of ["fetch", "Request", "Response", "Headers", "AbortController", "AbortSignal", "URL", "Blob", "location", "document", "navigator"])
@@ -60,15 +60,15 @@ it("it works among the globals of happy-dom", async () => {
   expect(await host(code)).toEqual(USED);
 });
 
-it("it reaches a port that fetch refuses", async () => {
-  // Fetch, 2.9 lists these. Another program may have one of them.
+it("broker.client reaches a port that fetch blocks", async () => {
+  // The Fetch standard blocks these ports (section 2.9). Try several, because one may be in use.
   const code = `let broker; for (const httpPort of [10080, 6566, 6697, 4190]) broker ??= await startBroker({ httpPort }).catch(() => {});`;
   expect(await host(code + USE)).toEqual(USED);
 });
 
 const BROWSER = { "user-agent": "Mozilla/5.0", "sec-fetch-mode": "cors" };
 
-it("a host without a logger is warned once of a proxy", async () => {
+it("a host without a logger gets one warning about a proxy in front of the broker", async () => {
   const { stderr } = await host(`
     const broker = await startBroker();
     const headers = { ...${JSON.stringify(BROWSER)}, "sec-fetch-site": "same-origin", referer: "http://localhost:3000/" };
@@ -77,7 +77,7 @@ it("a host without a logger is warned once of a proxy", async () => {
   expect(stderr.match(/JangadaWarning: a proxy seems.*jangada\/streams/g)).toHaveLength(1);
 });
 
-it("an open node shows a proxy in its overview, and no direct request as one", async () => {
+it("a node without authentication reports proxied requests in its overview, but not direct ones", async () => {
   const broker = await autoClose(startBroker());
   const causesAfter = async (headers: Record<string, string>) => {
     const [response] = await once(get(`${broker.url}/topics`, { headers, agent: false }), "response");

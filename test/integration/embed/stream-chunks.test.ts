@@ -39,7 +39,7 @@ async function stalledClient(texts: readonly string[], failure?: Error) {
   return { sent, reads, finish };
 }
 
-it("finds the whole events wherever a chunk ends", async () => {
+it("wholeEvents finds the complete events wherever a chunk ends", async () => {
   const whole = message(1, "a") + GAP;
   const bytes = Buffer.from(`${whole}id: 2\n`);
   for (const at of bytes.keys()) {
@@ -50,7 +50,7 @@ it("finds the whole events wherever a chunk ends", async () => {
   }
 });
 
-it("signs a chunk of messages, and removes each private field", () => {
+it("signMessages signs a chunk of messages and removes each private field", () => {
   const visible = (message(1, "a") + message(2, "a")).replace(/^id: .+/gm, "$&.x");
   for (const field of ["expiresAt", "userProperties", "responseTopic", "correlationData"])
     expect(signMessages(message(1, "a", { [field]: 1 }) + message(2, "a"), (id) => `${id}.x`)).toBe(visible);
@@ -58,7 +58,7 @@ it("signs a chunk of messages, and removes each private field", () => {
     expect(signMessages(message(1, "a") + other + message(3, "a"), expect.unreachable)).toBeUndefined();
 });
 
-it("shares a cached id only among streams with the same route and filters", () => {
+it("a cached signed id is shared only among streams with the same route and filters", () => {
   const streams = ["/ a", "/ a", "/ b", "/b b"].map((text) => {
     const [route, topic = ""] = text.split(" ");
     return new SignedIds("secret", { route }, [{ topic, sinceMs: undefined }]);
@@ -66,7 +66,7 @@ it("shares a cached id only among streams with the same route and filters", () =
   for (const ids of streams) expect(ids.verify(ids.idOf("1-0-abcd", null))?.cursor).toBe("1-0-abcd");
 });
 
-it("keeps notices and each topic's newest message for a slow client, also if the node fails", async () => {
+it("conflation keeps notices and each topic's newest message for a slow client, even if the node fails", async () => {
   const kept = [message(3, 'a"b'), GAP, GAP, message(4, 'a"c'), message(5, "a")];
   const { sent, finish } = await stalledClient([message(1, "a"), message(2, "a"), ...kept], new Error("cut"));
   await expect(finish()).rejects.toThrow("cut");
@@ -76,11 +76,14 @@ it("keeps notices and each topic's newest message for a slow client, also if the
 it.each([
   { topics: 2, reads: 30, events: 3 },
   { topics: 30, reads: 12, events: 30 },
-])("stops reading only when 1 MiB is waiting: $topics topics", async ({ topics, reads, events }) => {
-  const payload = "x".repeat(100_000);
-  const client = await stalledClient(
-    Array.from({ length: 30 }, (_, n) => message(n, `${n % topics}`, { payload })),
-  );
-  await client.finish();
-  expect([client.reads, client.sent.flatMap(eventsIn).length]).toEqual([reads, events]);
-});
+])(
+  "conflation stops reading only when 1 MiB is pending: $topics topics",
+  async ({ topics, reads, events }) => {
+    const payload = "x".repeat(100_000);
+    const client = await stalledClient(
+      Array.from({ length: 30 }, (_, n) => message(n, `${n % topics}`, { payload })),
+    );
+    await client.finish();
+    expect([client.reads, client.sent.flatMap(eventsIn).length]).toEqual([reads, events]);
+  },
+);

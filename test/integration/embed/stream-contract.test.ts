@@ -66,7 +66,7 @@ async function expectResumable(options: StreamOptions, lastId: string | undefine
 describe.each(["node", WITHOUT_USER, ...APP_KINDS])("every stream: %s", (kind) => {
   beforeEach(() => prepare(kind));
 
-  it("starts now, and resumes at another instance with every byte", async () => {
+  it("starts live, and resumes at another instance with payloads unchanged", async () => {
     await say(a, "before");
     const id = leave(await host.open({ topics: a }));
     const texts = ["⛵\r\n\nid: 1", '","responseTopic":"x', "é".repeat(100_000)];
@@ -109,14 +109,14 @@ describe.each(["node", WITHOUT_USER, ...APP_KINDS])("every stream: %s", (kind) =
     expect(await seenUpTo(reader, ".")).toEqual(["missed", "."]);
   });
 
-  it("takes 1,000 filters", async () => {
+  it("accepts up to 1,000 filters", async () => {
     const reader = await host.open({ topics: [...rooms(999), a], last: 1 });
     await say(a, ".");
     expect(await seenUpTo(reader, ".")).toEqual(["."]);
     await expect(host.open({ topics: rooms(1_001) })).rejects.toThrow(/^400.*too_many_subscriptions/);
   });
 
-  it("sends only the latest values", async () => {
+  it("sends only the newest value of each topic with `latest`", async () => {
     const options = { topics: [a, b], latest: "10ms" };
     const id = leave(await host.open(options));
     for (const text of ["1", "2", "3"]) await say(a, text);
@@ -145,7 +145,7 @@ describe.each(["node", WITHOUT_USER, ...APP_KINDS])("every stream: %s", (kind) =
     expect(await replay({ topics }, id)).toEqual([expect.stringMatching(/^gap/)]);
   });
 
-  it("refuses bad input", async () => {
+  it("refuses invalid filters and options with a 400", async () => {
     const bad: StreamOptions[] = [
       { topics: "a/#/b" },
       { topics: [{ topic: a, since: "soon" }] },
@@ -156,11 +156,11 @@ describe.each(["node", WITHOUT_USER, ...APP_KINDS])("every stream: %s", (kind) =
     for (const options of bad) await expect(host.open(options)).rejects.toThrow(/^400/);
   });
 
-  it("makes a browser that holds a presence prove that it is online", async () => {
+  it("asks a browser that holds a presence to reconnect, to prove that it is online", async () => {
     const clock = new ManualClock();
     const node = await autoClose(startHttpHost({ clock }));
     const reader = await (await streamHost(kind, node.url)).open({ topics: a, presence: b });
-    // A node postpones the test while the stream is catching up.
+    // A node postpones this check while the stream is catching up.
     const textLater = (): string => {
       clock.advance(limits.sseCommentPeriodMs);
       return reader.text;
@@ -174,7 +174,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
   beforeEach(() => prepare(kind));
 
   it.each([0, kind === "sendStream" ? 997 : 40])(
-    "changes its topics without loss, beside %i others",
+    "resumes without loss when its topics change, with %i other filters",
     async (count) => {
       const others = rooms(count).map((topic, n) => (n % 2 ? topic : { topic, since: 1e12 + n }));
       await say(b, "before the join");
@@ -196,7 +196,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     },
   );
 
-  it("resumes only the same topics without a user, and logs one hint", async () => {
+  it("without the option user, resumes only with the same topics and logs one hint", async () => {
     for (const [user, since] of [[], [undefined, "1h"], [""], [null as never]]) {
       const topic = { topic: b, since };
       const id = leave(await host.open({ topics: [a, topic], user }));
@@ -210,7 +210,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(host.log().match(/the option user/g)).toHaveLength(1);
   });
 
-  it.each([0, 20])("reports changed filters that may overlap, beside %i others", async (count) => {
+  it.each([0, 20])("reports a gap when changed filters may overlap, with %i other filters", async (count) => {
     const gap = 'gap {"reason":"topics"}';
     const one = `${b}/1`;
     const all = `${b}/+`;
@@ -233,7 +233,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await resume(narrow, c)).toEqual([]);
   });
 
-  it("binds ids to the option user", async () => {
+  it("accepts an id only for the user that it was issued to", async () => {
     const id = leave(await host.open({ topics: a, user: "ana" }));
     await say(a, "missed");
     const same = await host.open({ topics: [a, b], user: "ana" }, id);
@@ -243,7 +243,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await seenUpTo(other, ".")).toEqual([UNKNOWN, "."]);
   });
 
-  it("sends the first events again only if the topics have changed", async () => {
+  it("resends the `first` events only if the topics have changed", async () => {
     const first = [{ event: "state", data: "x" }];
     const id = leave(await host.open({ topics: [a, b], first }));
     for (const text of ["1", "."]) await say(a, text);
@@ -252,7 +252,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
       expect(await replay({ topics, first }, id)).toEqual(["state x", "1"]);
   });
 
-  it("lets no edited cursor pass the final message", async () => {
+  it("does not let an edited cursor skip past the final message", async () => {
     const options = { topics: a, from: "earliest", until: "end" } as const;
     const final = await broker.client.publish(a, "shared", { end: true });
     const later = await say(a, "hidden");
@@ -272,20 +272,23 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     await expect(host.open({ topics: a, until: "end" }, leave(reader))).rejects.toThrow(/^204/);
   });
 
-  it.each([0, 20])("notices a date gained or lost during a catch-up, beside %i filters", async (count) => {
-    const since = await now();
-    const others = rooms(count);
-    await say(a, "before the stream");
-    const id = (await host.open({ topics: [a, { topic: b, since }, ...others] })).events[0]!.id;
-    await say(b, "missed");
-    const gained = await host.open({ topics: [{ topic: a, since }, { topic: b, since }, ...others] }, id);
-    const lost = await host.open({ topics: [a, b, ...others] }, id);
-    await say(a, ".");
-    expect(await seenUpTo(gained, ".")).toEqual(["missed", "."]);
-    expect(await seenUpTo(lost, ".")).toEqual([UNKNOWN, "."]);
-  });
+  it.each([0, 20])(
+    "handles a `since` that is added or removed during a catch-up, with %i other filters",
+    async (count) => {
+      const since = await now();
+      const others = rooms(count);
+      await say(a, "before the stream");
+      const id = (await host.open({ topics: [a, { topic: b, since }, ...others] })).events[0]!.id;
+      await say(b, "missed");
+      const gained = await host.open({ topics: [{ topic: a, since }, { topic: b, since }, ...others] }, id);
+      const lost = await host.open({ topics: [a, b, ...others] }, id);
+      await say(a, ".");
+      expect(await seenUpTo(gained, ".")).toEqual(["missed", "."]);
+      expect(await seenUpTo(lost, ".")).toEqual([UNKNOWN, "."]);
+    },
+  );
 
-  it("reports no gap for an unchanged date after the cursor", async () => {
+  it("reports no gap for an unchanged `since` that is later than the cursor", async () => {
     const options = { topics: [a, { topic: b, since: await now() }], retained: true };
     const id = (await host.open(options)).events[0]!.id;
     await say(a, ".");
@@ -315,7 +318,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await seenUpTo(reader, ".")).toEqual([UNKNOWN, "."]);
   });
 
-  it("hides what was said while the user was out of a room, whatever the cursor", async () => {
+  it("hides messages from while the user was out of a room, even with an edited cursor", async () => {
     const member = leave(await host.open({ topics: [a, b] }));
     const away = leave(await host.open({ topics: [a] }, member));
     await say(b, "hidden");
@@ -333,14 +336,14 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     for (const reader of readers) expect(await seenUpTo(reader, ".")).not.toContain("hidden");
   });
 
-  it("hides messages until a date that is still to come", async () => {
+  it("hides messages until a `since` that is in the future", async () => {
     const reader = await host.open({ topics: [a, { topic: b, since: Date.now() + 3_600_000 }] });
     await say(b, "hidden");
     await say(a, ".");
     expect(await seenUpTo(reader, ".")).toEqual(["."]);
   });
 
-  it("stays open without topics until its signal", async () => {
+  it("stays open without topics until its signal is aborted", async () => {
     const change = new AbortController();
     const reader = await host.open({ topics: [], signal: change.signal });
     await say(a, ".");
@@ -348,7 +351,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await replay({ topics: [{ topic: a, since: "1h" }] }, leave(await reader.ended()))).toEqual([]);
   });
 
-  it("sends the retained messages of a new filter, and of one whose date has moved", async () => {
+  it("sends the retained messages of a new filter, and of one whose `since` has changed", async () => {
     await retain(a, "driving");
     const reader = await host.open({ topics: a, retained: true });
     await say(a, "seen");
@@ -369,7 +372,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await replay({ topics: [a, b], retained: true }, id)).toEqual(["new", "parked"]);
   });
 
-  it("resumes from an id of release 1.0.0, and issues the same without a user", async () => {
+  it("resumes from an id of release 1.0.0, and issues ids in that format without a user", async () => {
     const reader = await host.open({ topics: [a, b], user: undefined });
     const { id } = await say(a, "1");
     for (const text of ["2", "."]) await say(a, text);
@@ -402,7 +405,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     });
   });
 
-  it("sends only the app's data, and still resumes and stops", async () => {
+  it("sends only the payloads with dataOnly, and still resumes and ends", async () => {
     const options = { topics: a, from: "earliest", until: "end", dataOnly: true } as const;
     for (const text of ['{"n":1}', "é"]) await say(a, text);
     await broker.client.publish(a, "", { end: true });
@@ -417,7 +420,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(host.log().match(/lastest|sinse/g)).toEqual(["lastest", "sinse"]);
   });
 
-  it("refuses a topic's misspelt or null date, and logs each reason", async () => {
+  it("refuses a topic's misspelled or null `since`, and logs each reason", async () => {
     for (const entry of [{ sinse: new Date() }, { since: null }])
       await expect(host.open({ topics: [{ topic: a, ...entry }] } as never)).rejects.toThrow(/^400/);
     expect(host.log()).toMatch(/the key sinse.*is null/);
@@ -456,7 +459,7 @@ describe("an app's connection to its node", () => {
     host = await streamHost("sendStream", (await listening(proxy)).url);
   }
 
-  it("passes on no half event, and changes topics at a node without POST /stream", async () => {
+  it("forwards no partial event, and changes topics at a node without POST /stream", async () => {
     await connectThroughProxy();
     await say(b, "hidden");
     const since = await now();

@@ -1,4 +1,4 @@
-/** An app's streams after its broker has lost all data, and what they tell the developer. */
+/** An app's streams after its broker has lost all data, and their warnings to the developer. */
 import { createServer } from "node:http";
 import { Jangada } from "jangada";
 import { startBroker } from "jangada/server";
@@ -12,7 +12,7 @@ import { listening } from "../../support/endpoints.js";
 import { leave, read, seenUpTo } from "./fastify-app.js";
 import { streamHost } from "./stream-hosts.js";
 
-it("gives one gap when the broker's data is replaced, and then resumes at any instance", async () => {
+it("a stream reports one gap when the broker's data is replaced, and then resumes at any instance", async () => {
   const old = await autoClose(startBroker({ durability: "os" }));
   let broker = old;
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
@@ -39,7 +39,7 @@ it("gives one gap when the broker's data is replaced, and then resumes at any in
   expect(logger.error).not.toHaveBeenCalled();
 });
 
-it("ends a stream with dataOnly whose messages have all expired", async () => {
+it("a dataOnly stream ends when all its messages have expired", async () => {
   const { client, url } = await autoClose(startBroker({ durability: "os" }));
   await client.publish("answer", "old", { end: true });
   // This proxy responds to a stream as a node does after retention has emptied the topic.
@@ -58,13 +58,13 @@ it("ends a stream with dataOnly whose messages have all expired", async () => {
   await expect(host.open(options, /id: (.+)\n\n$/.exec(text)![1])).rejects.toThrow(/^204/);
 });
 
-it("logs a limited number of reasons for each warning", () => {
+it("each kind of warning logs at most 20 different reasons", () => {
   const client = {} as Jangada;
   const admitted = Array.from({ length: 100 }, (_, n) => admitWarning(client, "refused", `${n}`));
   expect(admitted.filter(Boolean)).toHaveLength(20);
   expect(admitWarning(client, "other", "")).toBe(true);
 });
 
-it("names the option signal if it is a controller", () => {
+it("passing an AbortController as signal throws an error that suggests controller.signal", () => {
   expect(() => optionsOf({ topics: "t", signal: new AbortController() })).toThrow(/controller.signal/);
 });

@@ -34,7 +34,7 @@ it("a node reports a filter's lost id until the stream has passed the restore", 
   expect((await findFilterStarts(context, { ...request, cursor: 401 })).lostId).toBeUndefined();
 });
 
-it("a late id does not reach back to the start of its connection", () => {
+it("an id issued long after connecting does not allow a replay from the connection's start", () => {
   const clock = vi.spyOn(performance, "now").mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
   const { progress, bounds } = streamFrom("400-0-past");

@@ -1,4 +1,4 @@
-/** `jangada/streams` on both kinds of server. What a stream has is tested through Fastify, which shares that code. */
+/** `jangada/streams` with Node and Fetch-style servers. Stream contents are tested through Fastify, which shares that code. */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { connect, createServer as createHttp2Server } from "node:http2";
 import { Readable } from "node:stream";
@@ -24,7 +24,7 @@ afterAll(() => broker.close());
 const streamsOf = async (filter: string) =>
   (await streamsAt(broker.url)).filter(({ subscriptions }) => subscriptions.includes(filter));
 
-/** A number refuses the reader with that status. */
+/** Chooses a user's topics. Returning a number refuses the request with that status. */
 type Choose = (user: string) => StreamChoice | number | Promise<StreamChoice>;
 
 const KINDS = {
@@ -78,7 +78,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     return { url: (await listening(server)).url, state };
   }
 
-  it("gives each user their own, resumes at another instance, and ends when the reader leaves", async () => {
+  it("streams each user's own topics, resumes at another instance, and unsubscribes when the reader leaves", async () => {
     const choose: Choose = (user) => topic`${kind}/${user}/#`;
     const [one, other] = [await app(choose), await app(choose, { client: new Jangada(broker.url) })];
     const reader = await read(`${one.url}/events?user=ana`);
@@ -93,7 +93,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     expect(await seenUpTo(await read(`${other.url}/events?user=ana&lastEventId=${id}`), "2")).toEqual(["2"]);
   });
 
-  it("cannot be widened by a name, a parameter or an id", async () => {
+  it("does not let a user name, query parameter or event id widen the stream", async () => {
     const { url, state } = await app((user) => topic`${kind}-wide/${user}`);
     for (const user of ["+", "#", "a/b", "$SYS", ""]) {
       const answer = await fetch(`${url}/?user=${encodeURIComponent(user)}`);
@@ -114,7 +114,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     for (const reader of readers) expect(await seenUpTo(reader, "hers")).toEqual([UNKNOWN, "hers"]);
   });
 
-  it("answers the app's refusal, the broker's and a HEAD, and throws only the app's own failure", async () => {
+  it("responds to refusals and HEAD, and throws only when the app's own function fails", async () => {
     const choices: Record<string, StreamChoice | number> = { eve: 403, bad: "a/#/b", none: [], ana: "head" };
     const { url, state } = await app((user) => choices[user] ?? Promise.reject(new Error("no database")));
     const statusOf = async (user: string, method = "GET") =>
@@ -127,7 +127,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     expect(state.thrown).toEqual([new Error("no database")]);
   });
 
-  it("takes little for a reader that stalls, which then misses nothing", async () => {
+  it("applies backpressure for a stalled reader, which then misses nothing", async () => {
     const taken: number[] = [];
     const { url } = await app((user) => ({
       topics: "flood",
@@ -142,7 +142,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     const other = (await stall(url)).on("data", (part) => (bytes += part.length));
     await until(() => bytes > COUNT * 100_000);
     other.destroy();
-    // The kernel's buffers take some megabytes.
+    // The kernel's buffers hold a few megabytes.
     expect(taken.length).toBeLessThan(COUNT / 2);
     let text = "";
     response.setEncoding("utf8").on("data", (part: string) => (text += part.replaceAll("x", "")));
@@ -158,7 +158,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     await expect.poll(() => streamsOf(kind)).toEqual([]);
   });
 
-  it("ends quietly when its client is closed, and tells later readers to come back", async () => {
+  it("ends streams silently when its client is closed, and sends later readers a retry", async () => {
     const client = new Jangada(broker.url);
     const { url, state } = await app(() => "closing", { client, secret: SECRET });
     const reader = await read(url);
@@ -168,7 +168,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     expect(state).toMatchObject({ logged: [], thrown: [] });
   });
 
-  it("keeps a quiet stream open", async () => {
+  it("sends heartbeats on an idle stream", async () => {
     const timers = vi.spyOn(globalThis, "setInterval");
     onTestFinished(() => timers.mockRestore());
     const reader = await read((await app(() => "quiet")).url);
@@ -204,7 +204,7 @@ it("sendStream serves HTTP/2 without a warning", async () => {
   expect(warn).not.toHaveBeenCalled();
 });
 
-it("a mistaken call names the remedy", async () => {
+it("a call with wrong arguments throws an error that names the remedy", async () => {
   const request = new Request("http://app.test/");
   await expect(streamResponse(broker as never, request, "a")).rejects.toThrow(/broker\.client/);
   await expect(streamResponse(broker.client, { raw: request } as never, "a")).rejects.toThrow(/c\.req\.raw/);
@@ -216,7 +216,7 @@ it("a mistaken call names the remedy", async () => {
   );
 });
 
-it("the client tells where a subscription would begin", async () => {
+it("client.position returns the id at which a subscription would start", async () => {
   const { client } = broker;
   const [first, second] = [await client.publish("place", "1"), await client.publish("place", "2")];
   const [now, past] = [await client.position("place"), await client.position("place", { last: 1 })];

@@ -1,4 +1,4 @@
-/** Stands in for curl where it is not installed, as far as the pages use it; --retry is taken and not needed. */
+/** Replaces curl where it is not installed. It supports only the options that the docs use, and ignores --retry. */
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 

@@ -1,4 +1,4 @@
-/** Stands in for mosquitto_pub and mosquitto_sub where they are not installed, as far as the pages use them. */
+/** Replaces mosquitto_pub and mosquitto_sub where they are not installed. It supports only the options that the docs use. */
 import { parseArgs } from "node:util";
 import mqtt from "mqtt";
 
@@ -27,14 +27,14 @@ function connect(): Promise<mqtt.MqttClient> {
   });
 }
 
-/** Publishes, and ends. */
+/** Publishes one message and disconnects. */
 export async function publish(): Promise<void> {
   const client = await connect();
   await client.publishAsync(topic, values.message ?? "", { qos, retain: values.retain });
   await client.endAsync();
 }
 
-/** Prints what comes, for ever. */
+/** Prints incoming messages until the process is killed. */
 export async function subscribe(): Promise<void> {
   const client = await connect();
   client.on("message", (from, payload) => {
