@@ -45,7 +45,7 @@ it.each([
   ["UTF-16", utf16(`\ufeff${SECRET}\r\n`)],
   ["UTF-16", utf16(`${SECRET}\r\n`)],
   ["a CR", Buffer.from(`${SECRET}\r`)],
-])("a secret file is read unchanged, with a warning that mentions %s", (said, bytes) => {
+])("a secret file is read unchanged, with a warning that mentions %s (case %#)", (said, bytes) => {
   expect(readClusterSecret(fileWith(bytes))).toEqual({ bytes, warning: expect.stringContaining(said) });
 });
 

@@ -59,7 +59,7 @@ describe("a publish request's headers", () => {
     ["a plus sign, which is not a space", "a+b=c+d", [["a+b", "c+d"]]],
     ["an empty value", "a=", [["a", ""]]],
     ["an empty name", "=b", [["", "b"]]],
-  ])("Jangada-User-Property is parsed with %s", (_name, header, expected) => {
+  ])("set user properties when Jangada-User-Property has %s", (_name, header, expected) => {
     expect(taken({ "jangada-user-property": header }).userProperties).toEqual(expected);
   });
 
@@ -75,7 +75,7 @@ describe("a publish request's headers", () => {
   it.each<[string, Record<string, string>, string]>([
     ["padding left out", { "jangada-correlation-data": "AP8" }, "00ff"],
     ["an empty value", { "jangada-correlation-data": "" }, ""],
-  ])("correlation data is accepted with %s", (_name, headers, hex) => {
+  ])("may have correlation data with %s", (_name, headers, hex) => {
     expect(Buffer.from(taken(headers).correlationData ?? [1]).toString("hex")).toBe(hex);
   });
 
@@ -106,7 +106,7 @@ describe("a publish request's headers", () => {
     ["base64url", { "jangada-correlation-data": "-_8=" }],
     ["too much padding", { "jangada-correlation-data": "AP8===" }],
     ["base64 with non-zero trailing bits", { "jangada-correlation-data": "AP9=" }],
-  ])("%s is refused", (_name, headers) => {
+  ])("are rejected if they contain %s", (_name, headers) => {
     expect(() => propertiesOf(request(headers))).toThrowError(
       expect.objectContaining({ code: "invalid_request" }),
     );

@@ -2,13 +2,13 @@ import { describe, expect, test } from "vitest";
 import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
 import { heapBytes } from "../../support/garbage.js";
 
-describe("a filter in the trie uses little memory beyond its text", () => {
+describe("a filter in the trie", () => {
   const COUNT = 50_000;
 
   test.each([
     ["without wildcards", (i: number) => `site/${i % 50}/device/${i}/cmd`, 80],
     ["with wildcards", (i: number) => `site/+/device/${i}/#`, 160],
-  ])("%s", (_, filterOf, bytesMax) => {
+  ])("%s uses little memory beyond its text", (_, filterOf, bytesMax) => {
     const filters = Array.from({ length: COUNT }, (_, i) => Buffer.from(filterOf(i)).toString());
     const before = heapBytes();
     const trie = new TopicTrie<string>();
