@@ -43,7 +43,7 @@ function urlOf({ http }: ClusterNode): string {
 }
 
 /**
- * An EventSource, and a kept session of MQTT.js that subscribes only once. Unlike the harness's followers they are unchanged libraries,
+ * An EventSource, and a persistent MQTT.js session that subscribes only once. Unlike the harness's followers they are unchanged libraries,
  * and they have seen messages that the restored cluster lacks.
  */
 class Readers {

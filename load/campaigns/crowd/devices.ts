@@ -1,5 +1,5 @@
 /**
- * A fleet in one process. Each device has a kept session, subscribes to its own topic and publishes to it at QoS 1. All dial at once, and
+ * A fleet in one process. Each device has a persistent session, subscribes to its own topic and publishes to it at QoS 1. All dial at once, and
  * again as soon as their connection ends; only a failed attempt is followed by a pause.
  *
  *   start {count, perSecond}

@@ -26,7 +26,7 @@ export class Throttle {
     }, LOOK_MS).unref();
   }
 
-  /** The mean speed so far, as a share of the full one. */
+  /** The mean speed so far, as a fraction of the full speed. */
   get share(): number {
     return this.#sum / this.#looks;
   }

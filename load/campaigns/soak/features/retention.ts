@@ -16,7 +16,7 @@ import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
 const LAST = 10;
 const NOISE_BYTES = 3_000;
 const BUDGET_BYTES = 128 * 1024;
-/** As text a message takes a third more than its noise, and packed it takes no less. */
+/** As text a message takes a third more than its noise, and no less than its noise when compressed. */
 const FIT = {
   min: Math.floor(BUDGET_BYTES / (1.5 * NOISE_BYTES)),
   max: Math.ceil(BUDGET_BYTES / NOISE_BYTES) + 2,
@@ -74,7 +74,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   await stage.ask(publishOf(FIRST, 0));
   const work = { "audit entries": 0, readings: 0 };
   let [volume, entries] = [0, 0];
-  // A refused entry is sent again unchanged: an attempt that was given up may yet be stored under its key, once there is room.
+  // A refused entry is sent again unchanged: an attempt that timed out may yet be stored under its key, once there is free space.
   let refused: Request | null = null;
   stage.repeat(200, async () => {
     const topic = `retention/audit/${volume}`;
