@@ -22,11 +22,11 @@ import { withSchedules } from "./arbitrary-delays.js";
 const safeNumber = fc.maxSafeNat();
 const payload = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 
-/** Decoding gives a view when there are some. */
+/** Non-empty properties are a Buffer, because decoding returns a view. */
 const properties = fc
   .uint8Array({ maxLength: 20 })
   .map((bytes) => (bytes.length === 0 ? bytes : Buffer.from(bytes)));
-/** A session's number goes into the bytes doubled. */
+/** A session's number is doubled in the encoding, so it must be at most half the safe range. */
 const sessionNumber = fc.oneof(
   fc.nat(200),
   fc.maxSafeNat().map((n) => Math.floor(n / 2)),
@@ -149,7 +149,7 @@ const sessionCommand: fc.Arbitrary<SessionCommand | TickCommand> = fc.oneof(
   fc.record({ kind: fc.constant("tick") }),
 );
 
-/** A number that may be missing goes into the bytes plus one. */
+/** An optional number is encoded plus one, so it must stay below the safe maximum. */
 const optionalNumber = fc.option(safeNumber.map((n) => Math.floor(n / 2)));
 const few = { maxLength: 4 };
 
@@ -183,7 +183,7 @@ const presenceCommand: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ kind: fc.constant("announce-clients"), isOn: fc.boolean() }),
 );
 
-/** Only a failure has a pause and a reason. */
+/** Only a failure has a retry delay and a reason. */
 const acknowledgement: fc.Arbitrary<JobAcknowledgement> = fc
   .record({
     job: safeNumber,

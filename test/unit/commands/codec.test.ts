@@ -1,4 +1,4 @@
-/** The command codec: what goes in comes out, and bad bytes are one clear error. The bytes themselves: golden-envelopes.test.ts. */
+/** The command codec: every envelope round-trips, and bad bytes give one clear error. golden-envelopes.test.ts has the exact bytes. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -18,7 +18,7 @@ const PROGRESS: SessionProgress = {
 };
 
 describe("encoding and decoding", () => {
-  it("gives back every envelope", () => {
+  it("round-trips any envelope", () => {
     const encoder = new EnvelopeEncoder(0);
     fc.assert(
       fc.property(anyEnvelope, (envelope) => {
@@ -29,13 +29,13 @@ describe("encoding and decoding", () => {
     );
   });
 
-  it("keeps a large envelope whole while its buffer grows", () => {
+  it("round-trips a large envelope that makes the buffer grow", () => {
     const commands = Array.from({ length: 300 }, (_, i) => publishOf(`t/${i % 7}`, "x".repeat(3 * i)));
     const envelope = envelopeOf(...commands);
     expect(decodeEnvelope(encodeEnvelope(envelope))).toEqual(envelope);
   });
 
-  it("gives payloads as views of the bytes", () => {
+  it("returns payloads as views of the input bytes", () => {
     const bytes = encodeEnvelope(envelopeOf(publishOf("a", "payload")));
     const [command] = decodeEnvelope(bytes).commands;
     const payload = command?.kind === "publish" ? command.messages[0]?.payload : undefined;
@@ -43,7 +43,7 @@ describe("encoding and decoding", () => {
     expect(payload?.buffer).toBe(bytes.buffer);
   });
 
-  it("takes no topic for another, however alike they are", () => {
+  it("never confuses similar topic names", () => {
     // "Ã©" is what the bytes of "é" would be, one character each.
     const alike = (i: number): string[] => [`a/${i + 1e5}`, `b/${i + 1e5}`, `${i}/Ã©`, `${i}/é`];
     const topics = Array.from({ length: 20_000 }, (_, i) => alike(i)).flat();
@@ -54,13 +54,13 @@ describe("encoding and decoding", () => {
     );
   });
 
-  it("spends two bytes on a publisher, and nothing where there is none", () => {
+  it("uses two bytes for a publisher, and none without one", () => {
     const bytesOf = (publisher: number): number =>
       encodeEnvelope(envelopeOf(publishOf("a", "1", { publisher }))).length;
     expect(bytesOf(8000) - bytesOf(0)).toBe(2);
   });
 
-  it("leaves a topic out when it is that of the publish before", () => {
+  it("omits a topic that repeats that of the previous publish", () => {
     const topic = "a/rather/long/topic/name";
     const once = encodeEnvelope(envelopeOf(publishOf(topic, "1"))).length;
     const twice = encodeEnvelope(envelopeOf(publishOf(topic, "1"), publishOf(topic, "2"))).length;
@@ -79,7 +79,7 @@ describe("EnvelopeEncoder", () => {
     expect(command).toEqual(publishOf("a", "before"));
   });
 
-  it("never touches again what it finished, which is exactly as long as its buffer", () => {
+  it("returns an exactly sized buffer, and does not modify it later", () => {
     const encoder = new EnvelopeEncoder();
     const first = encodeEnvelope(envelopeOf(publishOf("a", "one"), publishOf("a", "two")), encoder);
     const copy = Buffer.from(first);
@@ -99,7 +99,7 @@ describe("EnvelopeEncoder", () => {
     expect(encoder.finish(1, 1).length).toBe(all);
   });
 
-  it("stays as it was when a command cannot be encoded", () => {
+  it("is unchanged after a command fails to encode", () => {
     const encoder = new EnvelopeEncoder();
     encoder.begin("1", 2);
     encoder.add(publishOf("a", "1"));
@@ -132,7 +132,7 @@ describe("EnvelopeEncoder", () => {
     expect(decodeEnvelope(encodeEnvelope(next, encoder))).toEqual(next);
   });
 
-  it("has to be begun first, with an origin of at most 128 characters and numbers that are whole", () => {
+  it("requires begin() first, an origin of at most 128 characters, and non-negative integers", () => {
     const refused = expect.objectContaining({ code: "invalid_command" });
     const encoder = new EnvelopeEncoder();
     expect(() => encoder.add(publishOf("a", "1"))).toThrow(refused);
@@ -144,7 +144,7 @@ describe("EnvelopeEncoder", () => {
   });
 });
 
-describe("bad bytes", () => {
+describe("decoding unusual bytes", () => {
   /** The first byte of a command about sessions. */
   const session = (which: number): number => 6 | (which << 3);
   const header = encodeEnvelope({ ...envelopeOf(), origin: "" });
@@ -156,24 +156,24 @@ describe("bad bytes", () => {
   };
 
   it.each([
-    ["nothing", Buffer.alloc(0)],
+    ["empty input", Buffer.alloc(0)],
     ["version 0", Buffer.alloc(64)],
-    ["header flags", Buffer.concat([Buffer.of(1, 1), header.subarray(2)])],
+    ["unknown header flags", Buffer.concat([Buffer.of(1, 1), header.subarray(2)])],
     ["more commands than bytes", withBytes(0xffff_ffff, 4, 1, 97)],
     ["a command of kind 0", withBytes(1, 0, 0)],
     ["a command of kind 7", withBytes(1, 7, 0)],
-    ["a publisher that is none", withBytes(1, 0x81, 1, 97, 0, 0, 0)],
+    ["an explicit publisher of 0", withBytes(1, 0x81, 1, 97, 0, 0, 0)],
     ["a receipt without a packet identifier", withBytes(1, 0x81, 1, 97, 1, 1, 0, 0, 0)],
     ["a receipt with too large a packet identifier", withBytes(1, 0x81, 1, 97, 1, 1, 0x80, 0x80, 4, 0, 0)],
-    ["a flag that create has not", withBytes(1, 0x42, 1, 97)],
-    ["a flag that update has not", withBytes(1, 0x83, 1, 97)],
-    ["a flag that delete has not", withBytes(1, 0x0c, 1, 97)],
-    ["a flag that genesis has not", withBytes(1, 0x15, 1, 97)],
-    ["a field set and not", withBytes(1, 0x1b, 1, 97, 1)],
-    ["the topic before, of none", withBytes(1, 0x09, 0, 0)],
+    ["an unknown flag on create", withBytes(1, 0x42, 1, 97)],
+    ["an unknown flag on update", withBytes(1, 0x83, 1, 97)],
+    ["an unknown flag on delete", withBytes(1, 0x0c, 1, 97)],
+    ["an unknown flag on genesis", withBytes(1, 0x15, 1, 97)],
+    ["a field that is both set and cleared", withBytes(1, 0x1b, 1, 97, 1)],
+    ["a repeated topic without a previous one", withBytes(1, 0x09, 0, 0)],
     ["QoS 3", withBytes(1, 0x01, 1, 97, 3, 0)],
-    ["a message flag", withBytes(1, 0x01, 1, 97, 0x40, 0)],
-    ["several messages that are one", withBytes(1, 0x41, 1, 97, 1, 0, 0)],
+    ["an unknown message flag", withBytes(1, 0x01, 1, 97, 0x40, 0)],
+    ["a multi-message publish with a count of 1", withBytes(1, 0x41, 1, 97, 1, 0, 0)],
     ["a payload past the end", withBytes(1, 0x01, 1, 97, 0, 5, 1, 2)],
     ["a topic that is not UTF-8", withBytes(1, 0x04, 1, 0xff)],
     ["a topic cut within a character", withBytes(1, 0x04, 2, 0xe2, 0x82)],
@@ -185,26 +185,26 @@ describe("bad bytes", () => {
     ["properties past the end", withBytes(1, 0x01, 1, 97, 0x20, 3, 1)],
     ["session command 0", withBytes(1, session(0))],
     ["session command 11", withBytes(1, session(11), 0, 0)],
-    ["a flag that open has not", withBytes(1, session(1), 4, 1, 97, 0)],
+    ["an unknown flag on open", withBytes(1, session(1), 4, 1, 97, 0)],
     ["a will of QoS 3", withBytes(1, session(1), 2, 1, 97, 0, 3, 1, 97, 0)],
-    ["a will with a flag that it has not", withBytes(1, session(1), 2, 1, 97, 0, 0x80, 1, 97, 0)],
+    ["an unknown flag on a will", withBytes(1, session(1), 2, 1, 97, 0, 0x80, 1, 97, 0)],
     ["a client id that is not UTF-8", withBytes(1, session(1), 0, 1, 0xff, 0)],
-    ["a flag that close has not", withBytes(1, session(2), 4, 1, 1, 0)],
-    ["a flag that displace has not", withBytes(1, session(3), 2, 1, 97)],
+    ["an unknown flag on close", withBytes(1, session(2), 4, 1, 1, 0)],
+    ["an unknown flag on displace", withBytes(1, session(3), 2, 1, 97)],
     ["a subscription of QoS 3", withBytes(1, session(4), 1, 1, 1, 3, 1, 97)],
     ["a subscription of retain handling 3", withBytes(1, session(4), 1, 1, 1, 0x30, 1, 97)],
     ["more subscriptions than bytes", withBytes(1, session(4), 1, 1, 2, 0, 1, 97)],
     ["more filters than bytes", withBytes(1, session(5), 1, 1, 0xff, 0xff, 0xff, 0x7f, 1, 97, 0)],
-    ["a release of nothing", withBytes(1, session(6), 1, 1, 0)],
-    ["more progress than bytes", withBytes(1, session(7), 2, 0, 1, 1)],
-    ["a flag that progress has not", withBytes(1, session(7), 1, 0x20, 1, 1)],
+    ["a release of packet identifier 0", withBytes(1, session(6), 1, 1, 0)],
+    ["more progress entries than bytes", withBytes(1, session(7), 2, 0, 1, 1)],
+    ["an unknown flag on progress", withBytes(1, session(7), 1, 0x20, 1, 1)],
     ["more positions than bytes", withBytes(1, session(7), 1, 0x10, 1, 1, 0xff, 0xff, 0xff, 0x7f, 1)],
-    ["a length without end", withBytes(1, 0x04, ...new Array<number>(20).fill(0xff))],
-  ])("%s", (_, bytes) => {
+    ["an unterminated length", withBytes(1, 0x04, ...new Array<number>(20).fill(0xff))],
+  ])("fails with invalid_command for %s", (_, bytes) => {
     expect(codeOf(bytes)).toBe("invalid_command");
   });
 
-  it("a sequence, time or incarnation beyond 2^53", () => {
+  it("fails with invalid_command for a sequence, time or incarnation beyond 2^53", () => {
     for (const at of [6, 14, 22]) {
       const bytes = Buffer.from(header);
       bytes.fill(0xff, at, at + 8);
@@ -212,19 +212,19 @@ describe("bad bytes", () => {
     }
   });
 
-  it("a replacement character of the topic's own is no error", () => {
+  it("accepts a topic that really contains U+FFFD", () => {
     const envelope = envelopeOf({ kind: "delete-topic", topic: "a\ufffdb" });
     expect(decodeEnvelope(encodeEnvelope(envelope))).toEqual(envelope);
   });
 
-  it("a newer version asks for a newer release", () => {
+  it("fails with command_version for a newer version, and names a newer release as the remedy", () => {
     const bytes = Buffer.from(header);
     bytes[0] = NEWEST_VERSION + 1;
     expect(codeOf(bytes)).toBe("command_version");
     expect(() => decodeEnvelope(bytes)).toThrow(/newer release/);
   });
 
-  it("whatever the bytes are, there is an envelope or that error", () => {
+  it("returns an envelope or fails with invalid_command or command_version, for any input", () => {
     const allowed = ["none", "invalid_command", "command_version"];
     const mutation = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
     fc.assert(
@@ -244,7 +244,7 @@ describe("bad bytes", () => {
     );
   });
 
-  it("what decodes from changed bytes encodes again", () => {
+  it("gives an envelope that round-trips, if changed bytes decode at all", () => {
     const mutation = fc.tuple(fc.nat(), fc.nat(255));
     fc.assert(
       fc.property(anyEnvelope, mutation, (envelope, [at, value]) => {

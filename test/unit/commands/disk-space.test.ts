@@ -1,4 +1,4 @@
-/** Which commands are taken while the disk is full: those that make room or end something. */
+/** Which commands are accepted while the disk is full: those that free space or end something. */
 import { describe, expect, test } from "vitest";
 import type { Command, OutgoingMessage, PublishCommand } from "../../../src/state-machine/command.js";
 import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
@@ -28,7 +28,7 @@ describe("with a full disk", () => {
     { kind: "tick" },
     { kind: "cancel-delay", topic: "t", key: "k" },
     { kind: "genesis", streamTag: "abcd" },
-  ])("$kind is taken", (command) => {
+  ])("$kind is accepted", (command) => {
     expect(needsDiskSpace(command)).toBe(false);
   });
 
@@ -42,7 +42,7 @@ describe("with a full disk", () => {
     expect(needsDiskSpace(command)).toBe(true);
   });
 
-  test("a retained message can be deleted, and nothing be published beside", () => {
+  test("deleting a retained message is accepted, unless the command also publishes something else", () => {
     const [empty, full] = [new Uint8Array(0), new Uint8Array(1)];
     expect(needsDiskSpace(publishing({ payload: empty, retain: true }))).toBe(false);
     expect(needsDiskSpace(publishing({ payload: empty, retain: false }))).toBe(true);

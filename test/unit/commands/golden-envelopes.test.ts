@@ -1,6 +1,6 @@
 /**
- * The bytes of envelopes, held still. Those of version 1 lie in logs and are only read; those of version 2 are what is written, and of
- * version 3 where nodes of the first release are no more.
+ * The exact bytes of envelopes. Version 1 exists in old logs and is only read. Version 2 is written by default, and
+ * version 3 once no node runs the first release.
  */
 
 import { describe, expect, it } from "vitest";
@@ -17,7 +17,7 @@ import { delayOf } from "../state-machine/delay-script.js";
 import { open, progress } from "../state-machine/session-script.js";
 import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 
-/** Each has its line in both files. */
+/** Each case has a line in both envelopes-v1.txt and envelopes-v2.txt. */
 const SINCE_1: Record<string, Envelope> = {
   empty: envelopeOf(),
   "largest-numbers": {
@@ -91,7 +91,7 @@ const PROGRESS: SessionProgress = {
   done: [],
 };
 
-/** Each has its line in test/unit/golden/envelopes-v2.txt, after those above. */
+/** Each case has a line in test/unit/golden/envelopes-v2.txt, after those above. */
 const SINCE_2: Record<string, Envelope> = {
   "publish-properties": envelopeOf(publishOf("a", "x", {}, { properties: BYTES })),
   "publish-publisher": envelopeOf(publishOf("a", "x", { publisher: 70 })),
@@ -197,7 +197,7 @@ const SINCE_2: Record<string, Envelope> = {
 
 const CASES = { ...SINCE_1, ...SINCE_2 };
 
-/** Each has its line in test/unit/golden/envelopes-v3.txt: what the leader does for all. */
+/** Maintenance commands that the leader proposes. Each has a line in test/unit/golden/envelopes-v3.txt. */
 const SINCE_3: Record<string, Envelope> = {
   adopt: envelopeOf({ kind: "adopt-behaviour", clusterVersion: 2 }),
   end: envelopeOf({
@@ -210,33 +210,36 @@ const SINCE_3: Record<string, Envelope> = {
   "end-beside-others": envelopeOf(publishOf("a", "x"), { kind: "end-topics", topics: [] }, { kind: "tick" }),
 };
 
-describe("envelope bytes of version 1", () => {
+describe("the golden file of envelope version 1", () => {
   const golden = readGolden("envelopes-v1.txt");
 
-  it("has a golden line for each case and no other", () => {
+  it("has exactly one line for each case", () => {
     expect([...golden.keys()]).toEqual(Object.keys(SINCE_1));
   });
 
-  it.each(Object.entries(SINCE_1))("%s", (name, envelope) => {
+  it.each(Object.entries(SINCE_1))("decodes to the case %s", (name, envelope) => {
     const bytes = golden.get(name)!;
     expect(bytes[0]).toBe(1);
     expect(decodeEnvelope(bytes)).toEqual(envelope);
   });
 });
 
-describe("envelope bytes of version 2", () => {
+describe("the golden file of envelope version 2", () => {
   const golden = readGolden("envelopes-v2.txt");
 
-  it("has a golden line for each case and no other", () => {
+  it("has exactly one line for each case", () => {
     expect([...golden.keys()]).toEqual(Object.keys(CASES));
   });
 
-  it.each(Object.entries(CASES))("%s", (name, envelope) => {
-    expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden.get(name)?.toString("hex"));
-    expect(decodeEnvelope(golden.get(name)!)).toEqual(envelope);
-  });
+  it.each(Object.entries(CASES))(
+    "matches the encoding of the case %s, and decodes to it",
+    (name, envelope) => {
+      expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden.get(name)?.toString("hex"));
+      expect(decodeEnvelope(golden.get(name)!)).toEqual(envelope);
+    },
+  );
 
-  it.each(Object.keys(CASES))("%s: every cut and every byte too many is refused", (name) => {
+  it.each(Object.keys(CASES))("fails to decode if the case %s is truncated or has an extra byte", (name) => {
     const bytes = golden.get(name)!;
     for (let end = 0; end < bytes.length; end += 1) {
       expect(codeOf(bytes.subarray(0, end)), `cut to ${end}`).toBe("invalid_command");
@@ -300,7 +303,7 @@ const SINCE_7: Record<string, Envelope> = {
   },
 };
 
-it("an envelope without a deadline leaves the epoch out, so that older members read it", () => {
+it("an envelope without a deadline omits the epoch, so that older members can read it", () => {
   const bytesOf = (epoch?: number) =>
     encodeEnvelope(envelopeOf(publishOf("a", "x", { publisher: 3, epoch })));
   expect(bytesOf(2)).toEqual(bytesOf());
@@ -312,15 +315,18 @@ describe.each([
   [5, SINCE_5],
   [6, SINCE_6],
   [7, SINCE_7],
-])("envelope bytes of version %i", (version, cases) => {
+])("the golden file of envelope version %i", (version, cases) => {
   const golden = readGolden(`envelopes-v${version}.txt`);
 
-  it("has a golden line for each case and no other", () => {
+  it("has exactly one line for each case", () => {
     expect([...golden.keys()]).toEqual(Object.keys(cases));
   });
 
-  it.each(Object.entries(cases))("%s", (name, envelope) => {
-    expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden.get(name)?.toString("hex"));
-    expect(decodeEnvelope(golden.get(name)!)).toEqual(envelope);
-  });
+  it.each(Object.entries(cases))(
+    "matches the encoding of the case %s, and decodes to it",
+    (name, envelope) => {
+      expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden.get(name)?.toString("hex"));
+      expect(decodeEnvelope(golden.get(name)!)).toEqual(envelope);
+    },
+  );
 });

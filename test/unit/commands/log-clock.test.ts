@@ -1,4 +1,4 @@
-/** The clock that envelopes are stamped with: the monotonic clock from the log's time on, whatever a wall clock does. */
+/** The clock that stamps envelopes: it continues from log time with the monotonic clock, whatever the wall clock does. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { boundsOf } from "../../../cluster/wall-clocks.js";
@@ -60,7 +60,7 @@ describe("a log clock", () => {
     expect(clock.nowMs()).toBe(START_MS + 5);
   });
 
-  it("starts from the last entry, not from its wall clock, and dates nothing yet", () => {
+  it("starts from the last entry rather than the wall clock, and reports no log time before a poll", () => {
     own.jump(HOUR_MS);
     clock = create();
     own.advance(2_000);
@@ -134,14 +134,14 @@ describe("a log clock", () => {
     expect(clock.nowMs()).toBe(START_MS + 42_000);
   });
 
-  it("does not lead with a time from before the previous leader", () => {
+  it("as a new leader, discards a time that it heard from the previous leader", () => {
     hear(START_MS + 60_000);
     log.offsetMs = 60_000;
     clock.polled(pollOf(START_MS + 60_000, { term: 2 }));
     expect(clock.logTime()).toMatchObject({ timeMs: START_MS, term: 2 });
   });
 
-  it("follows the leader both ways, but not for a slow response and not below the last entry", () => {
+  it("follows the leader forwards and backwards, but not for a slow response or below the last entry", () => {
     hear(START_MS + 9_000);
     expect([hear(START_MS + 8_500, 600), clock.nowMs()]).toEqual([false, START_MS + 9_000]);
     expect([hear(START_MS, 9), clock.nowMs()]).toEqual([true, START_MS + 10]);
@@ -160,15 +160,18 @@ describe("a log clock", () => {
     [0, 0],
     [8, 8],
     [20, 8],
-  ])("leads after a suspension of 8 h: a majority has gained %i h, and it counts %i h", (gained, counted) => {
-    clock.polled(pollOf(START_MS));
-    suspend(8 * HOUR_MS);
-    expect(clock.logTime()).toBeNull();
-    clock.polled(pollOf(START_MS + gained * HOUR_MS));
-    expect([clock.logTime()?.timeMs, jumps]).toEqual([START_MS + counted * HOUR_MS, []]);
-  });
+  ])(
+    "as leader after an 8 h suspend, when a majority's clocks advanced %i h, advances %i h",
+    (gained, counted) => {
+      clock.polled(pollOf(START_MS));
+      suspend(8 * HOUR_MS);
+      expect(clock.logTime()).toBeNull();
+      clock.polled(pollOf(START_MS + gained * HOUR_MS));
+      expect([clock.logTime()?.timeMs, jumps]).toEqual([START_MS + counted * HOUR_MS, []]);
+    },
+  );
 
-  it.each(["an entry", "a report"])("counts a suspension once when %s tells of it first", (how) => {
+  it.each(["an entry", "a report"])("counts a suspend only once when %s reveals it first", (how) => {
     isReadyLeader = false;
     suspend(8 * HOUR_MS);
     if (how === "an entry") log.timeMs = own.nowMs();
@@ -178,11 +181,11 @@ describe("a log clock", () => {
     expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
   });
 
-  describe("gives the calendar's time", () => {
+  describe("reports the calendar time", () => {
     beforeEach(() => void clock.polled(pollOf(START_MS)));
 
     it.each([HOUR_MS, -HOUR_MS])(
-      "by the others when its own clock is %i ms off, also with a voter silent",
+      "from the other nodes when its own clock is %i ms off, even if one voter does not respond",
       (offMs) => {
         own.jump(offMs);
         expect(clock.calendarMs()).toBe(START_MS);
@@ -191,18 +194,18 @@ describe("a log clock", () => {
       },
     );
 
-    it("at once by a majority that was corrected", () => {
+    it("from a majority's corrected clocks at once", () => {
       clock.polled(pollOf(START_MS + HOUR_MS));
       expect([clock.calendarMs(), clock.nowMs()]).toEqual([START_MS + HOUR_MS, START_MS]);
     });
 
-    it("by its own clock when it is alone", () => {
+    it("from its own clock when it is the only node", () => {
       clock.polled(pollOf(START_MS, { isAlone: true }));
       own.jump(HOUR_MS);
       expect(clock.calendarMs()).toBe(START_MS + HOUR_MS);
     });
 
-    it("unmoved by a member's report that was long on its way", () => {
+    it("unaffected by a member's report that was delayed in transit", () => {
       const report = { ...clock.report()!, notBeforeMs: own.monotonicMs() };
       own.advance(50_000);
       clock.follow(report);
@@ -211,23 +214,23 @@ describe("a log clock", () => {
   });
 });
 
-describe("what a majority's clocks have reached", () => {
+describe("boundsOf gives the time that a majority of clocks has reached, or null without a majority", () => {
   it.each<[string, readonly number[], number, number | null]>([
     ["one voter", [7], 1, 7],
-    ["two, one ahead", [10, 70], 2, 10],
-    ["two, one silent", [10], 2, null],
-    ["three, one ahead", [10, 11, 70], 3, 11],
-    ["three, one behind", [10, 11, -50], 3, 10],
-    ["three, one silent and one ahead", [10, 70], 3, 10],
-    ["three, two silent", [70], 3, null],
-    ["five, two ahead", [10, 11, 12, 70, 80], 5, 12],
-    ["nobody", [], 3, null],
-  ])("%s", (_name, clocks, voters, expected) => {
+    ["two voters, one ahead", [10, 70], 2, 10],
+    ["two voters, one silent", [10], 2, null],
+    ["three voters, one ahead", [10, 11, 70], 3, 11],
+    ["three voters, one behind", [10, 11, -50], 3, 10],
+    ["three voters, one silent and one ahead", [10, 70], 3, 10],
+    ["three voters, two silent", [70], 3, null],
+    ["five voters, two ahead", [10, 11, 12, 70, 80], 5, 12],
+    ["three voters, all silent", [], 3, null],
+  ])("with %s", (_name, clocks, voters, expected) => {
     expect(boundsOf(clocks, voters)?.earliestMs ?? null).toBe(expected);
   });
 });
 
-/** Three nodes with one log, time and chance by hand. */
+/** Three nodes that share one log, with manual clocks. */
 class Trio {
   realMs = START_MS;
   logMs = START_MS;
@@ -304,8 +307,8 @@ const stroke: fc.Arbitrary<Stroke> = fc.oneof(
   },
 ) as fc.Arbitrary<Stroke>;
 
-describe("the log's time of three nodes, one of which has a clock that jumps an hour", () => {
-  it("is never ahead of the real time, and where it is while somebody leads", () => {
+describe("the log time of three nodes, one of whose clocks jumps by an hour", () => {
+  it("is never ahead of real time, and equals it after each node has led", () => {
     fc.assert(
       fc.property(at, fc.array(stroke, { minLength: 5, maxLength: 60 }), (faulty, strokes) => {
         const trio = new Trio();
@@ -315,7 +318,7 @@ describe("the log's time of three nodes, one of which has a clock that jumps an 
           else trio[one.kind](one.at);
           expect(trio.logMs - trio.realMs).toBeLessThanOrEqual(0);
         }
-        // Every node leads once: what one of them had missed is made up for.
+        // Every node leads once, which makes up for any time that one of them had missed.
         for (const next of [0, 1, 2]) trio.lead(next);
         expect(trio.realMs - trio.logMs).toBe(0);
       }),

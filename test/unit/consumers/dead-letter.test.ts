@@ -10,7 +10,7 @@ import {
 } from "../../../src/state-machine/message-properties.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 
-it("letters about letters keep the publisher's properties, and do not grow without end", () => {
+it("a message that is dead-lettered repeatedly keeps its publisher's properties, and does not keep growing", () => {
   const own = ["long", "x".repeat(limits.messagePropertiesBytesMax - 100)] as const;
   let properties = buildMessageProperties({ ...EMPTY_PROPERTIES, responseTopic: "r", userProperties: [own] });
   for (let round = 0; round < 20; round += 1) {

@@ -1,4 +1,4 @@
-/** The bytes of consumers' commands and records, which later builds must go on reading. */
+/** The bytes of consumers' commands and records, which later builds must still read. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/state-machine/command.js";
@@ -45,13 +45,13 @@ const COMMANDS: Command[] = [
   { kind: "report-push", consumer: 1, revision: 2, endpoint: "down", reason: "503" },
 ];
 
-it.each(COMMANDS)("the command $kind keeps its bytes", (command) => {
+it.each(COMMANDS)("the $kind command matches the golden bytes", (command) => {
   const bytes = encodeEnvelope(envelopeOf(command));
   expect(hex(bytes)).toBe(hex(golden.get(command.kind)!));
   expect(decodeEnvelope(golden.get(command.kind)!).commands).toEqual([command]);
 });
 
-it("a consumer's record keeps its bytes, and a part of it stops the node", () => {
+it("a consumer's record matches the golden bytes, fails to load if truncated, and upgrades to version 7", () => {
   const driver = started({}, 6);
   driver.apply(put(driver.machine, "c", { order: "topic" }));
   const consumer = driver.machine.consumers.byName("c")!.number;
@@ -69,7 +69,7 @@ it("a consumer's record keeps its bytes, and a part of it stops the node", () =>
     );
   }
 
-  // With behaviour 7 its jobs move into pages, and go on.
+  // In cluster version 7, its jobs move into page records and keep their states.
   driver.restart();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   driver.apply({ kind: "ack", consumer, acks: [answer({ number: 3, lease: 1 }, "done")] });
@@ -111,8 +111,11 @@ it.each<Command>([
   { kind: "steer-job", consumer: 1, action: "redrive", target: LETTER_SOURCE },
   { kind: "steer-job", consumer: 1, action: "discard", target: "letters" },
   { kind: "steer-job", consumer: 1, action: "discard", target: 7 },
-])("a $kind of behaviour 7 is written in version 7, and refused before", (command) => {
-  const bytes = encodeEnvelope(envelopeOf(command));
-  expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([7, [command]]);
-  expect(started({}, 6).apply(command).results).toEqual([{ kind: "failed", code: "upgrade_pending" }]);
-});
+])(
+  "a $kind command with version 7 fields is encoded in version 7, and rejected in cluster version 6",
+  (command) => {
+    const bytes = encodeEnvelope(envelopeOf(command));
+    expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([7, [command]]);
+    expect(started({}, 6).apply(command).results).toEqual([{ kind: "failed", code: "upgrade_pending" }]);
+  },
+);

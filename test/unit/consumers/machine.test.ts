@@ -31,7 +31,7 @@ function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions
     pullOf,
     send: (...topics: string[]) => driver.apply(...topics.map((topic) => publish(`jobs/${topic}`))),
     pull: (max = 100) => (driver.result(pullOf(max)) as { leases: readonly Lease[] }).leases,
-    /** The places of the stale ones. */
+    /** Acknowledges jobs, and returns the indexes of the stale acknowledgements. */
     ack: (...acks: JobAcknowledgement[]) =>
       (driver.result({ kind: "ack", consumer, acks }) as { stale: readonly number[] }).stale,
     pass(ms: number) {
@@ -46,13 +46,13 @@ function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions
   };
 }
 
-/** "position#attempt" of each. */
+/** Each lease as "position#attempt". */
 const short = (leases: Iterable<Lease>) => [...leases].map((it) => `${it.position}#${it.attempt}`).join(" ");
 const given = ({ effects }: Applied) =>
   effects.flatMap((it) => (it.kind === "leased" ? `${it.to.node}/${it.pull}: ${short(it.leases)}` : []));
 
 describe("a consumer", () => {
-  it("is refused before every member knows consumers", () => {
+  it("is rejected before cluster version 6", () => {
     const driver = new Driver();
     driver.apply({ kind: "adopt-behaviour", clusterVersion: 5 });
     expect(driver.result(put(driver.machine, "c"))).toMatchObject({ code: "upgrade_pending" });
@@ -73,7 +73,7 @@ describe("a consumer", () => {
     });
   });
 
-  it("takes only one of two changes that were made from the same revision", () => {
+  it("accepts only one of two changes that were made from the same revision", () => {
     const { driver, view } = setUp();
     const { results } = driver.apply(
       put(driver.machine, "c", { maxOpen: 1 }),
@@ -98,7 +98,7 @@ describe("a consumer", () => {
 });
 
 describe("a lease", () => {
-  it("gives each matching message to one pull, oldest first, up to maxOpen", () => {
+  it("assigns each matching message to one pull, oldest first, up to maxOpen", () => {
     const { driver, send, pull, ack } = setUp({ maxOpen: 3 });
     driver.apply(publish("other"));
     send("a", "b", "a", "b");
@@ -121,7 +121,7 @@ describe("a lease", () => {
     expect(ack(answer(a!, "done"), answer(b!, "done"), answer(b!, "done"))).toEqual([0, 2]);
   });
 
-  it("takes work that was finished late, until the job is leased again", () => {
+  it('still accepts a late "done" after it has expired, if the job was not leased again', () => {
     const { driver, send, pull, ack, pass, view } = setUp({ maxAttempts: 1 });
     send("a");
     const [a] = pull();
@@ -132,7 +132,7 @@ describe("a lease", () => {
     expect(driver.machine.nextDueMs()).toBe(0);
   });
 
-  it("spends no attempt when it is released", () => {
+  it("uses up no attempt when it is released", () => {
     const { send, pull, ack } = setUp();
     send("a");
     const [a] = pull();
@@ -140,7 +140,7 @@ describe("a lease", () => {
     expect(short(pull())).toBe("1#1");
   });
 
-  it("is followed by the back-off of its attempt, or by the time that the worker names", () => {
+  it("that ends in a retry is followed by the attempt's back-off, or by the delay that the worker gives", () => {
     const { send, pull, ack, pass } = setUp({ maxAttempts: 9 });
     send("a");
     let [job] = pull();
@@ -159,14 +159,14 @@ describe("a lease", () => {
     expect(job!.attempt).toBe(5);
   });
 
-  it("holds at most pullBytesMax, or one message", () => {
+  it("covers at most pullBytesMax per pull, or a single larger message", () => {
     const { driver, pull } = setUp();
     for (const share of [0.4, 0.4, 0.4, 1.1])
       driver.apply(publish("jobs/a", { payload: new Uint8Array(Math.round(share * limits.pullBytesMax)) }));
     expect([pull(), pull(), pull()].map(short)).toEqual(["1#1 2#1", "3#1", "4#1"]);
   });
 
-  it("is given for one message of a topic at a time in topic order, also across a retry", () => {
+  it("covers one message per topic at a time in topic order, also across a retry", () => {
     const { send, pull, ack } = setUp({ order: "topic" });
     send("a", "a", "b", "b");
     const [a, b] = pull();
@@ -194,7 +194,7 @@ describe("a pull that waits", () => {
     expect(given(pass(30_000))).toEqual(["1/2: 1#2"]);
   });
 
-  it("gets nothing after its time, its withdrawal, or the end of its process", () => {
+  it("gets nothing after it times out, is cancelled, or its node fails or restarts", () => {
     const { driver, send, pullOf, pass, consumer } = setUp();
     for (const node of ["2", "3"]) driver.applyFrom(node, { kind: "node-up", mqtt: "" }, pullOf(1, 60_000));
     driver.apply(pullOf(1, 1_000), pullOf(1, 60_000), pullOf(1, 60_000));
@@ -214,8 +214,8 @@ describe("a pull that waits", () => {
   });
 });
 
-describe("a backlog", () => {
-  it("begins where the table is full, is filled in once, and ends", () => {
+describe("a consumer's backlog", () => {
+  it("starts when the job table is full, loads each range once, and ends when it has caught up", () => {
     const { driver, view, send, pull, fillOf } = setUp({}, { jobsMax: 2 });
     send("a", "a", "a", "a");
     expect(view()).toMatchObject({ size: 2, backlog: { after: 2, through: 4 }, wanted: 0 });
@@ -228,7 +228,7 @@ describe("a backlog", () => {
     expect([view().backlog, short(pull())]).toEqual([null, "5#1"]);
   });
 
-  it("takes no fill that was read for other filters", () => {
+  it("rejects a fill command that was read for the previous filters", () => {
     const { driver, send, fillOf } = setUp();
     send("a");
     driver.apply(put(driver.machine, "c", {}, { seek: 0 }));
@@ -237,7 +237,7 @@ describe("a backlog", () => {
     expect(driver.result(fill)).toMatchObject({ code: "consumer_changed" });
   });
 
-  it("is held from retention, from the oldest unfinished job on", () => {
+  it("is protected from retention, starting at the oldest unfinished job", () => {
     const { driver, send, pull, ack } = setUp({}, { jobsMax: 2 });
     const held = () => [...driver.machine.consumers.cursors()].map((it) => `${it.filter} ${it.position}`);
     expect(held()).toEqual(["jobs/# Infinity", "$dead/c 1"]);
@@ -249,7 +249,7 @@ describe("a backlog", () => {
     expect(held()[0]).toBe("jobs/# 3");
   });
 
-  it("is dropped by a seek, with the open jobs", () => {
+  it("is dropped by a seek, together with the open jobs", () => {
     const { driver, view, send, pull, ack } = setUp({}, { jobsMax: 1 });
     send("a", "a");
     const [a] = pull();
@@ -258,10 +258,10 @@ describe("a backlog", () => {
   });
 });
 
-describe("a loss to retention", () => {
+describe("a consumer's message loss", () => {
   it.each([
-    ["before a seek into the past is none", [2, 2], false],
-    ["after it is one", [2, 3], true],
+    ["is not recorded for messages that retention removed before a seek back", [2, 2], false],
+    ["is recorded for messages that retention removes after a seek back", [2, 3], true],
   ])("%s", (_, trims, isLoss) => {
     const { driver, view, send, fillOf } = setUp();
     send("a", "a", "a", "a");
@@ -271,7 +271,7 @@ describe("a loss to retention", () => {
     expect([view().backlog?.after, view().lostAtMs > 0]).toEqual([2, isLoss]);
   });
 
-  it("is not the deletion of a topic, which takes its jobs along", () => {
+  it("is not recorded when a topic is deleted together with its jobs", () => {
     const { driver, view, send, pull } = setUp({ order: "topic" });
     send("a", "b", "a", "c");
     pull(1);
@@ -281,7 +281,7 @@ describe("a loss to retention", () => {
 });
 
 describe("a dead letter", () => {
-  it("is published once, in the entry that lets the topic go on", () => {
+  it("is published once, in the same entry that unblocks its topic's next job", () => {
     const { driver, view, consumer, send, pull, pullOf, ack } = setUp({ order: "topic", maxAttempts: 1 });
     send("a", "a");
     const [a] = pull();
@@ -297,7 +297,7 @@ describe("a dead letter", () => {
 
   it.each([
     ["reaches consumers of $dead/#, and not those of #", ["jobs/#"], [0, 0, 1]],
-    ["of such a consumer reaches none", ["jobs/#", "$dead/#"], [0, 0, 0]],
+    ["from a consumer that itself reads $dead/# reaches no consumer", ["jobs/#", "$dead/#"], [0, 0, 0]],
   ])("%s", (_, filters, sizes) => {
     const { driver, view, consumer, send, pull, ack } = setUp({ filters });
     send("a");
@@ -314,7 +314,7 @@ describe("a dead letter", () => {
   });
 });
 
-describe("the user of a consumer", () => {
+describe("a consumer that runs as a user", () => {
   function asAnn() {
     const all = setUp();
     all.driver.apply(change(user("root", "@admins"), user("ann"), grant("ann", "read", "jobs/a")));
@@ -322,13 +322,13 @@ describe("the user of a consumer", () => {
     return all;
   }
 
-  it("narrows what it reads", () => {
+  it("gets only the topics that the user may read", () => {
     const { send, pull } = asAnn();
     send("b", "a");
     expect(short(pull())).toBe("2#1");
   });
 
-  it("stops it, with its backlog, while nothing is readable", () => {
+  it("stops and keeps its backlog while the user may read nothing", () => {
     const { driver, view, send, pull } = asAnn();
     send("a");
     driver.apply(change(revoke("ann", "read", "jobs/a")));
@@ -338,7 +338,7 @@ describe("the user of a consumer", () => {
     expect([short(pull()), view().backlog]).toEqual(["1#1", { after: 1, through: 2 }]);
   });
 
-  it("leaves it without rights by being removed, whatever all users or a later one of that name may read", () => {
+  it("loses all permissions when the user is removed, despite grants to @users or to a new user of that name", () => {
     const { driver, view, send, pull } = asAnn();
     driver.apply(change(grant("@users", "read", "jobs/public"), { op: "remove-user", name: "ann" }));
     send("a");
@@ -348,7 +348,7 @@ describe("the user of a consumer", () => {
     expect([pull(), view().backlog]).toEqual([[], { after: 0, through: 1 }]);
   });
 
-  it("does not lend its rights to a worker who has lost them", () => {
+  it("rejects a pull from a worker that has lost its own permission", () => {
     const { driver, send, pullOf } = asAnn();
     driver.apply(change(user("bob"), grant("bob", "read", "jobs/#")));
     const { revision } = driver.machine.access;
@@ -365,8 +365,8 @@ describe("the user of a consumer", () => {
   });
 });
 
-describe("a pushed consumer", () => {
-  it("leases to the process that claimed it last, without a deadline, and ignores the one before", () => {
+describe("a push consumer", () => {
+  it("leases without a deadline to the node that claimed it last, and ignores the previous owner", () => {
     const { driver, view, consumer, send, pullOf } = setUp(PUSHED);
     send("a");
     expect(driver.result(pullOf(1))).toMatchObject({ code: "consumer_pushed" });
@@ -389,7 +389,7 @@ describe("a pushed consumer", () => {
     expect(view()).toMatchObject({ size: 0, isPaused: true, lastError: { message: "410" } });
   });
 
-  it("is not paused when the tag changes after a crash", () => {
+  it("is not paused when the stream tag changes after a crash", () => {
     const { driver, view } = setUp(PUSHED);
     driver.apply({ kind: "genesis", streamTag: "next", afterCrash: true });
     expect(driver.machine.streamTag).toBe("next");
@@ -399,7 +399,7 @@ describe("a pushed consumer", () => {
   it.each<[string, (driver: Driver) => void]>([
     ["a restore", (driver) => driver.machine.leaveCluster()],
     ["a start from a copy", (driver) => driver.apply({ kind: "genesis", streamTag: "next", renews: "test" })],
-  ])("is paused after %s, and one that is pulled is not", (_, copy) => {
+  ])("is paused after %s, unlike a pull consumer", (_, copy) => {
     const { driver, consumer, send } = setUp(PUSHED);
     driver.apply(put(driver.machine, "pulled"), { kind: "claim-push", consumer });
     send("a");

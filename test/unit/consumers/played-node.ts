@@ -1,4 +1,4 @@
-/** The consumer service of one node, with a log, a clock and an endpoint that the test plays. */
+/** One node's consumer service, with a fake log, clock and endpoint that the test controls. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect } from "vitest";
 import type { PresetName } from "../../../common/notification-presets.js";
@@ -124,7 +124,7 @@ export class Node {
     return this.settled(this.service.pulls.ack(this.consumer, answers));
   }
 
-  /** Answers every push that is under way, and says which they were. */
+  /** Completes every pending push with this outcome, and returns them as "position#attempt". */
   async answer(outcome: PushOutcome): Promise<string> {
     const { calls } = this;
     for (const call of calls) call.answer(outcome);

@@ -1,4 +1,4 @@
-/** Random histories of consumers: a machine that is loaded from its records again and again decides as one that never stops. */
+/** Random consumer histories: a state machine that is often reloaded from its records decides like one that never stops. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ACK_OUTCOMES, type Command } from "../../../src/state-machine/command.js";
@@ -66,7 +66,7 @@ function nextCommand(machine: Machine, { below, of }: ReturnType<typeof chance>)
   return publish(`jobs/${of(["a", "b", "c"])}`);
 }
 
-it.each([1, 2, 3, 4, 5, 6, 7, 8])("a restart changes nothing, seed %i", (seed) => {
+it.each([1, 2, 3, 4, 5, 6, 7, 8])("random restarts change no consumer result or state (seed %i)", (seed) => {
   const random = chance(seed);
   const [steady, restarted] = [started({ jobsMax: 12 }), started({ jobsMax: 12 })];
   for (const driver of [steady, restarted]) driver.apply(change(user("root", "@admins"), user("ann")));

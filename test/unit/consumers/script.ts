@@ -1,4 +1,4 @@
-/** Commands about consumers, written short. */
+/** Helpers that build consumer commands. */
 
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import {
@@ -34,7 +34,7 @@ export function started(options: MachineOptions = {}, behaviour = NEWEST_CLUSTER
   return driver;
 }
 
-/** Makes the consumer, or changes it from what the machine has. */
+/** Builds the command that creates the consumer, or updates its current settings. */
 export function put(
   machine: Machine,
   name: string,

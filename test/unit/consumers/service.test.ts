@@ -13,7 +13,7 @@ import { put } from "./script.js";
 const jobs = (...topics: string[]) => topics.map((topic) => publish(`jobs/${topic}`));
 
 describe("a pull", () => {
-  it("waits for the backlog to be read, although it asked for no wait", async () => {
+  it("waits for the backlog to be read, even with a wait time of 0", async () => {
     const node = new Node();
     await node.run(...jobs("a", "b"));
     node.store.recentAbove = 9;
@@ -26,7 +26,7 @@ describe("a pull", () => {
     expect(short(await pulled)).toBe("1#1 2#1");
   });
 
-  it("passes over what has expired, was deleted or no longer matches, and counts what retention took", async () => {
+  it("skips messages that expired, were deleted or no longer match, and counts those lost to retention", async () => {
     const node = new Node();
     await node.put();
     await node.run(
@@ -41,7 +41,7 @@ describe("a pull", () => {
     expect(node.consumer).toMatchObject({ size: 1, counts: { lost: 1, done: 0 } });
   });
 
-  it("needs few commits for a run of expired jobs, and gives no more than it was asked for", async () => {
+  it("skips many expired jobs in few commits, and returns no more than was requested", async () => {
     const node = new Node();
     await node.put();
     await node.run(...Array(3_000).fill(publish("jobs/a", { expiresAtMs: START_MS + 1 })), ...jobs("a", "a"));
@@ -51,7 +51,7 @@ describe("a pull", () => {
     expect(node.driver.machine.appliedIndex - before).toBeLessThan(20);
   });
 
-  it("takes no message for lost on a node that has shed its store", async () => {
+  it("fails with not_ready instead of losing jobs on a node whose message store is unavailable", async () => {
     const node = new Node();
     await node.put();
     await node.run(...jobs("a"));
@@ -61,7 +61,7 @@ describe("a pull", () => {
     expect(short(await node.pull())).toBe("1#1");
   });
 
-  it("that is made anew after a snapshot waits once, and only for the rest of its time", async () => {
+  it("that is resubmitted after a snapshot is registered once, and waits only for its remaining time", async () => {
     const node = new Node();
     await node.put();
     const pull = node.service.pulls.pull(node.consumer, { max: 1, waitMs: 9_000 });
@@ -74,7 +74,7 @@ describe("a pull", () => {
     expect(await pull.deliveries).toEqual([]);
   });
 
-  it("gives back what was leased just as its worker left", async () => {
+  it("releases the jobs that were leased just as its worker cancelled it", async () => {
     const node = new Node();
     await node.put();
     const pull = node.service.pulls.pull(node.consumer, { max: 1, waitMs: 9_000 });
@@ -89,7 +89,7 @@ describe("a pull", () => {
     ]);
   });
 
-  it("ends when its consumer is deleted", async () => {
+  it("fails with consumer_not_found when its consumer is deleted", async () => {
     const node = new Node();
     await node.put();
     const { deliveries } = node.service.pulls.pull(node.consumer, { max: 1, waitMs: 9_000 });
@@ -114,7 +114,7 @@ describe("a pull", () => {
 });
 
 describe("a dead letter", () => {
-  it("is stored before the answer, with its origin, and comes back as the original", async () => {
+  it("is stored with its origin before the ack returns, and is redriven as the original message", async () => {
     const node = new Node();
     await node.put();
     const properties = buildMessageProperties({
@@ -160,7 +160,7 @@ describe("a redriven dead letter", () => {
 
   const ofRequest = { ...EMPTY_PROPERTIES, responseTopic: "answers" };
 
-  it("is delivered after its message's expiry, unless that is a request", async () => {
+  it("is delivered even after its message's expiry, if it is not a request", async () => {
     const node = await buried(publish("jobs/a", { expiresAtMs: START_MS + 50 }));
     await node.pass(50);
     await node.put({}, { redrives: true });
@@ -188,7 +188,7 @@ describe("a redriven dead letter", () => {
   });
 });
 
-describe("pushing", () => {
+describe("push delivery", () => {
   const DOWN = { kind: "down", reason: "refused" } as const;
   const DONE = { kind: "done" } as const;
 
@@ -199,13 +199,13 @@ describe("pushing", () => {
     return node;
   }
 
-  it("goes side by side over topics and in order within one, and sets no timer", async () => {
+  it("runs in parallel across topics and in order within one, and leaves no timer", async () => {
     const node = await pushing("a", "a", "b");
     expect([await node.answer(DONE), await node.answer(DONE)]).toEqual(["1#1 3#1", "2#1"]);
     expect([node.consumer.size, node.clock.nextTimerMs]).toEqual([0, null]);
   });
 
-  it("passes over a message that expires while its connection is made", async () => {
+  it("skips a message that expires while its connection is being opened", async () => {
     const node = await pushing();
     await node.run(publish("jobs/a", { expiresAtMs: START_MS + 1 }), ...jobs("a", "b"));
     await node.pass(1);
@@ -215,7 +215,7 @@ describe("pushing", () => {
     expect(node.consumer).toMatchObject({ size: 0, downSinceMs: 0, counts: { done: 2 } });
   });
 
-  it("backs off in an outage, tries one message at a time, and spends no attempts", async () => {
+  it("backs off in an outage, tries one message at a time, and uses up no attempts", async () => {
     const node = await pushing("a", "b");
     expect(await node.answer(DOWN)).toBe("1#1 2#1");
     expect(node.consumer).toMatchObject({ downSinceMs: START_MS, lastError: { message: "refused" } });
@@ -232,7 +232,7 @@ describe("pushing", () => {
     expect(node.consumer).toMatchObject({ downSinceMs: 0, counts: { done: 2, retried: 0, dead: 0 } });
   });
 
-  it("waits as long as the endpoint asks, or until an operator resumes it", async () => {
+  it("waits for the endpoint's Retry-After, or until an operator resumes it", async () => {
     const node = await pushing("a");
     await node.answer({ ...DOWN, retryAfterMs: 900_000 });
     await node.pass(899_000);
@@ -241,7 +241,7 @@ describe("pushing", () => {
     expect(short(node.calls)).toBe("1#1");
   });
 
-  it("makes a dead letter of what fails, and is paused by an endpoint that is gone", async () => {
+  it("dead-letters a message that keeps failing, and pauses when the endpoint responds with 410", async () => {
     const node = await pushing("a", "a");
     await node.answer({ kind: "failed", reason: "500" });
     await node.pass(1_000);
@@ -252,7 +252,7 @@ describe("pushing", () => {
     expect([node.calls, node.consumer.open.size]).toEqual([[], 0]);
   });
 
-  it("stops with the leadership", async () => {
+  it("stops when the node loses leadership, and restarts when it leads again", async () => {
     const node = await pushing("a");
     for (const [leads, calls] of [
       [false, ""],
@@ -265,7 +265,7 @@ describe("pushing", () => {
     }
   });
 
-  it("is bounded for one consumer and for the node", async () => {
+  it("limits concurrent pushes per consumer and per node", async () => {
     const node = new Node();
     const settings = { destination: "somewhere", maxOpen: 300 };
     await node.run(...["c", "d", "e", "f", "g"].map((name) => put(node.driver.machine, name, settings)));

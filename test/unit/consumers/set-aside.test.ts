@@ -1,4 +1,4 @@
-/** One bad message holds up nothing: the rule of blame, jobs that are set aside, and leases that end through no fault of their job. */
+/** One bad message blocks no others: whether a failure counts against the message, deferred jobs, and expired leases. */
 import { describe, expect, it } from "vitest";
 import type { PushOutcome } from "../../../src/services/consumers/sender.js";
 import { DEFAULT_RETRIES } from "../../../src/state-machine/consumers/consumer-view.js";
@@ -16,7 +16,7 @@ const named = (count: number, prefix: string) => Array.from({ length: count }, (
 const receiptsOf = (all: readonly { receipt: string }[], outcome: "done" | "dead" | "retry") =>
   all.map(({ receipt }) => ({ receipt, outcome }));
 
-/** Answers pushes until none is under way, and returns the topics that were tried. */
+/** Responds to pushes until none is pending, and returns the topics that were tried. */
 async function serve(node: Node, outcomeOf: (topic: string) => PushOutcome): Promise<string[]> {
   const tried: string[] = [];
   while (node.calls.length > 0) {
@@ -36,9 +36,9 @@ function expectStoredWhole({ driver }: Node): void {
   expect(driver.machine.stateHash()).toBe(hash);
 }
 
-describe("the rule of blame", () => {
+describe("a webhook's failure handling", () => {
   it.each([REFUSED, FAILED])(
-    "makes dead letters of twenty messages that get $reason while others flow",
+    "dead-letters twenty messages that get $reason while other messages succeed",
     async (bad) => {
       const node = new Node();
       await node.put(WEBHOOK);
@@ -53,7 +53,7 @@ describe("the rule of blame", () => {
     },
   );
 
-  it("takes an hour of 500 for an outage, and delivers its backlog as first attempts", async () => {
+  it("treats an hour of 500s as an outage, and then delivers the backlog as first attempts", async () => {
     const node = new Node();
     await node.put(WEBHOOK);
     await node.run(...jobs("a", "a", "b", "c"));
@@ -70,7 +70,7 @@ describe("the rule of blame", () => {
     expect(node.consumer).toMatchObject({ size: 0, downSinceMs: 0, counts: { done: 4, retried: 0 } });
   });
 
-  it("tries a held job that a new topic order had put behind another", async () => {
+  it("still tries a deferred job after a change to topic order puts it behind another", async () => {
     const node = new Node();
     await node.put({ ...WEBHOOK, order: "none", giveUpMs: 1_000 });
     await node.run(...jobs("a", "a"));
@@ -83,7 +83,7 @@ describe("the rule of blame", () => {
     expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 2 } });
   });
 
-  it("lets time decide where there is no other message", async () => {
+  it("dead-letters a rejected message after three days if no other message succeeds", async () => {
     const node = new Node();
     await node.put(WEBHOOK);
     await node.run(...jobs("a", "a"));
@@ -112,7 +112,7 @@ describe("the rule of blame", () => {
     expect(short(node.calls)).toBe("1#1");
   });
 
-  it("counts every 500 of a consumer that was given its retries", async () => {
+  it("counts every 500 as an attempt if the consumer has its own retry settings", async () => {
     const node = new Node();
     await node.put({ ...WEBHOOK, hasOwnRetries: true });
     await node.run(...jobs("a"));
@@ -121,7 +121,7 @@ describe("the rule of blame", () => {
     expect(short(node.calls)).toBe("1#2");
   });
 
-  it("spaces the pushes of a webhook with a rate", async () => {
+  it("keeps pushes within the webhook's rate limit", async () => {
     const node = new Node();
     node.rate = 10;
     await node.put(WEBHOOK);
@@ -134,9 +134,9 @@ describe("the rule of blame", () => {
   });
 });
 
-describe("a job that can run", () => {
+describe("a job that is ready to run", () => {
   it.each([false, true])(
-    "does not wait for 12,000 of another topic (consumer made later: %s)",
+    "does not wait behind 12,000 jobs of another topic (consumer created later: %s)",
     async (isLater) => {
       const node = new Node();
       if (!isLater) await node.put({ order: "topic" });
@@ -157,18 +157,21 @@ describe("a job that can run", () => {
   it.each([
     [Number.POSITIVE_INFINITY, 12_001],
     [0, 12_000],
-  ])("does not wait for retries, as far as %d bytes allow", async (spareBytes, most) => {
-    const node = new Node();
-    node.spareBytes = spareBytes;
-    await node.put();
-    await node.run(...jobs(...Array(12_001).fill("a")));
-    for (let pulled = await pullNow(node); pulled.length > 0; pulled = await pullNow(node))
-      await node.ack(...receiptsOf(pulled, "retry"));
-    expect(node.consumer.counts.retried).toBe(most);
-    expectStoredWhole(node);
-  });
+  ])(
+    "does not wait behind jobs that await a retry, as far as %d spare bytes allow",
+    async (spareBytes, most) => {
+      const node = new Node();
+      node.spareBytes = spareBytes;
+      await node.put();
+      await node.run(...jobs(...Array(12_001).fill("a")));
+      for (let pulled = await pullNow(node); pulled.length > 0; pulled = await pullNow(node))
+        await node.ack(...receiptsOf(pulled, "retry"));
+      expect(node.consumer.counts.retried).toBe(most);
+      expectStoredWhole(node);
+    },
+  );
 
-  /** A pull waits a moment for a fill that is wanted. */
+  /** Pulls and cancels at once, because a pull would otherwise wait briefly for the backlog to be read. */
   async function pullNow(node: Node) {
     const pull = node.service.pulls.pull(node.consumer, { max: 1_000, waitMs: 0 });
     await node.run();
@@ -177,9 +180,9 @@ describe("a job that can run", () => {
   }
 });
 
-describe("a lease that runs out", () => {
+describe("lease expiry", () => {
   it.each([1, 3])(
-    "makes one dead letter of a batch of ten with a job that crashes its worker (%d attempts)",
+    "dead-letters only the job that crashes its worker, out of a batch of ten (%d attempts)",
     async (maxAttempts) => {
       const node = new Node();
       await node.put({ maxAttempts });
@@ -207,7 +210,7 @@ describe("a lease that runs out", () => {
     expect(await node.ack(...receiptsOf(pulled, "done"))).toEqual([]);
   });
 
-  it("on the last attempt still takes a late done, and withdraws the dead letter", async () => {
+  it('on the last attempt is undone by a late "done", which withdraws the dead letter', async () => {
     const node = new Node();
     await node.put({ maxAttempts: 1 });
     await node.run(...jobs("a"));
@@ -221,7 +224,7 @@ describe("a lease that runs out", () => {
   });
 });
 
-it("deleting the dead letters spares those that were redriven, and the topic goes after them", async () => {
+it("deleting the dead-letter topic spares redriven letters, and removes the topic once they are done", async () => {
   const node = new Node();
   await node.put();
   await node.run(...jobs("a", "b", "c"));

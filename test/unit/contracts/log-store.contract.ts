@@ -1,5 +1,5 @@
 /**
- * What every Raft log does, on whatever it is kept. Run on the disk's log and on its memory twin.
+ * The contract of every Raft log store. It runs against the on-disk log and the in-memory one.
  */
 import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
@@ -11,9 +11,9 @@ import {
 } from "../../../cluster/base/types.js";
 import type { LogAppend, LogStore, RecoveredLog } from "../../../cluster/log/log-store.js";
 
-/** One place where a log is kept, which can be opened again and again. */
+/** The storage behind a log, which can be reopened any number of times. */
 export interface LogPlace {
-  /** A log on what is there; not opened. */
+  /** Creates an unopened log on the existing storage. */
   create(): LogStore;
   remove(): Promise<void>;
 }
@@ -66,7 +66,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
     });
 
-    /** A log in a new place, and a function that closes it and opens the place again. */
+    /** Opens a log on new storage, and returns a function that closes and reopens it. */
     async function start(place?: LogPlace): Promise<{
       log: LogStore;
       found: RecoveredLog;
@@ -115,7 +115,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect(() => log.term(1)).toThrow(expect.objectContaining({ code: "log_unavailable" }));
     });
 
-    it("begins behind the snapshot that it is bootstrapped with", async () => {
+    it("starts after the snapshot that it is bootstrapped with", async () => {
       const { log, again } = await bootstrapped();
       expect([log.firstIndex(), log.lastIndex(), log.term(1)]).toEqual([2, 1, 1]);
       const { found } = await again();
@@ -142,7 +142,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect(reopened.membershipChanges(0, 9)).toEqual([]);
     });
 
-    it("gives back what was appended, before and after it is opened again", async () => {
+    it("returns the appended entries, before and after reopening", async () => {
       const { log, again } = await bootstrapped();
       const change: RaftEntry = { index: 4, term: 2, kind: EntryKind.ConfChange, data: Buffer.from("{}") };
       await log.append({ entries: [entry(2, 1), entry(3, 2, "")] });
@@ -169,7 +169,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect(plain(reopened.entries(2, 22, 1e9))).toEqual(expected);
     });
 
-    it("gives at least one entry, then as many as fit", async () => {
+    it("returns at least one entry, and more only within the byte limit", async () => {
       const { log, again } = await bootstrapped();
       await log.append({ entries: [2, 3, 4, 5].map((index) => entry(index, 1, Buffer.alloc(100))) });
       const check = (from: LogStore): void => {
@@ -181,7 +181,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       check((await again()).log);
     });
 
-    it("says when an entry is compacted or not there yet", async () => {
+    it("throws log_compacted or log_unavailable for an index outside its range", async () => {
       const { log } = await bootstrapped();
       await log.append({ entries: [2, 3, 4].map((index) => entry(index, 1)) });
       await log.compact(marker(2, 1));
@@ -194,7 +194,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect(() => log.term(5)).toThrow(unavailable);
     });
 
-    it("replaces what an entry at a lower index contradicts", async () => {
+    it("truncates conflicting entries when an entry is appended at a lower index", async () => {
       const { log, again } = await bootstrapped();
       await log.append({ entries: [2, 3, 4, 5].map((index) => entry(index, 1, `old ${index}`)) });
       await log.append({ entries: [entry(3, 2, "new 3")] });
@@ -210,14 +210,14 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect(plain(reopened.entries(4, 5, 100))).toEqual(plain([entry(4, 3, "newest")]));
     });
 
-    it("keeps a hard state that comes alone", async () => {
+    it("persists a hard state that is appended without entries", async () => {
       const { log, again } = await bootstrapped();
       await log.append({ entries: [], hardState: { term: 9, vote: "12345", commit: 1 } });
       const { found } = await again();
       expect(found.hardState).toEqual({ term: 9, vote: "12345", commit: 1 });
     });
 
-    it("starts afresh behind an installed snapshot, whatever was there", async () => {
+    it("discards all entries when a snapshot is installed, and continues after it", async () => {
       const { log, again } = await bootstrapped();
       await log.append({ entries: [2, 3, 4, 5, 6].map((index) => entry(index, 1)) });
       await log.append({ entries: [], snapshot: marker(4, 2), hardState: { term: 2, vote: "", commit: 4 } });
@@ -240,7 +240,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect([reopened.firstIndex(), reopened.lastIndex(), reopened.term(1000)]).toEqual([1001, 1001, 7]);
     });
 
-    it("lets go of what a marker covers and keeps the rest", async () => {
+    it("drops the entries up to a compaction marker, and keeps the rest", async () => {
       const { log, again } = await bootstrapped();
       for (const index of [2, 3, 4, 5])
         await log.append({ entries: [entry(index, index, Buffer.alloc(1000))] });
@@ -261,16 +261,16 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
     });
 
     it.each<[string, (log: LogStore) => Promise<void>]>([
-      ["a hole before the entries", (log) => log.append({ entries: [entry(5, 1)] })],
-      ["a hole among the entries", (log) => log.append({ entries: [entry(4, 1), entry(6, 1)] })],
-      ["an entry at the base", (log) => log.append({ entries: [entry(1, 1)] })],
+      ["a gap before the entries", (log) => log.append({ entries: [entry(5, 1)] })],
+      ["a gap between the entries", (log) => log.append({ entries: [entry(4, 1), entry(6, 1)] })],
+      ["an entry at the snapshot's index", (log) => log.append({ entries: [entry(1, 1)] })],
       [
         "a commit beyond the end",
         (log) => log.append({ entries: [], hardState: { term: 1, vote: "", commit: 4 } }),
       ],
-      ["a marker beyond the end", (log) => log.compact(marker(4, 1))],
-      ["a marker of another term", (log) => log.compact(marker(3, 2))],
-    ])("refuses %s, and goes on", async (_what, bad) => {
+      ["a compaction beyond the end", (log) => log.compact(marker(4, 1))],
+      ["a compaction with the wrong term", (log) => log.compact(marker(3, 2))],
+    ])("rejects %s, and stays usable", async (_what, bad) => {
       const { log, again } = await bootstrapped();
       await log.append({ entries: [entry(2, 1), entry(3, 1)] });
       await expect(bad(log)).rejects.toMatchObject({ code: "invariant" });
@@ -279,7 +279,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect(plain(readAll(reopened))).toEqual(plain([2, 3, 4].map((index) => entry(index, 1))));
     });
 
-    it("takes a marker while an append is on its way", async () => {
+    it("accepts a compaction while an append is in progress", async () => {
       const { log, again } = await bootstrapped();
       await log.append({ entries: [entry(2, 1), entry(3, 1)] });
       await Promise.all([log.append({ entries: [entry(4, 1)] }), log.compact(marker(3, 1))]);
@@ -287,7 +287,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       expect([reopened.firstIndex(), reopened.lastIndex()]).toEqual([4, 4]);
     });
 
-    it("counts what it holds", async () => {
+    it("reports the size of its entries in bytes", async () => {
       const { log } = await bootstrapped();
       let before = log.bytes();
       for (const index of [2, 3, 4]) {
@@ -298,7 +298,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       }
     });
 
-    it("agrees with a list, whatever is done to it", async () => {
+    it("behaves like a plain list under random appends, compactions, snapshots and reopens", async () => {
       await fc.assert(
         fc.asyncProperty(fc.array(stepArbitrary, { minLength: 1, maxLength: 40 }), async (steps) => {
           const place = await createPlace();

@@ -1,4 +1,4 @@
-/** The log's contract on the memory twin, on a simulated disk with tiny segments, and on the real disk. */
+/** Runs the log contract in memory, on a simulated disk with tiny segments, and on the real disk. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

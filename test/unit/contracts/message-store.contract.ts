@@ -1,4 +1,4 @@
-/** What every message store promises, whichever it is. */
+/** The contract of every message store. */
 import { describe, expect, it } from "vitest";
 import type { HistoryStartQuery, MessageStore } from "../../../src/store/message-store.js";
 import {
@@ -15,7 +15,7 @@ import {
 } from "./message-store.stream.js";
 
 export interface MessageStoreUnderTest {
-  /** A store on what the one before it left; the first is empty. Not opened. */
+  /** Creates an unopened store on the previous store's data. The first one is empty. */
   create(): MessageStore;
   /** The bytes of a file that `files` named. */
   source(path: string, bytes: number): Promise<Uint8Array>;
@@ -39,7 +39,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect(store.trimmedThrough({ accepts: () => true })).toBe(0);
     });
 
-    it("gives back every field of a message, before and after it is written and after a restart", async () => {
+    it("returns every field of a message before a sync, after it, and after a restart", async () => {
       const { store, home } = await opened();
       const stream = new Stream();
       stream.message(1, { payload: "" });
@@ -70,7 +70,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect((await readAll(again)).messages.map(show)).toEqual(expected);
     });
 
-    it("finds where the last messages and those since a time begin, without expired, trimmed and deleted ones", async () => {
+    it("finds the start of the last N messages or of those since a time, skipping expired, trimmed and deleted ones", async () => {
       const { store } = await opened();
       const stream = await fillInTurns(store);
       store.append([stream.message(1, { expiresAtMs: 9_500 }), stream.message(3)]);
@@ -96,7 +96,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect(store.trimmedThrough(first.topics, after)).toBe(0);
     });
 
-    it("reads by topic, by several topics and by a test on topics, in order of position", async () => {
+    it("reads by one topic, by several or by a predicate, in position order", async () => {
       const { store } = await opened();
       const stream = new Stream();
       store.append(stream.batch(1, 2, 3, 1, 2, 3, 3, 1));
@@ -111,7 +111,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect(await read({ accepts: () => false })).toEqual([]);
     });
 
-    it("stops a page at its messages or bytes, and goes on from next", async () => {
+    it("ends a page at its message or byte limit, and continues from `next`", async () => {
       const { store } = await opened();
       const stream = new Stream();
       for (let i = 0; i < 10; i += 1) stream.message(1 + (i % 2), { payload: "p".repeat(10) });
@@ -126,7 +126,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect((await readAll(store, { messagesMax: 1 })).messages).toHaveLength(10);
     });
 
-    it("reads up to through, and not past the newest message", async () => {
+    it("reads up to `through`, and not past the newest message", async () => {
       const { store } = await opened();
       store.append(new Stream().batch(1, 1, 1, 1));
       expect(await store.read(query({ after: 1, through: 3 }))).toMatchObject({ next: 3 });
@@ -139,7 +139,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect(await store.read(query({ after: 3, through: 2 }))).toMatchObject({ messages: [], next: 3 });
     });
 
-    it("gives the same from memory as read does", async () => {
+    it("returns the same page from readRecent as from read", async () => {
       const { store } = await opened();
       const stream = new Stream();
       store.append(stream.batch(1, 2, 1, 2, 1));
@@ -150,7 +150,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       }
     });
 
-    it("counts what a topic has", async () => {
+    it("reports a topic's message count, bytes and first position", async () => {
       const { store, home } = await opened();
       const stream = new Stream();
       stream.message(2, { payload: "12" });
@@ -168,7 +168,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect(again.stats(1)).toEqual(expected);
     });
 
-    it("refuses positions that do not follow", async () => {
+    it("rejects an append whose positions are not contiguous", async () => {
       const { store } = await opened();
       const stream = new Stream();
       const [first, second, third] = stream.batch(1, 1, 1);
@@ -179,7 +179,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect(store.lastPosition).toBe(3);
     });
 
-    it("does not read a forgotten topic any more, nor one that cannot be resolved", async () => {
+    it("returns no messages of a topic that was forgotten or cannot be resolved", async () => {
       const { store, home } = await opened();
       const stream = new Stream();
       store.append(stream.batch(1, 2, 1));
@@ -198,7 +198,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       await expectGone(again);
     });
 
-    it("is cut back to the mark it is opened with, and takes what is applied again", async () => {
+    it("is truncated to the mark that it is opened with, and accepts the replayed messages", async () => {
       const { store, home } = await opened();
       const stream = new Stream();
       store.append(stream.batch(1, 2, 1));
@@ -216,7 +216,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect((await readAll(again)).messages.map(show)).toEqual(stream.all.map(show));
     });
 
-    it("does not open at a mark beyond what it has", async () => {
+    it("fails to open at a mark beyond its data", async () => {
       const { store, home } = await opened();
       store.append(new Stream().batch(1, 1));
       const mark = await store.sync();
@@ -225,7 +225,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       await expect(home.create().open(beyond, topicOf)).rejects.toMatchObject({ code: "store_corrupt" });
     });
 
-    it("counts properties like payloads when it fills a page", async () => {
+    it("counts properties towards a page's byte limit, like payloads", async () => {
       const { store } = await opened();
       const stream = new Stream();
       for (let i = 0; i < 10; i += 1) {
@@ -246,7 +246,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
         return { store, home, stream: await fillInTurns(store) };
       };
 
-      it("by age takes what is older, tells of the gap, and keeps the rest", async () => {
+      it("by age removes older messages, reports the gap, and keeps the rest", async () => {
         const { store } = await filled();
         await store.retain(
           policy({ nowMs: 9_000, topic: (id) => (id === 1 ? { ...FOREVER, ageMs: 5_000 } : FOREVER) }),
@@ -267,7 +267,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
         expect(positions(all)).toEqual([2, 4, 5, 6, 7, 8]);
       });
 
-      it("by bytes takes the oldest while the rest fills the limit", async () => {
+      it("by topic size removes the oldest messages as long as the rest still fill the limit", async () => {
         const { store } = await filled();
         await store.retain(policy({ topic: (id) => (id === 2 ? { ...FOREVER, bytes: 15 } : FOREVER) }));
         expect(store.stats(2)).toEqual({ messages: 2, bytes: 20, firstPosition: 6 });
@@ -277,7 +277,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
         expect(store.trimmedThrough({ ids: [2] })).toBe(4);
       });
 
-      it("stays across a restart, and lets in what is applied again only above it", async () => {
+      it("survives a restart, and also hides replayed messages that it had removed", async () => {
         const { store, home, stream } = await filled();
         const mark = await store.sync();
         store.append(stream.batch(1, 2, 1));
@@ -302,21 +302,21 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
         expect(positions(await again.read(query({ topics: { ids: [1, 2] }, after: 11 })))).toEqual([12]);
       });
 
-      it("takes everything of a topic that the policy says is gone, without a gap", async () => {
+      it("removes all messages of a topic that the policy reports as deleted, without a gap", async () => {
         const { store } = await filled();
         await store.retain(policy({ topic: (id) => (id === 1 ? null : FOREVER) }));
         expect((await readAll(store)).messages.map(({ position }) => position)).toEqual([2, 4, 6, 8]);
         expect(store.trimmedThrough({ accepts: () => true })).toBe(0);
       });
 
-      it("takes nothing when nothing is past a limit", async () => {
+      it("removes nothing when no limit is exceeded", async () => {
         const { store } = await filled();
         await store.retain(policy({ nowMs: 9_000 }));
         expect((await readAll(store)).messages).toHaveLength(8);
         expect((await readAll(store)).gaps).toEqual([]);
       });
 
-      it("by the bytes of all takes the oldest of every topic", async () => {
+      it("by total size removes messages from every topic, and later appends are kept", async () => {
         const { store } = await filled();
         await store.retain(policy({ bytesMax: 0 }));
         expect(await readAll(store)).toEqual({ messages: [], gaps: [8] });
@@ -329,7 +329,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       });
     });
 
-    it("moves into another node by its files: the same messages, gaps and marks", async () => {
+    it("has the same messages, gaps and marks after its files are copied to another store", async () => {
       const { store, home } = await opened();
       const stream = new Stream();
       stream.timeMs = 1_000;

@@ -1,4 +1,4 @@
-/** What every message store promises to those who still need messages that are past a limit. */
+/** The contract of every message store for held messages: those that are past a retention limit but still needed by a reader. */
 import { describe, expect, it } from "vitest";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
 import type { MessageStoreUnderTest } from "./message-store.contract.js";
@@ -32,8 +32,8 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
   /** Positions 1 to 4 are too old. */
   const byAge = { nowMs: 9_000, topic: () => ({ ...FOREVER, ageMs: 4_000 }) };
 
-  describe(`${name}, retention and what is held`, () => {
-    it("keeps what is held although it is too old, and takes what is not", async () => {
+  describe(`${name}, retention with held messages`, () => {
+    it("keeps held messages that are too old, and removes the other old ones", async () => {
       const { store } = await filled();
       expect(await store.retain(policy({ ...byAge, holds: held({ 1: 1 }) }))).toEqual(NOTHING_LOST);
       expect(await left(store)).toEqual([3, 5, 6, 7, 8]);
@@ -42,7 +42,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(store.trimmedThrough({ ids: [2] })).toBe(4);
     });
 
-    it("keeps what is held although the topic has too many bytes", async () => {
+    it("keeps held messages even if the topic exceeds its byte limit", async () => {
       const { store } = await filled();
       const topic = () => ({ ...FOREVER, bytes: 10 });
       await store.retain(policy({ topic, holds: held({ 2: 4 }) }));
@@ -51,7 +51,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(store)).toEqual([7, 8]);
     });
 
-    it("asks which of the topics that would lose something are needed, and only when there are any", async () => {
+    it("asks for holds only if something would be removed, and only for the affected topics", async () => {
       const { store } = await filled();
       const asked: ReadonlyMap<number, number>[] = [];
       const holds: Holds = async (wouldGo) => {
@@ -73,7 +73,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(store)).toEqual([]);
     });
 
-    it("takes nothing that came after it asked, since nobody was asked about that", async () => {
+    it("removes no message that was appended after it asked for holds", async () => {
       const { store, stream } = await filled();
       const topic = () => ({ ...FOREVER, bytes: 10 });
       const holds: Holds = async () => {
@@ -87,7 +87,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(store)).toEqual([8, 9]);
     });
 
-    it("takes no more than it asked about when there is more than enough meanwhile", async () => {
+    it("removes no more than it asked about, even if the store has grown meanwhile", async () => {
       const { store, stream } = await filled();
       let asked = 0;
       const holds: Holds = async (wouldGo) => {
@@ -105,9 +105,9 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(stream.from(asked).filter(({ position }) => !kept.has(position))).toEqual([]);
     });
 
-    it("takes nothing that came while it found out what would go: nobody was asked about that either", async () => {
+    it("removes no message that was appended while it was choosing what to remove", async () => {
       const { store, stream } = await filled();
-      // Whoever has everything that was written then holds nothing of it.
+      // A reader that has everything written so far holds nothing.
       const holds: Holds = async () => {
         await store.sync();
         return () => Number.POSITIVE_INFINITY;
@@ -119,7 +119,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(store)).toContain(last.position);
     });
 
-    it("by the bytes of all takes what is not held, and nothing of the rest for its sake", async () => {
+    it("by total size removes only the messages that are not held", async () => {
       const { store, home } = await filled();
       const holds = held({ 2: 4 });
       expect(await store.retain(policy({ bytesMax: 0, heldBytesMax: 1e12, holds }))).toEqual(NOTHING_LOST);
@@ -136,7 +136,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(again)).toEqual([]);
     });
 
-    it("takes even that when it is too much by itself, and says how much was needed", async () => {
+    it("removes held messages beyond heldBytesMax, and reports them as lost", async () => {
       const { store } = await filled();
       const outcome = await store.retain(policy({ bytesMax: 0, heldBytesMax: 0, holds: held({ 2: 4 }) }));
       expect(outcome).toEqual({ lostMessages: 2, lost: new Map([[2, 8]]) });

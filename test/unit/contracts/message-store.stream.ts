@@ -1,4 +1,4 @@
-/** Makes the messages of a stream as the state machine does: positions and offsets without a hole, time that only grows. */
+/** Generates messages as the state machine does: contiguous positions and offsets, and increasing timestamps. */
 import type { StoredMessage, TopicRef } from "../../../src/state-machine/effects.js";
 import type {
   MessageStore,
@@ -60,13 +60,13 @@ export class Stream {
     return topicIds.map((id) => this.message(id));
   }
 
-  /** Goes back to a position, as a node does that applies its log again from a mark on. */
+  /** The messages after a position, which a node appends again when it replays its log from a mark. */
   from(position: number): StoredMessage[] {
     return this.all.slice(position);
   }
 }
 
-/** A message as text: all of it that a reader can see. */
+/** A message as text, with every field that a reader can see. */
 export function show(message: StoredMessage): string {
   const { position, offset, topic, timestampMs, payload, contentType, qos, retain, expiresAtMs } = message;
   const more = [Buffer.from(message.properties).toString("latin1"), message.publisher];
@@ -96,7 +96,7 @@ export const query = (parts: Partial<ReadQuery> = {}): ReadQuery => ({
 
 export const FOREVER = { ageMs: 1e12, bytes: 1e12 };
 
-/** Retention that takes nothing, unless `parts` say otherwise. */
+/** A retention policy that removes nothing, unless `parts` say otherwise. */
 export const policy = ({
   nowMs = 0,
   ...parts
@@ -130,7 +130,7 @@ export async function rewriteAll(
   }
 }
 
-/** Every message from `after` to the newest, page by page; also what gaps were reported. */
+/** Reads every message from `after` to the newest, page by page, and collects the reported gaps. */
 export async function readAll(
   store: MessageStore,
   parts: Partial<ReadQuery> = {},
@@ -148,7 +148,7 @@ export async function readAll(
   return { messages, gaps };
 }
 
-/** Eight messages of ten bytes, a second apart from 1000 ms on, odd positions to topic 1, even ones to topic 2. A sync after each: a store may trim by what was written together. */
+/** Appends eight 10-byte messages a second apart, alternating topics 1 and 2. Each is synced, as a store may trim whole writes. */
 export async function fillInTurns(store: MessageStore): Promise<Stream> {
   const stream = new Stream();
   stream.timeMs = 1_000;

@@ -1,4 +1,4 @@
-/** The message store's contract, on memory and on segments: large ones, and ones so small that every few messages begin another. */
+/** Runs the message store contract in memory and on segments, including segments that hold only a few messages. */
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -40,9 +40,9 @@ const inMemory = async (): Promise<MessageStoreUnderTest> => {
 };
 
 for (const [name, start] of [
-  ["the memory twin", inMemory],
+  ["the in-memory store", inMemory],
   ["segments", onDisk({})],
-  ["segments that memory keeps nothing of", onDisk({ recentBytesMax: 0 })],
+  ["segments without a cache", onDisk({ recentBytesMax: 0 })],
   ["tiny segments", onDisk({ segmentBytes: 400, recentBytesMax: 0 })],
 ] as const) {
   describeMessageStore(name, start);

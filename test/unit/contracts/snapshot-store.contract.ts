@@ -1,16 +1,16 @@
-/** What every snapshot store does, on whatever it is kept. Run on the disk's and on its memory twin. */
+/** The contract of every snapshot store. It runs against the on-disk store and the in-memory one. */
 import { crc32 } from "node:zlib";
 import { afterEach, describe, expect, it } from "vitest";
 import type { SnapshotSource, SnapshotStore } from "../../../cluster/log/snapshot-store.js";
 import { marker } from "./log-store.contract.js";
 
-/** One place where snapshots are kept, which can be opened again and again. */
+/** The storage behind a snapshot store, which can be reopened any number of times. */
 export interface SnapshotPlace {
-  /** A store on what is there; not opened. */
+  /** Creates an unopened store on the existing storage. */
   create(): SnapshotStore;
-  /** Makes a file that can be linked, or makes it longer; gives its path. */
+  /** Creates or extends a file that can be linked, and returns its path. */
   sourceFile(name: string, bytes: Uint8Array): Promise<string>;
-  /** Changes or shortens a file of the newest snapshot behind the store's back. */
+  /** Changes or truncates a file of the newest snapshot, bypassing the store. */
   damage(name: string, change: (bytes: Buffer) => Uint8Array): Promise<void>;
   remove(): Promise<void>;
 }
@@ -47,12 +47,12 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       return { place, store: await again(), again };
     }
 
-    it("has none at first", async () => {
+    it("has no snapshot at first", async () => {
       const { store } = await start();
       expect(store.latest()).toBeNull();
     });
 
-    it("keeps what it was given, before and after it is opened again", async () => {
+    it("returns the written files, before and after reopening", async () => {
       const { store, again } = await start();
       const buffer = Buffer.from("hello ");
       const made = await store.create(marker(7, 2), async (sink) => {
@@ -75,7 +75,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       await check((await again()).latest());
     });
 
-    it("is read in pieces, shorter only at the end", async () => {
+    it("reads any byte range, and returns fewer bytes only at the end of a file", async () => {
       const { store } = await start();
       const bytes = Buffer.alloc(3_000_000, 0).map((_, nth) => nth % 251);
       const source = await store.create(marker(2, 1), (sink) => sink.write("large", bytes));
@@ -87,7 +87,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       await source.verify();
     });
 
-    it("takes the first bytes of a file that goes on growing", async () => {
+    it("links only the given prefix of a file that keeps growing", async () => {
       const { place, store, again } = await start();
       const path = await place.sourceFile("messages", Buffer.from("0123456789"));
       await store.create(marker(5, 1), (sink) => sink.link("segment-1", path, 8));
@@ -102,7 +102,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       await store.latest()!.verify();
     });
 
-    it("replaces the older by the newer", async () => {
+    it("replaces an older snapshot with a newer one", async () => {
       const { store, again } = await start();
       for (const index of [3, 9, 9]) {
         await store.create(marker(index, 1), (sink) => sink.write("state", Buffer.from(`at ${index}`)));
@@ -111,11 +111,11 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       expect(await contentOf((await again()).latest()!)).toEqual({ state: "at 9" });
     });
 
-    describe("hold", () => {
+    describe("hold()", () => {
       const make = (store: SnapshotStore, index: number): Promise<SnapshotSource> =>
         store.create(marker(index, 1), (sink) => sink.write("state", Buffer.from(`at ${index}`)));
 
-      it("gives nothing where there is nothing, else the newest", async () => {
+      it("returns the newest snapshot, or null if there is none", async () => {
         const { store } = await start();
         expect(store.hold()).toBeNull();
         await make(store, 3);
@@ -124,7 +124,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
         held?.release();
       });
 
-      it("keeps what is read, whatever comes after it, until the last reader lets go", async () => {
+      it("keeps a snapshot readable after newer ones are created, until its last reader releases it", async () => {
         const { store } = await start();
         await make(store, 3);
         const [one, two] = [store.hold()!, store.hold()!];
@@ -147,7 +147,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
         expect(await contentOf(store.latest()!)).toEqual({ state: "at 9" });
       });
 
-      it("of the newest is no reason to remove it when it is let go of", async () => {
+      it("does not cause the newest snapshot to be removed on release", async () => {
         const { store, again } = await start();
         await make(store, 3);
         for (let nth = 0; nth < 3; nth += 1) store.hold()?.release();
@@ -156,7 +156,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
         expect((await again()).latest()?.meta.index).toBe(5);
       });
 
-      it("ends with the process: what was held is gone at the next start", async () => {
+      it("does not outlive the process: after a restart, the newest snapshot is used", async () => {
         const { store, again } = await start();
         await make(store, 3);
         store.hold();
@@ -168,7 +168,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       });
     });
 
-    it("changes nothing when the filling fails", async () => {
+    it("keeps the previous snapshot when writing a new one fails", async () => {
       const { store, again } = await start();
       await store.create(marker(3, 1), (sink) => sink.write("state", Buffer.from("good")));
       const reason = Object.assign(new Error("the application gave up"), { code: "its own" });
@@ -195,7 +195,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       },
     );
 
-    it("takes one snapshot at a time", async () => {
+    it("rejects a second snapshot while one is being created", async () => {
       const { store } = await start();
       let finish = (): void => undefined;
       const held = new Promise<void>((resolve) => {
@@ -209,7 +209,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       expect((await first).meta.index).toBe(2);
     });
 
-    it("finds a flipped bit and a missing end", async () => {
+    it("detects a flipped bit and a truncated file", async () => {
       const { place, store, again } = await start();
       await store.create(marker(2, 1), (sink) => sink.write("state", Buffer.alloc(2000, 1)));
       await place.damage("state", (bytes) => {

@@ -1,4 +1,4 @@
-/** The snapshot store's contract on the memory twin, on a simulated disk (with and without links), and on the real disk. */
+/** Runs the snapshot store contract in memory, on a simulated disk (with and without links), and on the real disk. */
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -75,7 +75,7 @@ describeSnapshotStore("on the real disk", async () => {
   };
 });
 
-it("on disk, a snapshot that is read stays in its directory, and goes with its last reader", async () => {
+it("on disk, a held snapshot keeps its directory until its last reader releases it", async () => {
   const disk = new SimulatedDisk(seededRandom(1));
   const store = new FileSnapshotStore({ dir: "/snapshots", group: 0, disk });
   await store.open();

@@ -1,17 +1,17 @@
 /**
- * What replication may rely on of every StateMachine: order, what is there after a restart, pins that hold still, restores.
- * Snapshots go through a real snapshot store, the twin or the disk's.
+ * The contract that replication relies on for every StateMachine: ordering, recovery after a restart, stable pins, and
+ * restores. Snapshots go through a real snapshot store, in memory or on disk.
  */
 import { describe, expect, it } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import type { SnapshotSource, SnapshotStore } from "../../../cluster/log/snapshot-store.js";
 import type { StateMachine } from "../../../cluster/state-machine.js";
 
-/** One place that a state machine keeps things in, and a second, empty one to restore into. */
+/** The storage of a state machine, and a second, empty one to restore into. */
 export interface StateMachineUnderTest {
-  /** Opens what the place holds: at first nothing, later what the last one left, as after a kill. */
+  /** Opens the storage: empty at first, and later as the previous instance left it, like after a kill. */
   open(): Promise<StateMachine>;
-  /** The same with an empty place of its own. */
+  /** Opens a state machine on the second storage. */
   openElsewhere(): Promise<StateMachine>;
   snapshots(): Promise<SnapshotStore>;
   /** The bytes of one command that adds `text` to the state. */
@@ -41,7 +41,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect(await under.texts(machine)).toEqual([]);
     });
 
-    it("applies commands in order and passes over entries without one", async () => {
+    it("applies commands in order, and skips empty entries", async () => {
       const under = await prepare();
       const machine = await under.open();
       machine.apply([entry(2, EMPTY), entry(3, under.command("a")), entry(4, under.command("b"))]);
@@ -49,7 +49,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect(await under.texts(machine)).toEqual(["a", "b", "c"]);
     });
 
-    it("knows what it can read, and is the same after it looked", async () => {
+    it("canRead accepts only a valid command, and does not change the state", async () => {
       const under = await prepare();
       const machine = await under.open();
       machine.apply([entry(2, under.command("a"))]);
@@ -67,7 +67,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect(await under.texts(machine)).toEqual(["a", "b"]);
     });
 
-    it("after a kill is where its durable index says; applied again from there it is where it was", async () => {
+    it("restarts at its durable index after a kill, and reaches the same state by replaying from there", async () => {
       const under = await prepare();
       const machine = await under.open();
       const commands = ["a", "b", "c", "d"].map((text, i) => entry(i + 2, under.command(text)));
@@ -82,7 +82,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect(await under.texts(again)).toEqual(["a", "b", "c", "d"]);
     });
 
-    it("a pin holds the state still while entries are applied", async () => {
+    it("snapshots the state as of the pin, even while later entries are applied", async () => {
       const under = await prepare();
       const machine = await under.open();
       machine.apply([entry(2, under.command("before"))]);
@@ -98,7 +98,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect(await under.texts(other)).toEqual(["before"]);
     });
 
-    it("a restored state goes on like the one it was taken of", async () => {
+    it("behaves like the original after it is restored from a snapshot", async () => {
       const under = await prepare();
       const machine = await under.open();
       for (let i = 0; i < 30; i += 1) machine.apply([entry(i + 2, under.command(`number ${i}`))]);
@@ -110,7 +110,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect((await under.texts(other)).length).toBe(31);
     });
 
-    it("a restore replaces what was there", async () => {
+    it("loses its previous state in a restore", async () => {
       const under = await prepare();
       const machine = await under.open();
       machine.apply([entry(2, under.command("kept"))]);

@@ -1,4 +1,4 @@
-/** The StateMachine contract on the replica: over memory stores, over the disk's, and over message segments of a few messages. */
+/** Runs the StateMachine contract on the replica: with in-memory stores, with on-disk stores, and with tiny message segments. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -23,7 +23,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Replicas over the stores that `stores` opens; the one before is dropped as a kill would, its files closed. */
+/** Creates replicas on the stores that `stores` opens. The previous replica is aborted as by a kill, and its files are closed. */
 function replicas(
   stores: (place: "here" | "elsewhere") => { state: StateStore; messages: MessageStore },
 ): Pick<StateMachineUnderTest, "open" | "openElsewhere" | "command" | "texts"> {
@@ -60,7 +60,7 @@ function replicas(
       cleanups.push(() => replica.abort());
       return replica;
     },
-    /** Each of an incarnation of its own, so that a test may apply any of them anywhere. */
+    /** Each command has its own incarnation, so that a test can apply it to any replica. */
     command(text) {
       sequence += 1;
       const encoder = new EnvelopeEncoder();

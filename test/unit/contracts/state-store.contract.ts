@@ -1,9 +1,9 @@
-/** What every state store promises, whichever it is. */
+/** The contract of every state store. */
 import { describe, expect, it } from "vitest";
 import type { StateStore, StateStoreChange, StateView } from "../../../src/store/state/state-store.js";
 
 export interface StateStoreUnderTest {
-  /** A store on what the one before it left; the first is empty. */
+  /** Opens a store on the previous store's data. The first one is empty. */
   reopen(): Promise<StateStore>;
 }
 
@@ -34,7 +34,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read(store.load())).toEqual([]);
     });
 
-    it("puts, replaces and removes in one transaction, and has it after a restart", async () => {
+    it("puts, replaces and removes in one transaction, which survives a restart", async () => {
       const home = await create();
       const store = await home.reopen();
       await store.commit([put("b", "1"), put("a", "1"), put("c", "1")]);
@@ -44,7 +44,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read((await home.reopen()).load())).toEqual(["a=2", "c=1"]);
     });
 
-    it("takes an empty transaction", async () => {
+    it("accepts an empty transaction and an empty value", async () => {
       const store = await (await create()).reopen();
       await store.commit([]);
       await store.commit([put("a", "")]);
@@ -72,7 +72,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect([...store.load()].map(({ key }) => key)).toEqual(expected);
     });
 
-    it("keeps values byte for byte, whatever happens to the buffer that they came in", async () => {
+    it("keeps a value unchanged when the caller reuses its buffer", async () => {
       const store = await (await create()).reopen();
       const value = Uint8Array.from({ length: 100_000 }, (_, i) => i % 251);
       const expected = value.slice();
@@ -85,7 +85,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
     });
 
     it.each(["", "k".repeat(512), "é".repeat(256), "\ud800"])(
-      "refuses a key that it cannot keep (%#)",
+      "rejects an empty, overlong or malformed key (%#)",
       async (key) => {
         const store = await (await create()).reopen();
         await expect((async () => store.commit([put("fine", "1"), put(key, "1")]))()).rejects.toMatchObject({
@@ -96,7 +96,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       },
     );
 
-    it("holds a view still while commits go on", async () => {
+    it("keeps a view unchanged by later commits", async () => {
       const store = await (await create()).reopen();
       const many = Array.from({ length: 1_200 }, (_, i) => put(`key-${String(i).padStart(5, "0")}`, "old"));
       await store.commit(many);
@@ -111,7 +111,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read(store.load()).filter((entry) => entry.endsWith("=new"))).toHaveLength(1_201);
     });
 
-    it("gives a view that is taken during a commit the state before it", async () => {
+    it("shows the previous state in a view that is taken during a commit", async () => {
       const store = await (await create()).reopen();
       await store.commit([put("a", "1")]);
       const committing = store.commit([put("a", "2")]);
@@ -124,7 +124,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       later.release();
     });
 
-    it("gives a view in chunks, each entry once", async () => {
+    it("returns a view in chunks, each entry once", async () => {
       const store = await (await create()).reopen();
       const value = "v".repeat(1_000);
       await store.commit(Array.from({ length: 3_000 }, (_, i) => put(`k${i}`, value)));
@@ -136,7 +136,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(Math.max(...sizes)).toBeLessThan(1_000);
     });
 
-    it("replaces everything at once, and has it after a restart", async () => {
+    it("replaces all entries atomically, and the replacement survives a restart", async () => {
       const home = await create();
       const store = await home.reopen();
       await store.commit([put("old", "1"), put("both", "1")]);
@@ -150,7 +150,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read((await home.reopen()).load())).toEqual(["a=2", "b=2", "both=2", "c=2", "d=2"]);
     });
 
-    it("keeps a view whole that is read while everything is replaced", async () => {
+    it("keeps a view intact that is read during a replacement", async () => {
       const store = await (await create()).reopen();
       await store.commit([put("old", "1")]);
       const before = store.view();
@@ -167,14 +167,14 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read(store.load())).toEqual(["a=2", "b=2"]);
     });
 
-    it("replaces by nothing", async () => {
+    it("is empty after a replacement with no entries", async () => {
       const store = await (await create()).reopen();
       await store.commit([put("old", "1")]);
       await store.replace(inTwos([]));
       expect(read(store.load())).toEqual([]);
     });
 
-    it("changes nothing when what replaces it fails", async () => {
+    it("is unchanged when the source of a replacement fails", async () => {
       const store = await (await create()).reopen();
       await store.commit([put("old", "1")]);
       const failing = async function* (): AsyncIterable<readonly Entry[]> {

@@ -20,7 +20,7 @@ const opened = async (store: StateStore): Promise<StateStore> => {
   return store;
 };
 
-describeStateStore("the memory twin", async () => {
+describeStateStore("the in-memory store", async () => {
   const image: MemoryStateImage = { entries: new Map() };
   return { reopen: () => opened(new MemoryStateStore(image)) };
 });

@@ -1,4 +1,4 @@
-/** What every Transport must do. Run on the memory twin and on TCP. */
+/** The contract of every Transport. It runs against the in-memory transport and TCP. */
 import { describe, expect, test, vi } from "vitest";
 import type { PeerMessage } from "../../../cluster/base/types.js";
 import {
@@ -10,15 +10,15 @@ import {
 import { RunningClock } from "../../support/running-clock.js";
 import { until } from "../../support/until.js";
 
-/** Two transports, "1" and "2", not started yet, and a way to part them. */
+/** Two unstarted transports, "1" and "2", and a way to partition them. */
 export interface TransportPair {
   readonly one: Transport;
   readonly two: Transport;
-  /** Starts both, and lets them know each other. */
+  /** Starts both, each with the other as its peer. */
   start(): Promise<void>;
   /** Frames from "1" to "2" are lost from now on. */
   part(): void;
-  /** Stops "2" and gives its next life: at the same address, with the same peers, not started yet. */
+  /** Stops "2", and returns a new, unstarted instance with the same address and peers. */
   stoppedTwo(): Promise<Transport>;
   close(): Promise<void>;
 }
@@ -81,7 +81,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       return { ...pair, received, unreachable };
     }
 
-    test("delivers frames in the order they were sent, whole", async () => {
+    test("delivers frames intact and in the order they were sent", async () => {
       const pair = await started();
       for (let index = 1; index <= 100; index += 1) pair.one.send("2", append(index, 7));
       await until(() => pair.received.length === 100);
@@ -98,7 +98,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("tells who could not be reached, and goes on", async () => {
+    test("reports an unreachable peer, and keeps delivering to others", async () => {
       const pair = await started();
       pair.one.send("9", append(1, 0, "9"));
       await until(() => pair.unreachable.length > 0);
@@ -108,7 +108,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("drops what is sent over a parted link", async () => {
+    test("drops frames that are sent over a partitioned link", async () => {
       const pair = await started();
       pair.part();
       pair.one.send("2", append(1));
@@ -117,7 +117,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("gives no frame after stop", async () => {
+    test("delivers no frame after stop", async () => {
       const pair = await started();
       await pair.two.stop();
       pair.one.send("2", append(1));
@@ -126,7 +126,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("delivers every kind of frame whole", async () => {
+    test("delivers every kind of frame intact", async () => {
       const pair = await started();
       const failure = { code: "not_leader", text: "ask another, s'il vous plaît" };
       const frames: PeerFrame[] = [
@@ -162,7 +162,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("answers a small question though entries queue on a slow link", async () => {
+    test("sends a small request on another lane than large proposals, and delivers it", async () => {
       const pair = await started();
       const small = {
         kind: "request",
@@ -180,7 +180,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("delivers large frames whole, and small ones beside them", async () => {
+    test("delivers large frames intact, without holding up a heartbeat", async () => {
       const pair = await started();
       for (let call = 1; call <= 24; call += 1) pair.one.send("2", bulk(call, 1024 * 1024));
       const late = vi.fn();
@@ -197,7 +197,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("knows who is alive", async () => {
+    test("reports which peers are alive", async () => {
       const pair = await started();
       await until(() => [...pair.one.peers(), ...pair.two.peers()].every(({ isAlive }) => isAlive));
       expect(pair.one.peers().map(({ id }) => id)).toEqual(["2"]);
@@ -206,7 +206,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("reaches a peer again that was away", async () => {
+    test("reaches a peer again after it restarts", async () => {
       const pair = await started();
       pair.one.send("2", append(1));
       await until(() => pair.received.length === 1);
@@ -228,7 +228,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("reaches nobody whom it is told to forget, and somebody new", async () => {
+    test("stops sending to a removed peer, and reaches it again once it is added back", async () => {
       const pair = await started();
       const addresses = new Map(pair.one.peers().map(({ id, addresses: all }) => [id, all]));
       pair.one.send("2", append(1));

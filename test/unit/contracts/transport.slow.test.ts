@@ -1,4 +1,4 @@
-/** The Transport contract on the memory twin and on TCP. */
+/** Runs the Transport contract in memory and on TCP. */
 import { MemoryNetwork } from "../../support/memory-transport.js";
 import { startTcpPair } from "../../support/tcp-nodes.js";
 import { describeTransport } from "./transport.contract.js";

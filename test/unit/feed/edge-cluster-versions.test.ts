@@ -8,12 +8,12 @@ import { ManualClock } from "../../support/manual-clock.js";
 
 const RETURN_MS = 5_000;
 
-/** The first member leads. */
+/** A fake cluster whose first member is the leader. */
 function clusterOf(...ids: string[]) {
   const clock = new ManualClock();
   const up = new Set(ids);
   const starting = new Set<string>();
-  /** By edge. */
+  /** Each edge's member and newest supported cluster version, by edge name. */
   const fed = new Map<string, { member: string; behaviour: number }>();
   const handlers = new Map<string, () => Promise<unknown>>();
   const [leader] = ids.map(
@@ -43,7 +43,7 @@ function clusterOf(...ids: string[]) {
   return { up, starting, fed, handlers, lacking, lackingLater };
 }
 
-it("an older edge counts at any member, and between two members until it is declared down", async () => {
+it("an older edge blocks the upgrade at any member, and while it is disconnected until it is declared down", async () => {
   const { up, fed, lackingLater } = clusterOf("1", "2", "3");
   up.add("edge-old").add("edge-new");
   fed.set("edge-new", { member: "2", behaviour: 7 });
@@ -57,7 +57,7 @@ it("an older edge counts at any member, and between two members until it is decl
   expect(await lackingLater()).toEqual([]);
 });
 
-it("an edge that was declared down while its only member restarted has time to return", async () => {
+it("the upgrade waits for edges to reconnect after their member has restarted", async () => {
   const { starting, fed, lacking, lackingLater } = clusterOf("1", "2", "3");
   starting.add("3");
   expect(await lackingLater()).toBeNull();
@@ -67,13 +67,13 @@ it("an edge that was declared down while its only member restarted has time to r
   expect(await lackingLater()).toEqual(["edge-old"]);
 });
 
-it("a member that does not answer may have older edges", async () => {
+it("the upgrade waits for a member that does not respond, because it may have older edges", async () => {
   const { handlers, lackingLater } = clusterOf("1", "2");
   handlers.delete("2");
   expect(await lackingLater()).toBeNull();
 });
 
-it("a lone node that starts waits for the edges in its state, and not for its former workers", async () => {
+it("a single node that starts waits for the edges in its state, but not for its former workers", async () => {
   const { up, starting, lacking } = clusterOf("1");
   starting.add("1");
   up.add("worker-1-1-abcdef");

@@ -1,4 +1,4 @@
-/** What a member does with edges that the simulator does not have: those of other releases and clusters, and broken ones. */
+/** How a member handles the edges that the simulator lacks: those of other releases or clusters, and broken ones. */
 import { describe, expect, it } from "vitest";
 import { encodeFrame, encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -95,8 +95,8 @@ function member(behaviour = EDGES_SINCE, value = new Uint8Array(1)) {
   return { feeds, clock, proposed, connect, greeted };
 }
 
-describe("a hello", () => {
-  it("is answered with the status, and its unknown fields and later unknown notices are passed over", async () => {
+describe("an edge's hello", () => {
+  it("gets the member's status, and unknown fields and later unknown notices are ignored", async () => {
     const { feeds, greeted } = member();
     const edge = await greeted({ colour: "red" });
     await edge.tell({ kind: "of-a-later-release" });
@@ -110,7 +110,7 @@ describe("a hello", () => {
     ["another stream", { streamTag: "wxyz" }, "history_differs", "start the edge again"],
     ["an entry beyond the log", { index: 2 }, "history_differs", "start the edge again"],
     ["an entry of another term", { term: 2 }, "history_differs", "start the edge again"],
-  ])("of %s is refused with the remedy", async (_, changes, code, remedy) => {
+  ])("with %s is rejected with the remedy", async (_, changes, code, remedy) => {
     const { feeds, greeted } = member();
     const edge = await greeted(changes);
     expect(edge.notices).toEqual([{ kind: "refusal", code, text: expect.stringContaining(remedy) }]);
@@ -118,7 +118,7 @@ describe("a hello", () => {
     expect(feeds.list()).toEqual([]);
   });
 
-  it("is refused for now by a cluster whose upgrade is not finished", async () => {
+  it("is rejected with member_unfit while the cluster's upgrade is not finished", async () => {
     const edge = await member(EDGES_SINCE - 1).greeted();
     expect(edge.notices).toMatchObject([{ code: "member_unfit", text: expect.stringContaining("finish") }]);
   });
@@ -133,14 +133,14 @@ describe("a hello", () => {
     { streamTag: null },
     { facts: undefined },
     { facts: { ...FACTS, clients: "many" } },
-  ])("with %o ends the link", async (changes) => {
+  ])("with the invalid field %o closes the link", async (changes) => {
     const { feeds, greeted } = member();
     const edge = await greeted(changes);
     expect(edge).toMatchObject({ isClosed: true, frames: [] });
     expect(feeds.list()).toEqual([]);
   });
 
-  it("ends the earlier link of the same edge", async () => {
+  it("closes the same edge's earlier link", async () => {
     const { feeds, greeted } = member();
     const [first, second] = [await greeted(), await greeted()];
     expect([first.isClosed, second.isClosed, feeds.has("edge-a")]).toEqual([true, false, true]);
@@ -162,11 +162,14 @@ describe("a member", () => {
     ["an empty batch", proposalOf(new Uint8Array(0))],
     ["entries", [encodeLinkFrame(WireKind.Entries, TICK)]],
     ["a wrong checksum", [damagedFrame()]],
-    ["a notice that is no JSON", [encodeLinkFrame(WireKind.Notice, Buffer.from("{"))]],
-    ["a beat without facts", [encodeLinkFrame(WireKind.Notice, Buffer.from('{"kind":"beat","index":1}'))]],
+    ["a notice that is not JSON", [encodeLinkFrame(WireKind.Notice, Buffer.from("{"))]],
+    [
+      "a heartbeat without its facts field",
+      [encodeLinkFrame(WireKind.Notice, Buffer.from('{"kind":"beat","index":1}'))],
+    ],
     ["a request that is cut short", [encodeLinkFrame(WireKind.Request, Buffer.of(9))]],
     ["HTTP", [Buffer.from("GET / HTTP/1.1\r\n\r\n")]],
-  ])("ends the link that sends %s, and no other", async (_, parts) => {
+  ])("closes only the link that sends %s", async (_, parts) => {
     const { feeds, proposed, greeted } = member();
     const [broken] = [await greeted(), await greeted({ name: "edge-b" })];
     await broken.send(...parts, ...proposalOf(TICK));
@@ -177,8 +180,8 @@ describe("a member", () => {
   it.each([
     ["a read without topics", "read", { through: 0 }],
     ["a read beyond its messages", "read", { topics: { ids: [1] }, after: 0, through: 1 }],
-    ["a question of a later release", "colour", {}],
-  ])("answers %s with an error, and goes on", async (_, method, params) => {
+    ["an unknown method", "colour", {}],
+  ])("responds to %s with an error, and keeps the link open", async (_, method, params) => {
     const edge = await member().greeted();
     await edge.send(
       ...encodeFrame({ kind: "request", group: 0, call: 1, method, params, isBulk: false }).parts,
@@ -188,7 +191,7 @@ describe("a member", () => {
     expect(edge.isClosed).toBe(false);
   });
 
-  it("ends a link that never says hello", () => {
+  it("closes a link that never sends a hello", () => {
     const { clock, connect } = member();
     const edge = connect();
     clock.advance(LIMITS.edgeSilenceBeats * LIMITS.beatMs);
@@ -201,7 +204,7 @@ describe("a member", () => {
 describe("an edge that is behind", () => {
   const NEW = { streamTag: "", index: 0, term: 0 };
 
-  it("holds the log back from its next entry, for as long as it is connected", async () => {
+  it("keeps the log from being compacted past its next entry while it is connected", async () => {
     const { feeds, clock, connect } = member();
     const edge = connect();
     edge.queuedBytes = LIMITS.queueBytesMax;
@@ -211,12 +214,12 @@ describe("an edge that is behind", () => {
     expect(feeds.neededFrom()).toBeNull();
   });
 
-  it("gets the state when the log cannot be read", async () => {
+  it("gets the full state when the log cannot be read", async () => {
     const edge = await member().greeted({ index: 0, term: 0 });
     expect(edge.notices.map(({ kind }) => kind)).toEqual(["status", "state-begins", "state-ends"]);
   });
 
-  it("may be silent for as long as a large state takes to load, and no longer once it has", async () => {
+  it("gets a longer silence timeout only while it loads a large state", async () => {
     const { clock, greeted } = member(EDGES_SINCE, new Uint8Array(10 * 1024 ** 2));
     const edge = await greeted(NEW);
     await edge.tell({ kind: "beat", index: 0, facts: FACTS });
@@ -228,7 +231,7 @@ describe("an edge that is behind", () => {
   });
 });
 
-it("a copy of the state that drops its changes lists none, and stays the same state", () => {
+it("dropChanges() clears the state machine's pending changes without changing its state", () => {
   const driver = new Driver();
   driver.apply(publish("a", { retain: true }), open(0), subscribe(0, ["a"]), publish("a"));
   const { machine } = driver;

@@ -1,4 +1,4 @@
-/** An edge that is behind gets its member's floors before the messages that they made room for. */
+/** A lagging edge learns its member's trim positions (floors) before it receives the messages that caused the trim. */
 import { expect, it, vi } from "vitest";
 import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
 import { encodeFeedPage } from "../../../src/replica/feed/protocol.js";
@@ -9,21 +9,24 @@ it.each([
   { floor: 1, positions: [2], calls: 0 },
   { floor: 2, positions: [], calls: 1 },
   { floor: 5, positions: [], calls: 1 },
-])("of two messages and with the floor at $floor, a read calls the member $calls times", async (expected) => {
-  const driver = new Driver();
-  const ask = vi.fn(async () => ({ params: { next: 2, trimmedThrough: 2 }, bytes: encodeFeedPage([]) }));
-  const store = new MirrorStore({ machine: () => driver.machine, ask, recentBytesMax: 2 ** 22 });
-  const messages = appended(driver.apply(publishOf("a", "1"), publishOf("a", "2")));
-  const { id } = messages[0]!.topic;
-  store.append(messages);
-  store.trim(Float64Array.of(id, expected.floor));
-  const page = await store.read({
-    topics: { ids: [id] },
-    after: 0,
-    through: 2,
-    messagesMax: 9,
-    bytesMax: 999,
-  });
-  expect(page.messages.map(({ position }) => position)).toEqual(expected.positions);
-  expect(ask).toHaveBeenCalledTimes(expected.calls);
-});
+])(
+  "with two messages and a trim through position $floor, an edge's read calls the member $calls times",
+  async (expected) => {
+    const driver = new Driver();
+    const ask = vi.fn(async () => ({ params: { next: 2, trimmedThrough: 2 }, bytes: encodeFeedPage([]) }));
+    const store = new MirrorStore({ machine: () => driver.machine, ask, recentBytesMax: 2 ** 22 });
+    const messages = appended(driver.apply(publishOf("a", "1"), publishOf("a", "2")));
+    const { id } = messages[0]!.topic;
+    store.append(messages);
+    store.trim(Float64Array.of(id, expected.floor));
+    const page = await store.read({
+      topics: { ids: [id] },
+      after: 0,
+      through: 2,
+      messagesMax: 9,
+      bytesMax: 999,
+    });
+    expect(page.messages.map(({ position }) => position)).toEqual(expected.positions);
+    expect(ask).toHaveBeenCalledTimes(expected.calls);
+  },
+);

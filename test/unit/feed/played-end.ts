@@ -1,4 +1,4 @@
-/** A `FeedSocket` whose other end is the test: it reads the frames that were written, and sends what no real end would. */
+/** A `FeedSocket` whose other end is the test, which reads the written frames and can send invalid ones. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import {
   BODY_BYTES_MAX,
@@ -63,7 +63,7 @@ export class PlayedEnd implements FeedSocket {
     this.isClosed = true;
   }
 
-  /** Resolves when the receiver has done what it does about the bytes. */
+  /** Resolves when the receiver has processed the bytes. */
   async send(...parts: readonly Uint8Array[]): Promise<void> {
     this.#events?.onData(Buffer.concat(parts));
     await nextTurn();

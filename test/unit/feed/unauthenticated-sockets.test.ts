@@ -16,13 +16,13 @@ function roomOfTwo() {
   return { clock, room, arrive, destroyed: () => sockets.map(({ destroyed }) => destroyed) };
 }
 
-it("the oldest socket makes room for a new one", () => {
+it("at the limit on unauthenticated sockets, the oldest is destroyed for a new one", () => {
   const { arrive, destroyed } = roomOfTwo();
   for (let nth = 0; nth < 3; nth += 1) arrive();
   expect(destroyed()).toEqual([true, false, false]);
 });
 
-it("a socket that is let out or closes frees its place", async () => {
+it("a socket that authenticates or closes frees its slot", async () => {
   const { arrive, destroyed } = roomOfTwo();
   arrive();
   arrive().leave();
@@ -31,7 +31,7 @@ it("a socket that is let out or closes frees its place", async () => {
   expect(destroyed()).toEqual([false, false, true, false]);
 });
 
-it("the deadline and the room's end destroy only sockets that still wait", () => {
+it("the timeout and close() destroy only the sockets that are still unauthenticated", () => {
   const { clock, room, arrive, destroyed } = roomOfTwo();
   arrive().leave();
   arrive();

@@ -1,4 +1,4 @@
-/** What an edge does with members that the simulator does not have: those of other releases and clusters, and broken ones. */
+/** How an edge handles the members that the simulator lacks: those of other releases or clusters, and broken ones. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
@@ -18,7 +18,7 @@ import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.js"
 const NOTHING = new Uint8Array(0);
 const ignore = (): void => undefined;
 
-/** The records of a state after so many entries. */
+/** A frame with the state's records after `index` entries. */
 function stateAt(index: number): Buffer {
   const driver = new Driver();
   for (let left = index; left > 0; left -= 1) driver.apply({ kind: "genesis", streamTag: "abcd" });
@@ -104,9 +104,9 @@ async function fed(): Promise<Edge> {
 describe("an edge", () => {
   it.each([
     ["a wrong checksum", damagedFrame()],
-    ["a notice that is no JSON", encodeLinkFrame(WireKind.Notice, Buffer.from("{"))],
-    ["an answer that is cut short", encodeLinkFrame(WireKind.Response, Buffer.of(9))],
-  ])("goes on from its last entry at the next member after %s", async (_, frame) => {
+    ["a notice that is not JSON", encodeLinkFrame(WireKind.Notice, Buffer.from("{"))],
+    ["a truncated response", encodeLinkFrame(WireKind.Response, Buffer.of(9))],
+  ])("resumes from its last entry at the next member after %s", async (_, frame) => {
     const edge = await fed();
     await edge.member.send(entry(3), frame, entry(4));
     await edge.pass(1);
@@ -114,7 +114,7 @@ describe("an edge", () => {
     expect(edge.member.notices).toMatchObject([{ kind: "hello", streamTag: "abcd", index: 3, term: 3 }]);
   });
 
-  it("applies small entries with large effects in steps, and takes later frames after them", async () => {
+  it("applies small entries with large effects in steps, and processes later frames after them", async () => {
     const edge = await fed();
     const commands = [
       { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION } as const,
@@ -132,7 +132,7 @@ describe("an edge", () => {
     expect([edge.mirror.machine.head, edge.failures]).toEqual([5, []]);
   });
 
-  it("takes over the pace of a member with a longer election timeout", async () => {
+  it("adopts the heartbeat interval of a member with a longer election timeout", async () => {
     const edge = await fed();
     await edge.member.tell({ kind: "status", status: { ...STATUS, beatMs: 10 * LIMITS.beatMs } });
     await edge.pass(20 * LIMITS.beatMs);
@@ -140,7 +140,7 @@ describe("an edge", () => {
     expect(edge.member.isClosed).toBe(false);
   });
 
-  it("fails all reads that wait, when no member has answered the first ones", async () => {
+  it("fails all queued reads when no member responds to the first ones", async () => {
     const edge = await fed();
     const query = { topics: { ids: [1] }, through: 0, last: 1, sinceMs: 0, nowMs: 0, isWanted: () => true };
     const searches = Promise.allSettled(Array.from({ length: 50 }, () => edge.store.startOfHistory(query)));
@@ -148,14 +148,14 @@ describe("an edge", () => {
     expect(new Set((await searches).map(({ status }) => status))).toEqual(new Set(["rejected"]));
   });
 
-  it("passes over the notices of a later release", async () => {
+  it("ignores unknown notices from a later release", async () => {
     const edge = await fed();
     await edge.member.tell({ kind: "of-a-later-release" });
     await edge.member.send(entry(3));
     expect([edge.mirror.machine.appliedIndex, edge.member.isClosed]).toEqual([3, false]);
   });
 
-  it("keeps its state when the link breaks within a new one", async () => {
+  it("keeps its state when the link breaks during a state transfer", async () => {
     const edge = await fed();
     await edge.member.tell({ kind: "state-begins" });
     await edge.member.send(stateAt(5), damagedFrame());
@@ -168,15 +168,15 @@ describe("an edge", () => {
     sequence: 1,
   });
   it.each([
-    ["an entry out of turn", entry(4), "invariant"],
-    ["an entry that it has", entry(2), "invariant"],
+    ["an entry after a gap", entry(4), "invariant"],
+    ["a duplicate entry", entry(2), "invariant"],
     [
       "entries that are cut short",
       encodeLinkFrame(WireKind.Entries, Buffer.of(3, 1, 2, 0)),
       "invalid_command",
     ],
     ["commands of a newer release", entry(3, Buffer.of(200, 0)), "command_version"],
-  ])("stops at %s, and dials no more", async (_, frame, code) => {
+  ])("stops after %s, and does not reconnect", async (_, frame, code) => {
     const edge = await fed();
     await edge.member.send(frame);
     await edge.pass(10 * LIMITS.beatMs);
@@ -184,7 +184,7 @@ describe("an edge", () => {
     expect([edge.dialled, edge.member.isClosed]).toEqual([["one"], true]);
   });
 
-  it("stops when the cluster adopts a behaviour that it does not know", async () => {
+  it("stops when the cluster adopts a version that it does not support", async () => {
     const edge = await fed();
     await edge.member.send(entry(3, adoption));
     expect(edge.failures).toMatchObject([{ code: "command_version" }]);
@@ -196,7 +196,7 @@ describe("an edge", () => {
     expect(edge.failures).toMatchObject([{ code: "history_differs" }]);
   });
 
-  it("gives up a question when no member has answered in time", async () => {
+  it("fails a request with not_ready when no member responds in time", async () => {
     const edge = await fed();
     const outcome = edge.uplink.ask("barrier", {}, 3 * LIMITS.beatMs).catch((error: unknown) => error);
     await edge.pass(3 * LIMITS.beatMs);
@@ -204,14 +204,14 @@ describe("an edge", () => {
   });
 });
 
-describe("a refusal", () => {
+describe("a member's rejection", () => {
   it.each([
     ["member_unfit", "starts", false],
     ["member_too_old", "starts", true],
     ["member_too_old", "serves", false],
     ["edge_too_old", "serves", true],
     ["history_differs", "serves", true],
-  ])("%s while the edge %s is final: %s", async (code, phase, stops) => {
+  ])("with %s while the edge %s stops the edge: %s", async (code, phase, stops) => {
     const edge = await (phase === "starts" ? dialling() : fed());
     await edge.member.tell({ kind: "refusal", code, text: "the remedy" });
     await edge.pass(LIMITS.beatMs);

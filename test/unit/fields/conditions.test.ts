@@ -20,11 +20,11 @@ it.each([
   ["missing != 1", null],
   ["model > 1", null],
   ["list = 1", null],
-] as const)("finds %s to be %s", (text, outcome) => {
+] as const)("the condition %s evaluates to %s", (text, outcome) => {
   expect(holds(Buffer.from(PAYLOAD), parseCondition(text, Error))).toBe(outcome);
 });
 
-it.each(["< 80", "(value) < 80"])("compares a whole payload by %s", (text) => {
+it.each(["< 80", "(value) < 80"])("the condition %s compares the whole payload", (text) => {
   const outcomes = ["21", "85", "{}"].map((payload) =>
     holds(Buffer.from(payload), parseCondition(text, Error)),
   );

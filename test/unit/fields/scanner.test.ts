@@ -6,7 +6,7 @@ const at = (text: string, ...path: string[]): string | null => fieldValueAt(Buff
 const idOf = (written: string): string | null => at(`{"id":${written}}`, "id");
 const TEXT = fc.string({ unit: fc.constantFrom(...'a1 é😀"\\\n,:{}[]') });
 
-it("gives the same text for equal values, and only for those", () => {
+it("fieldValueAt returns the same text for equal values, and different texts for different ones", () => {
   const classes = [
     ["1500", "1500.0", "1.5e3", "15E+2", "150000e-2"],
     ["0", "-0", "0.00"],
@@ -18,18 +18,18 @@ it("gives the same text for equal values, and only for those", () => {
   expect(new Set([null, ...classes.flat()]).size).toBe(classes.length + 1);
 });
 
-it("finds nothing but a whole string or number at the path", () => {
+it("fieldValueAt returns null unless a complete string or number is at the path", () => {
   for (const written of ["null", "true", "{}", "[1]", "nan", "", '"\\x"', `"${"x".repeat(2_000)}"`])
     expect(idOf(written), written).toBeNull();
   for (const text of ["", "7", '{"id":12', '{"a":{"id":1}}', '{"i":1,"idx":1}', '["id",1]', "[".repeat(1e5)])
     expect(at(text, "id")).toBeNull();
 });
 
-it("reads past what firmware adds to JSON", () => {
+it("fieldValueAt tolerates a byte order mark, -inf and a trailing NUL from firmware", () => {
   expect(at('\ufeff {"t":-inf,"\\u0069d":7}\0', "id")).toBe(idOf("7"));
 });
 
-it("finds a field among any other values, and in a cut payload no other value", () => {
+it("fieldValueAt finds a field among any other values, and never a wrong value in a truncated payload", () => {
   const id = fc.oneof(TEXT, fc.double({ noNaN: true, noDefaultInfinity: true }));
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 3 }), TEXT, id, fc.nat(), (other, key, value, number) => {

@@ -8,7 +8,7 @@ import { parseCondition, parseField } from "../../../src/base/fields/syntax.js";
 import { sample } from "../../support/effort.js";
 import * as reference from "./reference-scanner.js";
 
-/** Mostly one of a few items, so that paths meet keys, and keys repeat. */
+/** Usually picks one of a few common items, so that paths match keys and keys repeat. */
 const mostly = (common: string[], rare: string[]): fc.Arbitrary<string> =>
   fc.oneof({ weight: 5, arbitrary: fc.constantFrom(...common) }, fc.constantFrom(...rare));
 
@@ -101,7 +101,7 @@ function compare(names: readonly string[], payloads: readonly Uint8Array[]): num
   return nested;
 }
 
-it("for any paths in valid and damaged payloads", () => {
+it("the scanner matches release 1.0.0 for any paths in valid and damaged payloads", () => {
   const numRuns = sample(200, 2_000);
   const names = fc.array(PATH, { minLength: 1, maxLength: 60, size: "max" });
   let nested = 0;
@@ -114,7 +114,7 @@ it("for any paths in valid and damaged payloads", () => {
   expect(nested).toBeGreaterThan(numRuns);
 });
 
-it("for repeated keys, overlapping selections and the limits of size", () => {
+it("the scanner matches release 1.0.0 for repeated keys, overlapping selections and the size limits", () => {
   const texts = [
     '{"a":{"b":1},"a":{"c":2}}',
     '{"a":{"b" 1},"a":{"b":2},"b":3}',
@@ -129,7 +129,7 @@ it("for repeated keys, overlapping selections and the limits of size", () => {
   );
 });
 
-it("for more steps than the scanner caches", () => {
+it("the scanner matches release 1.0.0 for paths with more steps than it caches", () => {
   const keys = ["a", "b", "c"];
   const members = keys.map((key) => `"${key}":${'{"x":0,"x":'.repeat(500)}1${"}".repeat(500)}`);
   const payload = Buffer.from(`{${members}}`);

@@ -1,6 +1,6 @@
 /**
- * A data directory that a node of an earlier release left when it was killed: commands of version 1 in its log, stores as they
- * were. Today's node starts on it with everything that was acknowledged, and refuses what a later release wrote.
+ * A data directory that a node of an earlier release left when it was killed, with version 1 commands in its log. The
+ * current build must start on it with everything that was acknowledged, and must reject a later release's directory.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -19,7 +19,7 @@ import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.j
 import { startTestNode } from "../../support/test-node.js";
 
 interface Fixture {
-  /** Brotli in base64, by path. */
+  /** The files by path, compressed with Brotli and encoded in base64. */
   readonly files: Readonly<Record<string, string>>;
   readonly acknowledged: Readonly<Record<string, readonly Acknowledged[]>>;
 }
@@ -34,7 +34,7 @@ const { files, acknowledged } = JSON.parse(
   readFileSync(join(import.meta.dirname, "data-directory-v1.json"), "utf8"),
 ) as Fixture;
 const START_TIMEOUT_MS = 60_000;
-/** Its messages are of one day, and grow old: none may go by its age while it is looked at. */
+/** The fixture's messages have a fixed date, so retention must not remove them by age. */
 const KEEPS_ALL = ["--retention-age", "36500d"];
 
 const directories: string[] = [];
@@ -67,7 +67,7 @@ async function contents(connection: HttpConnection): Promise<Record<string, Ackn
 
 describe("a data directory of an earlier release", () => {
   test(
-    "has everything that was acknowledged, takes more, and has both after a kill",
+    "has every acknowledged message, accepts a new one, and keeps both after a kill",
     async () => {
       const dataDir = unpacked();
       const [topic = ""] = Object.keys(acknowledged);
@@ -95,7 +95,7 @@ describe("a data directory of an earlier release", () => {
     START_TIMEOUT_MS,
   );
 
-  test("gets packed, and then has the same messages", async () => {
+  test("has the same messages after its segments are compressed", async () => {
     const config = { dataDir: unpacked(), retentionAgeMs: 1e13, messageSegmentBytes: 64 * 1024 };
     const first = await startTestNode(config);
     await fetch(`${first.url}/topics/large/messages`, { method: "POST", body: "x".repeat(70_000) });
@@ -112,7 +112,7 @@ describe("a data directory of an earlier release", () => {
   });
 
   test(
-    "of a later release is refused by its code",
+    "fails with data_version if it is marked as written by a later release",
     async () => {
       const dataDir = unpacked();
       const file = join(dataDir, "node.json");

@@ -25,13 +25,13 @@ function contents(topics: readonly string[], bound = BOUND): VerifiedId {
   return { cursor: CURSOR, suffixes: "", bounds, allBounds: [bound], removed: "none", latestDateMs: 0 };
 }
 
-it("reads and writes the two forms of release 1.0.0", () => {
+it("signing and verifying match the two id forms of release 1.0.0", () => {
   expect(idsOf(TOPICS).verify(storedId("simple"))).toEqual(contents(TOPICS, CURSOR));
   expect(idsOf(TOPICS).idOf(CURSOR, null)).toBe(storedId("simple"));
   expect(idsOf(TOPICS, { until: "end" }).ended).toBe(storedId("end"));
 });
 
-it("reads a user's id, also after the filters have changed", () => {
+it("a stored id with a user verifies, also after the filters have changed", () => {
   const id = storedId("user");
   expect(idsOf(TOPICS, ANA).verify(id)).toEqual(contents(TOPICS));
   expect(idsOf(["news", "rooms/a", "rooms/c"], ANA).verify(id)).toEqual({
@@ -40,21 +40,21 @@ it("reads a user's id, also after the filters have changed", () => {
   });
 });
 
-it("reads the suffixes of a cursor", () => {
+it("a stored id keeps the suffixes of its cursor", () => {
   const verified = idsOf(TOPICS, ANA).verify(storedId("suffixes"));
   expect(verified).toEqual({ ...contents(TOPICS), suffixes: "~retained~open" });
 });
 
-it("reads an id with a date and no user", () => {
+it("a stored id with a date and no user verifies", () => {
   const verified = idsOf(WITH_DATE).verify(storedId("dated"));
   expect(verified).toEqual({ ...contents([...TOPICS, "rooms/b"]), latestDateMs: JOINED_MS });
 });
 
-it("reads an id with the second signature of `until`", () => {
+it("a stored id with the second signature for `until` verifies", () => {
   expect(idsOf(TOPICS, { ...ANA, until: "end" }).verify(storedId("until"))).toEqual(contents(TOPICS));
 });
 
-it("reads the separate bounds of filters that are catching up", () => {
+it("a stored id keeps the separate bounds of filters that are catching up", () => {
   expect(idsOf(WITH_DATE, ANA).verify(storedId("catch-up"))).toEqual({
     cursor: CURSOR,
     suffixes: "",
@@ -71,7 +71,7 @@ it("reads the separate bounds of filters that are catching up", () => {
 });
 
 // An id lists the hashes of up to 16 filters, and holds power sums for more.
-it.each([16, 17])("reads an id for %i filters after one has been replaced", (length) => {
+it.each([16, 17])("a stored id for %i filters verifies after one filter has been replaced", (length) => {
   // The id was issued for the rooms from 0, so the first is gone and the last is new.
   const rooms = Array.from({ length }, (_, at) => `rooms/${at + 1}`);
   const verified = idsOf(rooms, { user: 7 }).verify(storedId(`${length}-filters`));

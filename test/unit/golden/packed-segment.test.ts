@@ -1,4 +1,4 @@
-/** The files of a store with a packed segment, as behaviour 7 first wrote them. Another zlib may write other bytes, so they are only read. */
+/** A store with a compressed segment, as cluster version 7 first wrote it. Only reading is tested, because zlib versions differ. */
 import { expect, it } from "vitest";
 import { Stream } from "../contracts/message-store.stream.js";
 import { PackedStore } from "../store/packed-store.js";
@@ -15,17 +15,26 @@ const FULL = {
 } as const;
 for (let i = 0; i < 41; i += 1) stream.message(1 + (i % 3), i % 5 === 0 ? FULL : {});
 
-it.each(["with", "without"])("a packed segment of version 2 is read whole, %s its index", async (index) => {
-  const home = new PackedStore();
-  await home.disk.makeDirectory("/d/messages");
-  const files = readGolden("packed-segment-v2.txt");
-  for (const [name, bytes] of files)
-    if (index === "with" || !name.endsWith(".idx")) home.disk.replace(`/d/messages/${name}`, bytes);
-  home.mark = { segment: 2, bytes: files.get("000000000002.seg")!.length, position: 41 };
-  await (await home.start()).expectToHave(stream.all);
-  expect(home.packed()).toHaveLength(1);
-  const sinceMs = stream.all[7]!.timestampMs;
-  expect(
-    await home.store.startOfHistory({ topics: { ids: [] }, through: 41, last: Infinity, sinceMs, nowMs: 0 }),
-  ).toBe(7);
-});
+it.each(["with", "without"])(
+  "a compressed segment of version 2 is fully readable %s its index",
+  async (index) => {
+    const home = new PackedStore();
+    await home.disk.makeDirectory("/d/messages");
+    const files = readGolden("packed-segment-v2.txt");
+    for (const [name, bytes] of files)
+      if (index === "with" || !name.endsWith(".idx")) home.disk.replace(`/d/messages/${name}`, bytes);
+    home.mark = { segment: 2, bytes: files.get("000000000002.seg")!.length, position: 41 };
+    await (await home.start()).expectToHave(stream.all);
+    expect(home.packed()).toHaveLength(1);
+    const sinceMs = stream.all[7]!.timestampMs;
+    expect(
+      await home.store.startOfHistory({
+        topics: { ids: [] },
+        through: 41,
+        last: Infinity,
+        sinceMs,
+        nowMs: 0,
+      }),
+    ).toBe(7);
+  },
+);

@@ -28,7 +28,7 @@ function imported(json: string, timeMs: number): OutgoingMessage {
   return { payload: Buffer.from(json), contentType: "", qos: 1, retain: false, expiresAtMs: 0, properties };
 }
 
-describe("commands", () => {
+describe("the command codec of version 9", () => {
   const golden = readGolden("envelopes-v9.txt");
   const messages = [imported('{"t":21.5}', 1_600_000_000_000), imported("7", 1_600_000_060_000)];
 
@@ -49,7 +49,7 @@ describe("commands", () => {
   });
 });
 
-describe("state records", () => {
+describe("loading the state records of version 9", () => {
   const golden = readGolden("state-v9.txt");
   const load = (): Machine => Machine.load([...golden].map(([key, value]) => ({ key, value })));
   const noGap = { gapMessages: 0, gapSinceMs: 0, isGapLong: false, hasPlaceholder: false };
@@ -145,16 +145,16 @@ it.each<Pick<WebhookDestination, "preset" | "url" | "chat">>([
   { preset: "slack", url: "https://hooks.slack.com/services/T000/B000/TOKEN" },
   { preset: "discord", url: "https://discord.com/api/v10/webhooks/123/TOKEN?wait=true" },
   { preset: "telegram", url: "https://api.telegram.org/bot123:TOKEN/sendMessage", chat: "-100123" },
-])("reads the destination of a webhook with the preset $preset", (expected) => {
+])("a stored webhook destination with the preset $preset is still readable", (expected) => {
   const stored = readDestination(readGolden("presets-v9.txt").get(expected.preset!)!.toString());
   expect(stored).toEqual({ ...expected, body: "record", secret: "whsec_Z29sZGVu" });
   expect(Object.keys(PRESETS)).toContain(stored.preset);
 });
 
-it("keeps the suffix that marks a prefix in the stored list of pending erasures", () => {
+it("the suffix that marks a prefix in the stored list of pending erasures is unchanged", () => {
   expect(ANY_SUFFIX).toBe("#");
 });
 
-it("keeps the name of the file that marks a disputed data directory", () => {
+it("the name of the file that marks a disputed data directory is unchanged", () => {
   expect(NAMES.disputed).toBe("disputed");
 });

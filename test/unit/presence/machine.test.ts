@@ -25,7 +25,7 @@ const CLOSE = {
 
 function setUp() {
   const driver = started();
-  /** Applies the commands of a node after a pause, and gives the payloads that were published. */
+  /** Advances time, applies a node's commands, and returns the published payloads. */
   const step = (afterMs: number, node: string, ...commands: Command[]) => {
     driver.timeMs += afterMs;
     const messages = appended(driver.applyFrom(node, ...commands));
@@ -41,7 +41,7 @@ function setUp() {
 }
 
 describe("a presence", () => {
-  it("begins with its first holder, and ends a grace after its last", () => {
+  it("starts with its first holder, and ends a grace period after its last one leaves", () => {
     const { driver, step } = setUp();
     expect(step(0, "1", holdOf("p", 1, 10_000, "first"))).toEqual([
       { user: "", since: START_MS, info: "first" },
@@ -53,13 +53,13 @@ describe("a presence", () => {
     expect([driver.machine.retained.count, driver.machine.presences.size]).toEqual([0, 0]);
   });
 
-  it("has no event for a holder that is back within the grace", () => {
+  it("publishes nothing if a holder returns within the grace period", () => {
     const { step } = setUp();
     step(0, "1", holdOf("p", 1, 10_000), releaseOf(1));
     expect([step(9_999, "2", holdOf("p", 1)), step(60_000, "1", TICK)]).toEqual([[], []]);
   });
 
-  it("keeps the longest grace of those that have gone", () => {
+  it("uses the longest grace period among the holders that have left", () => {
     const { step } = setUp();
     step(0, "1", holdOf("p", 1, 10_000), holdOf("p", 2, 0), releaseOf(1), releaseOf(2));
     expect([step(9_999, "1", TICK), step(1, "1", TICK)]).toEqual([[], [""]]);
@@ -67,7 +67,7 @@ describe("a presence", () => {
 
   it.each<[string, (driver: Driver) => unknown]>([
     ["is declared down", (driver) => driver.apply({ kind: "node-down", node: "2", incarnation: 1 })],
-    ["starts again", (driver) => [driver.startAgain("2"), driver.applyFrom("2", UP)]],
+    ["restarts", (driver) => [driver.startAgain("2"), driver.applyFrom("2", UP)]],
     [
       "is left behind by a restore",
       (driver) => {
@@ -76,21 +76,21 @@ describe("a presence", () => {
         driver.applyFrom("new", { kind: "genesis", streamTag: "next" });
       },
     ],
-  ])("ends a grace after its holder's node %s", (_, end) => {
+  ])("ends a grace period after its holder's node %s", (_, end) => {
     const { driver, step } = setUp();
     step(0, "2", holdOf("p", 1, 10_000));
     end(driver);
     expect([step(9_999, "new", TICK), step(1, "new", TICK)]).toEqual([[], [""]]);
   });
 
-  it("tells a node that was taken for dead, and takes its holds again", () => {
+  it("notifies a node that was declared down, and accepts its holds again", () => {
     const { driver, step } = setUp();
     step(0, "2", UP, holdOf("p", 1, 10_000), UP);
     expect(story(driver.apply({ kind: "node-down", node: "2", incarnation: 1 }))).toBe("holds-released 2");
     expect([step(5_000, "2", holdOf("p", 1, 10_000)), step(60_000, "1", TICK)]).toEqual([[], []]);
   });
 
-  it("gets its message back with the next holder after a deletion, and makes no topic by ending", () => {
+  it("is published again for the next holder after a deletion, and does not recreate a deleted topic when it ends", () => {
     const { driver, step } = setUp();
     step(0, "1", holdOf("p", 1), publish("p", { retain: true, payload: new Uint8Array(0) }));
     expect(step(0, "1", holdOf("p", 2))).toHaveLength(1);
@@ -102,7 +102,7 @@ describe("a presence", () => {
     ]);
   });
 
-  it("names its user, needs the right to begin, and none to end", () => {
+  it("includes its user's name, and needs permission to start but not to end", () => {
     const { driver, step } = setUp();
     step(0, "1", change(user("root", "@admins"), user("ann"), grant("ann", "write", "p/%u")));
     const { revision } = driver.machine.access;
@@ -117,7 +117,7 @@ describe("a presence", () => {
     expect(driver.machine.presences.holders).toBe(0);
   });
 
-  it("waits for the upgrade, as the announcements do", () => {
+  it("is rejected before cluster version 6, as are client announcements", () => {
     const driver = new Driver();
     const { results } = driver.apply(
       { kind: "adopt-behaviour", clusterVersion: 5 },
@@ -128,14 +128,14 @@ describe("a presence", () => {
   });
 });
 
-describe("the announcement of a client", () => {
+describe("a client's announcement in $clients", () => {
   it.each<[string, Command]>([
     ["keep_alive_timeout", { ...CLOSE, reason: "keep_alive_timeout" }],
     ["connection_lost", CLOSE],
     ["node_down", { kind: "node-down", node: "2", incarnation: 1 }],
     ["kicked", { kind: "displace-session", clientId: "device-0", forget: true }],
     ["not_authorized", change(user("root"))],
-  ])("has the reason %s, once", (reason, command) => {
+  ])("reports a disconnect once, with the reason %s", (reason, command) => {
     const { step } = setUp();
     const client = { clientId: "device-0", user: "", node: "2" };
     expect(step(0, "2", ANNOUNCE, open(0))).toEqual([
@@ -146,7 +146,7 @@ describe("the announcement of a client", () => {
     ]);
   });
 
-  it("follows it from node to node in order", () => {
+  it("reports the disconnect before the connect when the client moves or its node restarts", () => {
     const { driver, step } = setUp();
     step(0, "2", ANNOUNCE, open(0));
     const brief = ({ node, reason }: { node: string; reason: string }) => `${node} ${reason}`;
@@ -155,7 +155,7 @@ describe("the announcement of a client", () => {
     expect(step(0, "3", open(0)).map(brief)).toEqual(["3 node_down", "3 null"]);
   });
 
-  it("stays for a kept session, and expires for one that has ended", () => {
+  it("stays for a persistent session, and expires for one that has ended", () => {
     const { driver, step } = setUp();
     step(0, "1", ANNOUNCE, open(0), { ...open(1), expirySeconds: 0 } as Command, CLOSE, {
       ...CLOSE,
@@ -166,7 +166,7 @@ describe("the announcement of a client", () => {
   });
 });
 
-describe("the formats", () => {
+describe("the stored formats of presence", () => {
   const golden = readGolden("presence-v6.txt");
   const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 
@@ -176,13 +176,13 @@ describe("the formats", () => {
     ANNOUNCE,
     { ...CLOSE, reason: "kicked" },
     { ...open(0), withoutTopic: true } as Command,
-  ])("keep the bytes of $kind", (command) => {
+  ])("match the golden bytes for the $kind command", (command) => {
     const bytes = encodeEnvelope(envelopeOf(command));
     expect(hex(bytes)).toBe(hex(golden.get(command.kind)!));
     expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([6, [command]]);
   });
 
-  it("keep the bytes of the records", () => {
+  it("match the golden bytes for the records", () => {
     const { driver, step } = setUp();
     step(0, "2", ANNOUNCE, holdOf("p", 1, 500), holdOf("p", 2, 10_000), releaseOf(1));
     const records = driver.records().filter(({ key }) => key.startsWith("v/"));

@@ -1,4 +1,4 @@
-/** A node's holds, against a log whose answers the test gives. */
+/** A node's presence holds, with a fake log whose results the test controls. */
 
 import { expect, it, vi } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
@@ -11,7 +11,7 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { user } from "../access/changes.js";
 
-/** With `refusal`, the node takes no command. */
+/** With `refusal`, the node rejects every command with that code. */
 function setUp(refusal?: ErrorCode) {
   const [clock, state, ended] = [new ManualClock(), new Machine(), vi.fn()];
   const pending: [string, Done][] = [];
@@ -35,7 +35,7 @@ function setUp(refusal?: ErrorCode) {
     clientId: "",
     ended,
   });
-  /** Answers the commands that wait, and names them. */
+  /** Completes the pending commands, and returns their kinds. */
   const answer = (code?: ErrorCode) =>
     pending.splice(0).map(([kind, done]) => {
       done(code === undefined ? { kind: "done" } : { kind: "failed", code });
@@ -44,7 +44,7 @@ function setUp(refusal?: ErrorCode) {
   return { presences, hold, answer, clock, access: state.access, listeners, ended };
 }
 
-it("repeats a hold and its release until each is committed", async () => {
+it("a hold and its release are retried until each is committed", async () => {
   const { hold, answer, clock } = setUp();
   const commands = answer("no_leader");
   expect(await hold.refusal).toBeNull();
@@ -63,7 +63,7 @@ it("repeats a hold and its release until each is committed", async () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("does not repeat the hold of a connection that has gone", () => {
+it("the hold of a closed connection is not retried", () => {
   const { presences, hold, answer, clock } = setUp();
   answer("outcome_unknown");
   hold.release();
@@ -72,7 +72,7 @@ it("does not repeat the hold of a connection that has gone", () => {
   expect(new Set(answer())).toEqual(new Set(["release-presence"]));
 });
 
-it("keeps nothing of a connection that came and went without a leader", () => {
+it("a connection that opens and closes without a leader leaves no retry timer", () => {
   const { hold, clock } = setUp("no_leader");
   clock.advance(1_000);
   hold.release();
@@ -80,14 +80,14 @@ it("keeps nothing of a connection that came and went without a leader", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("tells of a lack of room, and does not keep a stream waiting for a slow log", async () => {
+it("a hold reports memory_full, but does not keep its stream waiting for a slow commit", async () => {
   const [full, slow] = [setUp(), setUp()];
   full.answer("memory_full");
   slow.clock.advance(500);
   expect([await full.hold.refusal, await slow.hold.refusal]).toEqual(["memory_full", null]);
 });
 
-it("ends with the right, whether this node or the log learns of that first", () => {
+it("a hold ends when its permission is revoked, whether this node or the log detects that first", () => {
   const [here, there] = [setUp(), setUp()];
   here.answer();
   here.access.advance([user("root")]);

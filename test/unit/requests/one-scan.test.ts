@@ -46,7 +46,7 @@ function withReply(reply: unknown) {
 it.each([
   ["keys", (n: number) => `field${n}`, Object.fromEntries(NUMBERS.map((n) => [`field${n}`, n % 100]))],
   ["selected elements", (n: number) => `[id=${n}].v`, NUMBERS.map((id) => ({ id, v: id % 100 }))],
-])("300 requests that match by different %s, under several filters", (_, matchOf, reply) => {
+])("300 requests that match by different %s under several filters share one scan", (_, matchOf, reply) => {
   const { wait, deliver, passes } = withReply(reply);
   for (const n of NUMBERS) wait(matchOf(n), ["app/rpc", "app/+", "+/rpc", "app/#", "#", "+/+"][n % 6]);
   expect(deliver()).toEqual([7, 107, 207].map(matchOf));
@@ -54,7 +54,7 @@ it.each([
   expect(passes()).toBeLessThan(10);
 });
 
-it("a request finds its field in a batch that was indexed before it came", () => {
+it("a request finds its field in a batch that was indexed before the request arrived", () => {
   const { wait, deliver } = withReply({ a: 7, b: 7, c: 7 });
   wait("missing");
   for (const [match = "", filter] of [["a"], ["b"], ["c", "app/+"], ["a"]]) {

@@ -15,14 +15,14 @@ import { readGolden } from "../golden/read-golden.js";
 const BODY = { payload: Buffer.from("ok"), contentType: "a/b", properties: Buffer.from([9, 0, 1, 0x37]) };
 const REPLY = replyCommand("$reply/n1", { ...BODY, qos: 1, retain: false, expiresAtMs: 0 });
 
-it("a reply keeps its bytes", () => {
+it("a reply command matches the golden bytes", () => {
   const golden = readGolden("reply-v7.txt").get("reply")!;
   const envelope = decodeEnvelope(golden);
   expect(envelope.commands).toEqual([REPLY]);
   expect(Buffer.from(encodeEnvelope({ ...envelope, commands: [REPLY] }))).toEqual(golden);
 });
 
-describe("of the remembered replies", () => {
+describe("the cache of recent replies", () => {
   function remembering() {
     const clock = new ManualClock();
     const recent = new RecentReplies(clock);
@@ -36,7 +36,7 @@ describe("of the remembered replies", () => {
     return { clock, send, kept: (topics: string[]) => topics.filter((topic) => recent.get(topic)) };
   }
 
-  it("the latest stay, within their limit", () => {
+  it("keeps the latest replies within its byte limit", () => {
     const { send, kept } = remembering();
     const topics = send(20, limits.recentReplyBytesMax / 21, () => "worker");
     const counts = new Set<number>();
@@ -52,25 +52,25 @@ describe("of the remembered replies", () => {
   it.each([
     [50_000, 0],
     [20, 1_000_000],
-  ])("a flood of %i with %i bytes pushes out only its own", (count, bytes) => {
+  ])("evicts only the flooding user's replies when it sends %i of %i bytes", (count, bytes) => {
     const { send, kept } = remembering();
     const honest = [...send(1_000, 100, (nth) => `device-${nth}`), ...send(100, 1_000, () => "worker")];
     send(count, bytes, () => "greedy");
     expect(kept(honest)).toEqual(honest);
   });
 
-  it("the oldest go among many devices, and those of long silent users go first", () => {
+  it("evicts the oldest replies among many devices, and those of long-idle users first", () => {
     const { clock, send, kept } = remembering();
     const fleet = send(20_000, 100, (nth) => `device-${nth}`);
     expect(kept(fleet)).toEqual(fleet.slice(-kept(fleet).length));
     clock.advance(3_600_000);
     const busy = send(180, 10_000, () => "worker");
-    // Beside the worker's replies there is room for 6,300 of the fleet's.
+    // Besides the worker's replies, 6,300 of the devices' replies fit.
     expect([kept(fleet.slice(0, -6_300)), kept(busy)]).toEqual([[], busy]);
   });
 });
 
-describe("over a broker that the test controls", () => {
+describe("requests over HTTP, with a fake broker", () => {
   async function hosted(behaviour = REQUESTS_SINCE) {
     const broker = new HttpTestBroker(undefined, behaviour);
     const clock = new ManualClock();
@@ -80,14 +80,14 @@ describe("over a broker that the test controls", () => {
     return { broker, clock, requests, host };
   }
 
-  it("requests and replies are refused until all members know them", async () => {
+  it("requests and replies are rejected until all members support them", async () => {
     const { broker, host } = await hosted(REQUESTS_SINCE - 1);
     expect(await said(call(host, "now"))).toBe("503 upgrade_pending");
     expect(broker.commands).toEqual([]);
     expect(broker.machine.supports(REPLY)).toBe(false);
   });
 
-  it("no_reply waits for the expiry by the log's time, and tells of a missing commit", async () => {
+  it("no_reply is returned only at the expiry in log time, and mentions a missing commit", async () => {
     const { broker, clock, requests, host } = await hosted();
     broker.holdCommits();
     const asked = call(host, "now", "timeout=1");
@@ -104,7 +104,7 @@ describe("over a broker that the test controls", () => {
   });
 
   it.each(["is not committed", "has not read its first attempt"])(
-    "a repeat with a shorter timeout that %s gets no no_reply",
+    "a retry with a shorter timeout that %s gets outcome_unknown instead of no_reply",
     async (how) => {
       const { broker, clock, requests, host } = await hosted();
       const keyed = { headers: { "idempotency-key": "once" } };
@@ -123,7 +123,7 @@ describe("over a broker that the test controls", () => {
     },
   );
 
-  it("a request whose stored expiry is still being read gets no no_reply, since that may be later", async () => {
+  it("a request whose stored expiry is still being read gets outcome_unknown, because that expiry may be later", async () => {
     const { broker, clock, host } = await hosted();
     const reading = vi.spyOn(broker.messages, "at").mockReturnValue(new Promise(() => undefined));
     const asked = said(call(host, "now", "timeout=1"));
@@ -133,7 +133,7 @@ describe("over a broker that the test controls", () => {
     expect(await asked).toBe("504 outcome_unknown");
   });
 
-  it("only so many requests wait, large headers count, and their places come back", async () => {
+  it("waiting requests are limited, large headers count extra, and finished requests free their slots", async () => {
     const { broker, requests, host } = await hosted();
     for (const round of [1, 2]) {
       const asked = [call(host, ""), call(host, "", "", { headers: { large: "x".repeat(5_000) } })].map(said);
@@ -145,7 +145,7 @@ describe("over a broker that the test controls", () => {
     }
   });
 
-  it("a node that lags catches up before it calls a client absent", async () => {
+  it("a lagging node catches up before it reports a client as absent", async () => {
     const { broker, requests, host } = await hosted();
     host.cluster.readBarrier = async () => {
       broker.performElsewhere("2", {

@@ -6,7 +6,7 @@ import { CronTimes, type CronTimesOptions } from "../../../src/services/schedule
 import { type Line, loggerInto } from "../../integration/tls/support.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-it("warns while no member knows the zone, and then takes the times from one that does", async () => {
+it("the leader warns while no member knows a time zone, and then gets the times from one that does", async () => {
   const lines: Line[] = [];
   const handlers = new Map<string, CallHandler>();
   const member = (id: string, own: CronTimesOptions["own"]): CronTimes =>

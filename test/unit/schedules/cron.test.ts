@@ -1,4 +1,4 @@
-/** The times of cron expressions, against a clock on the wall that is read every quarter of an hour. */
+/** The occurrences of cron expressions, compared with the local wall-clock time sampled every quarter of an hour. */
 import { expect, it } from "vitest";
 import { nextOccurrence, warningOfCron } from "../../../src/services/schedules/cron.js";
 import { sample } from "../../support/effort.js";
@@ -25,43 +25,52 @@ const CHANGES = Object.entries({
   "Antarctica/Troll": ["2024-03-31", "2024-10-27"],
 }).flatMap(([zone, days]) => days.map((day) => [zone, day] as const));
 
-it.each(CHANGES)("%s on %s: a time of day comes once, and a wildcard follows the clock", (zone, day) => {
-  const format = new Intl.DateTimeFormat("sv-SE", { timeZone: zone, dateStyle: "short", timeStyle: "short" });
-  const readings = Array.from({ length: 4 * 96 }, (_, nth) => {
-    const ms = Date.parse(day) - DAY_MS + nth * QUARTER_MS;
-    return { ms, wallMs: Date.parse(`${format.format(ms).replace(" ", "T")}Z`) };
-  });
-  const { ms: firstMs, wallMs: firstWallMs } = readings[0]!;
-  const change = readings.findIndex(({ ms, wallMs }) => wallMs - ms !== firstWallMs - firstMs);
-  expect(change).toBeGreaterThan(0);
-  const near = readings.slice(change - sample(5, 12), change + sample(5, 12));
-  const compare = (cron: string, times: readonly number[]): void => {
-    // Backwards, so that no answer comes from the cache.
-    for (const { ms } of near.toReversed())
-      expect(nextOccurrence({ cron, zone }, ms), `${cron} after ${ms}`).toBe(times.find((time) => time > ms));
-  };
-  const reached = (wallMs: number): number => readings.find((it) => it.wallMs >= wallMs)?.ms ?? 0;
-  for (const { ms } of near) {
-    const wall = new Date(ms + firstWallMs - firstMs);
-    const [minute, hour] = [wall.getUTCMinutes(), wall.getUTCHours()];
+it.each(CHANGES)(
+  "when the clocks change in %s on %s, a fixed time occurs once and a wildcard follows the clock",
+  (zone, day) => {
+    const format = new Intl.DateTimeFormat("sv-SE", {
+      timeZone: zone,
+      dateStyle: "short",
+      timeStyle: "short",
+    });
+    const readings = Array.from({ length: 4 * 96 }, (_, nth) => {
+      const ms = Date.parse(day) - DAY_MS + nth * QUARTER_MS;
+      return { ms, wallMs: Date.parse(`${format.format(ms).replace(" ", "T")}Z`) };
+    });
+    const { ms: firstMs, wallMs: firstWallMs } = readings[0]!;
+    const change = readings.findIndex(({ ms, wallMs }) => wallMs - ms !== firstWallMs - firstMs);
+    expect(change).toBeGreaterThan(0);
+    const near = readings.slice(change - sample(5, 12), change + sample(5, 12));
+    const compare = (cron: string, times: readonly number[]): void => {
+      // Goes backwards, so that no result comes from the cache.
+      for (const { ms } of near.toReversed())
+        expect(nextOccurrence({ cron, zone }, ms), `${cron} after ${ms}`).toBe(
+          times.find((time) => time > ms),
+        );
+    };
+    const reached = (wallMs: number): number => readings.find((it) => it.wallMs >= wallMs)?.ms ?? 0;
+    for (const { ms } of near) {
+      const wall = new Date(ms + firstWallMs - firstMs);
+      const [minute, hour] = [wall.getUTCMinutes(), wall.getUTCHours()];
+      compare(
+        `${minute} ${hour} * * *`,
+        [0, DAY_MS].map((later) => reached(Number(wall) + later)),
+      );
+      compare(
+        `${minute} ${hour},${(hour + 12) % 24} * * *`,
+        [0, DAY_MS / 2].map((later) => reached(Number(wall) + later)),
+      );
+    }
     compare(
-      `${minute} ${hour} * * *`,
-      [0, DAY_MS].map((later) => reached(Number(wall) + later)),
+      "*/15 * * * *",
+      readings.map(({ ms }) => ms),
     );
     compare(
-      `${minute} ${hour},${(hour + 12) % 24} * * *`,
-      [0, DAY_MS / 2].map((later) => reached(Number(wall) + later)),
+      "0 * * * *",
+      readings.filter(({ wallMs }) => wallMs % 3_600_000 === 0).map(({ ms }) => ms),
     );
-  }
-  compare(
-    "*/15 * * * *",
-    readings.map(({ ms }) => ms),
-  );
-  compare(
-    "0 * * * *",
-    readings.filter(({ wallMs }) => wallMs % 3_600_000 === 0).map(({ ms }) => ms),
-  );
-});
+  },
+);
 
 it.each([
   ["0 3 * * *", "asia/kolkata", "2025-02-01T21:30:00", "2025-02-02T21:30:00"],
@@ -75,7 +84,7 @@ it.each([
   ["0 0 L * *", "UTC", "2025-02-28T00:00:00", "2025-03-31T00:00:00"],
   ["0 0 * * TUE#2", "UTC", "2025-02-11T00:00:00", "2025-03-11T00:00:00"],
   ["0 0 29 FEB *", "UTC", "2028-02-29T00:00:00", "2032-02-29T00:00:00"],
-])("%s in %s", (cron, zone, ...times) => {
+])("the expression %s in %s has the expected next two occurrences", (cron, zone, ...times) => {
   expect(timesOf(cron, zone, "2025-02-01")).toEqual(times);
 });
 
@@ -95,7 +104,7 @@ it.each([
   ["@daily", "Europe/Berlim", /does not know the zone Europe\/Berlim/],
   ["@daily", "BST", /IANA/],
   ["@daily", "+01:00", /IANA/],
-])("refuses %s in %s", (cron, zone, cause) => {
+])("the expression %s in %s is rejected with the cause", (cron, zone, cause) => {
   expect(() => timesOf(cron, zone, "2025-02-01")).toThrow(cause);
 });
 
@@ -104,12 +113,12 @@ it.each([
   ["0 9 ? * 7", /read as SUN.*it is SAT/],
   ["0 0 9 ? * 6#3", /read as SAT.*it is FRI/],
   ["0 0 9 ? * 2-6", /read as TUE/],
-])("doubts the weekday of %s", (cron, words) => {
+])("the numeric weekday in %s gets a warning that Quartz reads it differently", (cron, words) => {
   expect(warningOfCron(cron)).toMatch(words);
 });
 
 it.each(["0 9 * * 2", "0 0 9 ? * MON#2", "0 0 9 ? * */2", "0 0 9 ? * 0-4", "0 0 9 2 * ?", "@daily"])(
-  "has no doubt of %s",
+  "the expression %s gets no weekday warning",
   (cron) => {
     expect(warningOfCron(cron)).toBeUndefined();
   },

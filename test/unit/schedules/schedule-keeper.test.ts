@@ -1,4 +1,4 @@
-/** The leader's task on a real machine and a manual clock. */
+/** The leader's schedule keeper, on a real state machine and a manual clock. */
 import { describe, expect, it } from "vitest";
 import { NO_LIMITS } from "../../../src/base/access/model.js";
 import { nextOccurrence } from "../../../src/services/schedules/cron.js";
@@ -61,7 +61,7 @@ function leading(...first: Command[]) {
   const of = (name: string): StoredMessage[] => messages.filter(({ topic }) => topic.name === name);
   const secondsOf = (name: string): number[] =>
     of(name).map(({ timestampMs }) => Math.floor((timestampMs - START_MS) / 1_000));
-  /** No leader until so many seconds after the start. */
+  /** Simulates an outage without a leader until `seconds` after the start. */
   const outage = (seconds: number): void => {
     node.isLeader = false;
     clock.advance(START_MS + 1_000 * seconds - clock.nowMs());
@@ -69,7 +69,7 @@ function leading(...first: Command[]) {
     apply({ kind: "tick" });
     clock.advance(900);
   };
-  /** Each payload, with the second that it says it was due. */
+  /** Each payload, with the due second from its jangada-due property, if it has one. */
   const told = (name: string): string[] =>
     of(name).map(({ payload, properties }) => {
       const due = new Map(readMessageProperties(properties).userProperties).get("jangada-due");
@@ -86,7 +86,7 @@ const manyOfAnn = (length: number, everyMs: number): Command[] =>
   Array.from({ length }, (_, nth) => byAnn(everyOf("ann", `k${nth}`, everyMs)));
 const BOTH = [everyOf("every", "k", 10_000), cronOf("cron", "k", "*/10 * * * * *", START_MS + 10_000)];
 
-it("proposes one entry for each time, and sets no timer without a schedule", () => {
+it("the leader proposes one entry for each due time, and sets no timer without a schedule", () => {
   expect(leading().clock.nextTimerMs).toBeNull();
   const { clock, node, secondsOf } = leading(...BOTH);
   clock.advance(35_000);
@@ -94,7 +94,7 @@ it("proposes one entry for each time, and sets no timer without a schedule", () 
 });
 
 it.each(["isLeader", "isFull", "knowsZones"] as const)(
-  "publishes one late message after %s was wrong",
+  "missed occurrences become one late message after a fault in %s",
   (fault) => {
     const { clock, node, apply, secondsOf } = leading(...BOTH);
     node[fault] = !node[fault];
@@ -107,7 +107,7 @@ it.each(["isLeader", "isFull", "knowsZones"] as const)(
   },
 );
 
-it("waits for room in a refusing budget, without filling the log", () => {
+it("schedules wait for space in a full budget that rejects writes, without filling the log", () => {
   const { clock, node, apply, secondsOf } = leading(
     setRule("t", { bytes: 100, whenFull: "refuse" }),
     everyOf("t", "k", 10_000),
@@ -120,7 +120,7 @@ it("waits for room in a refusing budget, without filling the log", () => {
   expect(secondsOf("t")).toEqual([10, 45, 45, 50, 50]);
 });
 
-it("is not held up by a registration in every millisecond", () => {
+it("a schedule that is registered again every millisecond still runs on time", () => {
   const { clock, apply, secondsOf } = leading();
   for (let ms = 0; ms < 3_500; ms += 1) {
     apply(everyOf("t", "k", 1_000));
@@ -129,7 +129,7 @@ it("is not held up by a registration in every millisecond", () => {
   expect(secondsOf("t")).toEqual([1, 2, 3]);
 });
 
-it("keeps a user's schedules within its rate, and gives each its turn", () => {
+it("a user's schedules stay within its rate limit, and each gets a turn", () => {
   const limit = change({ op: "set-limits", to: "ann", limits: { ...NO_LIMITS, publishesPerSecond: 10 } });
   const { clock, of, secondsOf } = leading(...manyOfAnn(50, 1_000), limit, everyOf("other", "k", 2_000));
   clock.advance(10_050);
@@ -138,7 +138,7 @@ it("keeps a user's schedules within its rate, and gives each its turn", () => {
   expect(secondsOf("other")).toEqual([2, 4, 6, 8, 10]);
 });
 
-it("publishes a crowd in steps and in order, with another user's schedule in the first", () => {
+it("5,000 due schedules are published in ordered batches, with another user's schedule in the first", () => {
   const { clock, node, of } = leading(...manyOfAnn(5_000, 60_000), everyOf("other", "k", 60_000));
   clock.advance(61_000);
   expect(of("ann").map(({ payload }) => String(payload))).toEqual(
@@ -147,7 +147,7 @@ it("publishes a crowd in steps and in order, with another user's schedule in the
   expect([of("other")[0]?.position, node.proposals]).toEqual([1_024, 5]);
 });
 
-it("skips the occurrences without a right, and ends with its user", () => {
+it("a schedule skips occurrences while it lacks permission, and ends when its user is removed", () => {
   const { clock, driver, apply, secondsOf } = leading(
     ...manyOfAnn(1, 1_000),
     change(revoke("@everyone", "write", "#")),
@@ -160,7 +160,7 @@ it("skips the occurrences without a right, and ends with its user", () => {
   expect([secondsOf("ann"), [...driver.machine.delayed()]]).toEqual([[3, 4], []]);
 });
 
-it("keeps the schedules that were in line when its time fell back", () => {
+it("schedules that are queued when the leader's time moves back are still published", () => {
   const { clock, of } = leading(...manyOfAnn(2_000, 60_000));
   clock.advance(60_000);
   clock.jump(-5_000);
@@ -183,15 +183,18 @@ describe("after an outage", () => {
   const once = (key: string, second: number): DelayCommand =>
     delayOf("valve", key, { delayMs: 1_000 * second });
 
-  it.each([minutely, periodic])("occurrences go by their last missed time, and carry it (%#)", (schedule) => {
-    const { clock, outage, told } = leading(schedule("open", 10), schedule("close", 20));
-    clock.advance(15_000);
-    outage(630);
-    clock.advance(40_000);
-    expect(told("valve")).toEqual(["open", "open 610", "close 620", "open"]);
-  });
+  it.each([minutely, periodic])(
+    "missed occurrences are published in order of their last missed time, which they carry (%#)",
+    (schedule) => {
+      const { clock, outage, told } = leading(schedule("open", 10), schedule("close", 20));
+      clock.advance(15_000);
+      outage(630);
+      clock.advance(40_000);
+      expect(told("valve")).toEqual(["open", "open 610", "close 620", "open"]);
+    },
+  );
 
-  it("the order holds between users, however long the cronTimes takes", () => {
+  it("the order is kept across users, even if computing cron times is slow", () => {
     const { clock, searches, outage, told } = leading(
       minutely("open", 10),
       byAnn(minutely("close", 20)),
@@ -203,7 +206,7 @@ describe("after an outage", () => {
     expect(told("valve")).toEqual(["open", "open 70", "half 75", "close 80"]);
   });
 
-  it("the order holds in a fleet that takes many commands", () => {
+  it("the order is kept for 18,000 schedules that need many commands", () => {
     const fleet = (key: string, second: number): Command[] =>
       Array.from({ length: 9_000 }, (_, nth) => ({ ...periodic(key, second), key: `${key}${nth}` }));
     const { clock, outage, told } = leading(...fleet("open", 10), ...fleet("close", 20), once("half", 75));
@@ -213,7 +216,7 @@ describe("after an outage", () => {
     expect([all.length, all.lastIndexOf("open 70"), all.indexOf("half 75")]).toEqual([18_001, 8_999, 9_000]);
   });
 
-  it("single delays take their places between the occurrences", () => {
+  it("one-off delayed messages are published in time order between the occurrences", () => {
     const { outage, told } = leading(
       once("last", 85),
       once("first", 5),
@@ -225,7 +228,7 @@ describe("after an outage", () => {
     expect(told("valve")).toEqual(["first 5", "open 70", "between 75", "close 80", "last 85"]);
   });
 
-  it("a single delay does not wait for a schedule that cannot be published, or is not due", () => {
+  it("a one-off delayed message does not wait for a schedule that cannot be published or is not due", () => {
     for (const second of [10, 55]) {
       const { node, outage, told } = leading(minutely("open", second), once("close", 20));
       node.knowsZones = false;
@@ -234,7 +237,7 @@ describe("after an outage", () => {
     }
   });
 
-  it("a user who is over the rate holds single delays up for seconds only", () => {
+  it("a user over its rate limit holds up one-off delayed messages for only a few seconds", () => {
     const limit = change({ op: "set-limits", to: "ann", limits: { ...NO_LIMITS, publishesPerSecond: 1 } });
     const { clock, outage, told } = leading(...manyOfAnn(50, 60_000), limit, once("close", 70));
     outage(90);
@@ -242,7 +245,7 @@ describe("after an outage", () => {
     expect(told("valve")).toEqual(["close 70"]);
   });
 
-  it("an occurrence that is later than its expiry is skipped, and the next one comes", () => {
+  it("an occurrence that is later than its expiry is skipped, and the next one is published", () => {
     const { clock, driver, outage, told } = leading(
       { ...minutely("open", 10), expirySeconds: 15 },
       { ...periodic("close", 20), expirySeconds: 15 },
@@ -252,7 +255,7 @@ describe("after an outage", () => {
     expect([told("valve"), driver.machine.delays.tally.expired]).toEqual([["close 80", "open"], 1]);
   });
 
-  it("one that becomes due just after a full disk has room does not overtake those that waited", () => {
+  it("an occurrence that is due just after a full disk recovers does not overtake those that waited", () => {
     const { clock, node, told } = leading(periodic("open", 10), periodic("close", 20.5));
     node.isFull = true;
     clock.advance(20_300);

@@ -7,7 +7,7 @@ import { LocalTime } from "../../../src/store/series/local-time.js";
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const localIn = (zone: string) => new LocalTime(zoneNamed(zone));
 
-/** Changes at 3:00, at midnight in both directions, by half an hour, by a whole day, and none. */
+/** Days on which the clocks change at 3:00, at midnight in both directions, by half an hour, by a whole day, or not at all. */
 const CHANGES = [
   ["Europe/Berlin", "2026-03-29"],
   ["Europe/Berlin", "2026-10-25"],
@@ -20,25 +20,28 @@ const CHANGES = [
   ["Asia/Kathmandu", "2026-01-01"],
 ] as const;
 
-it.each(CHANGES)("has the days, months and years of %s around %s", (timeZone, day) => {
-  const dateOf = new Intl.DateTimeFormat("en-CA", { timeZone }).format;
-  const steps = [
-    [{ ms: DAY_MS }, 10],
-    [monthsStep(1), 7],
-    [monthsStep(12), 4],
-  ] as const;
-  for (const [step, digits] of steps) {
-    const grid = new Grid(step, localIn(timeZone));
-    for (let hours = -40; hours < 60; hours += 1.5) {
-      const timeMs = Date.parse(day) + hours * HOUR_MS;
-      const [start, next] = [grid.startOf(timeMs), grid.next(grid.startOf(timeMs))];
-      const isSame = (ms: number) => dateOf(ms).slice(0, digits) === dateOf(timeMs).slice(0, digits);
-      expect([start - 1, start, next - 1, next].map(isSame)).toEqual([false, true, true, false]);
+it.each(CHANGES)(
+  "steps of a day, month and year follow the local calendar of %s around %s",
+  (timeZone, day) => {
+    const dateOf = new Intl.DateTimeFormat("en-CA", { timeZone }).format;
+    const steps = [
+      [{ ms: DAY_MS }, 10],
+      [monthsStep(1), 7],
+      [monthsStep(12), 4],
+    ] as const;
+    for (const [step, digits] of steps) {
+      const grid = new Grid(step, localIn(timeZone));
+      for (let hours = -40; hours < 60; hours += 1.5) {
+        const timeMs = Date.parse(day) + hours * HOUR_MS;
+        const [start, next] = [grid.startOf(timeMs), grid.next(grid.startOf(timeMs))];
+        const isSame = (ms: number) => dateOf(ms).slice(0, digits) === dateOf(timeMs).slice(0, digits);
+        expect([start - 1, start, next - 1, next].map(isSame)).toEqual([false, true, true, false]);
+      }
     }
-  }
-});
+  },
+);
 
-it("puts every time into one step, and each default step into the next", () => {
+it("every time falls into exactly one step, and each default step nests in the next larger one", () => {
   const ladder = [1 / 6, 1 / 2, 1, 3, 6, 12, 24, 7 * 24, 28 * 24].map((hours) => hours * HOUR_MS);
   const times = fc.integer({ min: -20 * HOUR_MS, max: 30 * HOUR_MS });
   fc.assert(
@@ -63,7 +66,7 @@ it("puts every time into one step, and each default step into the next", () => {
   );
 });
 
-it("gives a repeated hour two steps", () => {
+it("a repeated hour has two hourly steps", () => {
   const local = localIn("Europe/Berlin");
   const grid = new Grid({ ms: HOUR_MS }, local);
   expect(
@@ -103,11 +106,11 @@ it.each([
     "1.7.2026",
     "12:00",
   ].map((text) => [text, ""]),
-])("reads the time %j in Berlin as %j", (text, time) => {
+])("the time %j is parsed in Berlin as %j", (text, time) => {
   expect(localIn("Europe/Berlin").read(text, 0)).toBe(Date.parse(time) || null);
 });
 
-it("tells the two passes of a repeated hour apart by their storage", () => {
+it("an ambiguous local time in a repeated hour is resolved by the message's storage time", () => {
   for (const stored of ["2026-10-25T00:30Z", "2026-10-25T01:30Z"].map(Date.parse))
     expect(localIn("Europe/Berlin").read("2026-10-25T02:30:00", stored + 500)).toBe(stored);
 });

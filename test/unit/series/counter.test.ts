@@ -1,4 +1,4 @@
-/** The total of each kind of meter is right, or a jump says why it may not be. */
+/** For each kind of meter, the total is correct, or a reported jump explains why it may not be. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { CONTEXT_CHANGES, Counter, EVENTS_MAX, lastChangeOf } from "../../../src/store/series/counter.js";
@@ -50,7 +50,7 @@ it.each<[string, number[], total: number, resets: number, glitches: number]>([
   ["a net meter with a false zero", [5000, 4999, 0, 4998, 4997], -3, 0, 1],
   ["a net meter below zero", [-5000, -5001, 0, -5002, -5001], -1, 0, 1],
   ["floating-point jitter", [1000.1, 1000.099976, 1000.1, 1000.2], 0.1, 0, 0],
-])("counts %s", (_, values, total, resets, glitches) => {
+])("computes the total without a jump for %s", (_, values, total, resets, glitches) => {
   for (const everyMs of [MINUTE_MS, HOUR_MS, 24 * HOUR_MS])
     expect(count(values, everyMs)).toMatchObject({
       total,
@@ -78,7 +78,7 @@ it.each<[string, number[], number]>([
   ["a total that reads zero while it goes on counting", [397, 397.1, ...times(140, 0), 413.5], 16.5],
   ["a long gap", [500, 501, ...times(999, GAP), 1501, 1502], 1002],
   ["a reset during a long gap", [1199, 1200, ...times(999, GAP), 600, 601], 602],
-])("counts %s, and reports a jump", (_, values, total) => {
+])("computes the total and reports a jump for %s", (_, values, total) => {
   expect(count(values).total).toBe(total);
   expect(count(values).jumps.count).toBeGreaterThan(0);
 });
@@ -98,7 +98,7 @@ it.each<[string, number[]]>([
   expect(count(values).jumps.count).toBeGreaterThan(0);
 });
 
-it("lists only the latest events", () => {
+it("counts all glitches, but lists only the latest ones", () => {
   const { glitches } = count(Array.from({ length: 201 }, (_, at) => (at % 2 === 0 ? 9000 + at : 0)));
   expect([glitches.count, glitches.latest.length]).toEqual([100, EVENTS_MAX]);
   expect(glitches.latest.at(-1)).toEqual({ time: 199 * MINUTE_MS, from: 9198, to: 0, increase: 0 });

@@ -16,7 +16,7 @@ const text = fc.oneof(
   fc.nat(300).map((length) => "7".repeat(length)),
 );
 
-it("decodes a field, also if it is malformed or cut off", () => {
+it("the fast field decoder matches the general one, also for malformed or truncated values", () => {
   const property = fc.property(text, fc.nat(1), (written, beyond) => {
     const bytes = Buffer.from(written);
     const expected = written.startsWith('"') ? stringOf(written.trim()) : written.trim();
@@ -25,7 +25,7 @@ it("decodes a field, also if it is malformed or cut off", () => {
   fc.assert(property, { numRuns: 2_000 });
 });
 
-it("parses each way to write a time", () => {
+it("parseDeviceTime handles every precision, decimal mark and offset format", () => {
   const offsets = { "": 0, Z: 0, " utc": 0, "+02": 120, "-0330": -210, " +05:45": 345 };
   const precisions = fc.constantFrom([16, 60_000], [19, 1_000], [21, 100], [23, 1], [26, 1]);
   const times = fc.integer({ min: 2e11, max: 5e12 });
@@ -42,7 +42,7 @@ it("parses each way to write a time", () => {
   fc.assert(property, { numRuns: 300 });
 });
 
-it("finds the first jangada-time among any properties", () => {
+it("timePropertyIn finds the first jangada-time among any user properties", () => {
   const pairs = fc.array(fc.tuple(fc.constantFrom(TIME_PROPERTY, "jangada-timer", "jangada-tame"), text));
   const property = fc.property(pairs, fc.constantFrom(0, 1), (userProperties, payloadFormat) => {
     const bytes = buildMessageProperties({ ...EMPTY_PROPERTIES, payloadFormat, userProperties });

@@ -30,7 +30,7 @@ export class House {
   /** The time on the replicated clock. */
   nowMs = 0;
   placed: CalendarView["placed"] = [];
-  /** How much earlier than stored all messages expire. */
+  /** The downtime that is subtracted from every message's stored expiry time. */
   downtimeMs = 0;
   /** What the last query read: messages in this thread, readings in the task, and summary files. */
   reads = { messages: 0, scanned: 0, files: 0 };

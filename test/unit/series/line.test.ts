@@ -149,7 +149,7 @@ function naiveReadings(house: House, history: readonly StoredMessage[], asked: V
   return readings.sort(byTime);
 }
 
-it("gives the same series with and without summaries, and the same as a naive computation", async () => {
+it("a series is the same with and without summaries, and equals a naive computation", async () => {
   const saved = { reading: 0, counter: 0, state: 0 };
   const seen = { points: 0, scanned: 0, compressedBytes: 0 };
   const lives = fc.array(round, { minLength: 5, maxLength: 5 });
@@ -200,7 +200,7 @@ const backlog = fc.record({
   since: fc.integer({ min: -150, max: 30 }),
 });
 
-it("places a backlog of local times in the repeated hour, however it is divided into pages", async () => {
+it("a backlog of local times is placed correctly in the repeated hour, however it is divided into pages", async () => {
   let exact = 0;
   const property = fc.asyncProperty(
     fc.noBias(backlog),

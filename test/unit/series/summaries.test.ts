@@ -39,16 +39,19 @@ async function messagesRead(house: House, question: Question = {}): Promise<numb
   return house.reads.messages + house.reads.scanned;
 }
 
-it.each(KINDS)("reads few messages for a %s, also after compression and a restart", async (kind) => {
-  const house = await houseWith();
-  expect(await messagesRead(house, { kind })).toBeLessThan(10);
-  await (await house.home.pack()).start();
-  expect(await messagesRead(house, { kind })).toBeLessThan(10);
-  for (const zone of ["Asia/Kathmandu", "Europe/Berlin"])
-    expect(await messagesRead(house, { kind, local: localTimeIn(zone) })).toBeLessThan(COUNT / 6);
-});
+it.each(KINDS)(
+  "with summaries, a %s series reads few messages, also after compression and a restart",
+  async (kind) => {
+    const house = await houseWith();
+    expect(await messagesRead(house, { kind })).toBeLessThan(10);
+    await (await house.home.pack()).start();
+    expect(await messagesRead(house, { kind })).toBeLessThan(10);
+    for (const zone of ["Asia/Kathmandu", "Europe/Berlin"])
+      expect(await messagesRead(house, { kind, local: localTimeIn(zone) })).toBeLessThan(COUNT / 6);
+  },
+);
 
-it("summarizes messages that were stored and compressed without summaries", async () => {
+it("summaries are built for messages that were stored and compressed without them", async () => {
   const house = await houseWith(meter, { summarizes: false });
   await (await house.home.pack()).start();
   await house.summarize();
@@ -59,19 +62,19 @@ it.each<[string, (nth: number) => string, Question]>([
   ["a plain number", (nth) => `${nth}`, { path: [] }],
   ["a switch", (nth) => (nth % 3 ? "ON" : "OFF"), { path: [], kind: "state" }],
   ["a nested field beside NaN", (nth) => `{"a":{"PM2.5":[${nth}]},"b":nan}\0`, { path: ["a", "PM2.5", "0"] }],
-  ["payloads that take turns", (nth) => `{"${"uvw"[nth % 3]}":${-nth}}`, {}],
+  ["payloads with alternating fields", (nth) => `{"${"uvw"[nth % 3]}":${-nth}}`, {}],
   [
-    "a time beside an uptime",
+    "a timestamp field beside an uptime field",
     (nth) => `{"uptime":${2e8 + nth},"ts":${timeOf(nth)}}`,
     { path: ["uptime"], time: ["ts"] },
   ],
   ["a condition", (nth) => `{"v":1,"w":${nth}}`, { conditions: [parseCondition("w >= 100", Error)] }],
-])("covers %s", async (_, payloadOf, question) => {
+])("summaries avoid most message reads for %s", async (_, payloadOf, question) => {
   const house = await houseWith((nth) => ({ payload: payloadOf(nth) }));
   expect(await messagesRead(house, question)).toBeLessThan(20);
 });
 
-it("covers a device's local times, in any zone", async () => {
+it("summaries avoid most message reads for a device's local times, in any zone", async () => {
   const berlin = localTimeIn("Europe/Berlin");
   const house = await houseWith((nth) => ({
     payload: `{"Time":"${berlin.text(timeOf(nth)).slice(0, 19)}","v":${nth}}`,
@@ -80,14 +83,14 @@ it("covers a device's local times, in any zone", async () => {
     expect(await messagesRead(house, { time: ["Time"], local, kind: "state" })).toBeLessThan(COUNT / 4);
 });
 
-it("reads the messages for a field that it has not seen, and for sums that overflow", async () => {
+it("a query falls back to the messages for a field without a summary, and for sums that overflow", async () => {
   const house = await houseWith((nth) => ({ payload: nth === 50 ? '{"rare":1}' : '{"v":1.5e308}' }));
   expect((await house.read({ path: ["rare"] })).points).toMatchObject([{ count: 1 }]);
   expect((await house.read(DAILY)).points[0]).toMatchObject({ count: 48, sum: Number.MAX_VALUE });
 });
 
 it.each(["w != 3", "w != 4", "w = 3", "w < 4", "w > 4"])(
-  "does not decide %s by bounds that omit NaN",
+  "summaries do not change the result of the condition %s when some values are NaN",
   async (where) => {
     const house = await houseWith((nth) => ({ payload: `{"v":1,"w":${["NaN", "null"][nth % 20] ?? 3}}` }), {
       count: 100,
@@ -96,12 +99,12 @@ it.each(["w != 3", "w != 4", "w = 3", "w < 4", "w > 4"])(
   },
 );
 
-it("gives none to topics that are short or have no numbers", async () => {
+it("topics that are short or have no numbers get no summaries", async () => {
   expect((await houseWith(meter, { count: 19 })).files()).toEqual([]);
   expect((await houseWith(() => ({ payload: '{"text":"hello"}' }))).files()).toEqual([]);
 });
 
-it("summarizes only charted topics while the node is busy", async () => {
+it("only charted topics are summarized while the node is busy", async () => {
   const house = await houseWith(meter, { summarizes: false });
   await house.summarize({ isBusy: () => true });
   expect(house.files()).toEqual([]);
@@ -110,7 +113,7 @@ it("summarizes only charted topics while the node is busy", async () => {
   expect(await messagesRead(house)).toBeLessThan(10);
 });
 
-it("pauses within a topic when the node becomes busy, and resumes later", async () => {
+it("summarizing pauses within a topic when the node becomes busy, and resumes later", async () => {
   const house = new House({ pageMessages: SUMMARY_SIZES.pageMessages, roundMessages: 2_000 });
   // One background task takes about 32,000 messages.
   for (let nth = 0; nth < 40_000; nth += 1) house.stream.message(4, meter(nth));
@@ -123,7 +126,7 @@ it("pauses within a topic when the node becomes busy, and resumes later", async 
   expect(fileCounts()).toEqual([2, 1]);
 });
 
-it("summarizes imported readings while the node is busy", async () => {
+it("imported readings are summarized even while the node is busy", async () => {
   const house = new House();
   const topic = { id: IMPORTED, name: importedTopicOf("meter") };
   const messages = Array.from({ length: 200 }, (_, nth) => ({
@@ -135,7 +138,7 @@ it("summarizes imported readings while the node is busy", async () => {
   expect(await messagesRead(house)).toBeLessThan(10);
 });
 
-it("summarizes a charted topic first, and the others over several rounds", async () => {
+it("a charted topic is summarized first, and the others over several rounds", async () => {
   const house = new House();
   const topics = [4, 5, house.live];
   for (const id of topics) for (let nth = 0; nth < 50; nth += 1) house.stream.message(id, meter(nth));
@@ -147,7 +150,7 @@ it("summarizes a charted topic first, and the others over several rounds", async
   expect(house.files(5)).toHaveLength(1);
 });
 
-it("needs no messages for local days of readings by the minute, also when the clocks change", async () => {
+it("daily steps in local time need no summarized message, also when the clocks change", async () => {
   const house = new House({ pageMessages: SUMMARY_SIZES.pageMessages });
   for (let nth = 0; nth < 3_500; nth += 1) {
     house.stream.timeMs = Date.parse("2025-10-25") + nth * MINUTE_MS + (nth % 7);
@@ -179,13 +182,13 @@ async function growingFile() {
   return { house, extend, file: house.home.store.summaries!.of(house.live)[0]! };
 }
 
-it("finds a file that was extended during a query", async () => {
+it("a summary file that is extended during a query can still be read", async () => {
   const { extend, file } = await growingFile();
   await extend();
   expect(await file.read()).toMatchObject([{ through: file.through }]);
 });
 
-it("rejects a file that a crash left extended but not renamed", async () => {
+it("a summary file that a crash left extended but not renamed is rejected and rebuilt", async () => {
   const { house, extend } = await growingFile();
   const [before = ""] = house.files();
   await extend();
@@ -196,7 +199,7 @@ it("rejects a file that a crash left extended but not renamed", async () => {
   expect(await messagesRead(house)).toBeLessThan(10);
 });
 
-it.each(["missing", "truncated", "swapped"])("rebuilds a file that is %s", async (fault) => {
+it.each(["missing", "truncated", "swapped"])("a summary file that is %s is rebuilt", async (fault) => {
   const house = await houseWith();
   const { disk } = house.home;
   const [file = "", other = ""] = house.files();
@@ -207,7 +210,7 @@ it.each(["missing", "truncated", "swapped"])("rebuilds a file that is %s", async
   expect(await messagesRead(house)).toBeLessThan(20);
 });
 
-it("goes on without summaries while the disk is full", async () => {
+it("queries work without summaries while the disk is full", async () => {
   const house = await houseWith(meter, { summarizes: false });
   const open = house.home.disk.open.bind(house.home.disk);
   const full = vi.spyOn(house.home.disk, "open").mockImplementation(async (path, mode) => ({
@@ -221,7 +224,7 @@ it("goes on without summaries while the disk is full", async () => {
   expect(await messagesRead(house)).toBeLessThan(10);
 });
 
-it("removes them with the messages that retention removes", async () => {
+it("summaries are removed with the messages that retention removes", async () => {
   const house = await houseWith();
   const [oldest] = house.files();
   await house.home.store.retain(policy({ topic: () => ({ ...FOREVER, last: 50 }) }));
@@ -231,7 +234,7 @@ it("removes them with the messages that retention removes", async () => {
   expect(await messagesRead(house)).toBeLessThan(20);
 });
 
-it.each([true, false])("erases them with their topic (already built: %s)", async (summarizes) => {
+it.each([true, false])("summaries are erased with their topic (already built: %s)", async (summarizes) => {
   const house = await houseWith(meter, { summarizes });
   const { store } = house.home;
   let checks = 0;
@@ -249,7 +252,7 @@ it.each([true, false])("erases them with their topic (already built: %s)", async
   expect(house.files()).toEqual([]);
 });
 
-it("does not trust summaries of positions that a crash gives to other messages", async () => {
+it("summaries are ignored for positions that are reused after a crash", async () => {
   const house = await houseWith();
   const { home, stream } = house;
   const { mark } = home;
@@ -261,7 +264,7 @@ it("does not trust summaries of positions that a crash gives to other messages",
   expect(await messagesRead(house)).toBeGreaterThanOrEqual(50);
 });
 
-it("leaves them out of snapshots, and drops them when one is installed", async () => {
+it("summaries are left out of snapshots, and dropped when one is installed", async () => {
   const house = await houseWith();
   const { home: other } = await houseWith((nth) => meter(2 * nth));
   await house.home.store.replace(other.store.files(other.mark), async (name, offset, length) =>
@@ -271,7 +274,7 @@ it("leaves them out of snapshots, and drops them when one is installed", async (
   expect(house.files()).toEqual([]);
 });
 
-it("opens only the nearest file of the imported readings outside the range", async () => {
+it("a query opens only the nearest summary file of imported readings outside its range", async () => {
   const house = await houseWith((nth) => ({ ...meter(nth), properties: timeProperty(timeOf(-nth)) }), {
     topicId: IMPORTED,
   });
@@ -279,7 +282,7 @@ it("opens only the nearest file of the imported readings outside the range", asy
   expect([house.reads.files, house.files().length > 2]).toEqual([1, true]);
 });
 
-it("refuses readings in random order only when many passes cannot sort them", async () => {
+it("readings in random order are rejected only if many passes cannot sort them", async () => {
   const house = await houseWith((nth) => ({
     ...meter(nth),
     properties: timeProperty(timeOf((nth * 277) % COUNT)),

@@ -1,4 +1,4 @@
-/** Changes of access in the state machine: their effect on sessions, their ceilings and their records. */
+/** Access changes in the state machine: their effect on sessions, their limits and their stored records. */
 
 import { expect, it } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
@@ -20,7 +20,7 @@ const identity = loginOf("a");
 const stretches = ({ machine }: Driver) =>
   machine.sessions.byNumber(1)?.subscriptions.map(({ since, until, within }) => [since, until, within]);
 
-it("a command is taken whole or not at all, and not before behaviour 4", () => {
+it("an access change is applied atomically, and is rejected before cluster version 4", () => {
   expect(new Driver().result(change(user("a")))).toMatchObject({ code: "upgrade_pending" });
   const driver = driverWith(...EVERY_KIND);
   const many = Array.from({ length: limits.grantsPerSubjectMax }, (_, i) => grant("@g", "read", `${i}`));
@@ -32,7 +32,7 @@ it("a command is taken whole or not at all, and not before behaviour 4", () => {
   expect(driver.machine.access.user("a")).toBeUndefined();
 });
 
-it("a gain widens a subscription from its position on; a loss also ends the connection", () => {
+it("a new grant widens a subscription from that position; a revocation also closes the connection", () => {
   const driver = driverWith(user("a"), grant("a", "read", "x"));
   driver.apply(open("c", { identity }), subscribe(1, 1, { filter: "#" }), publishOf("x", "m"));
   expect(story(driver.apply(change(grant("@users", "read", "y")), publishOf("x", "m")))).toBe("[x@2]");
@@ -44,7 +44,7 @@ it("a gain widens a subscription from its position on; a loss also ends the conn
   ]);
 });
 
-it("a session that is away is out of a share while it may not read it, and its delayed will is dropped", () => {
+it("an offline session leaves its shared subscription while it lacks permission, and loses its delayed will", () => {
   const driver = driverWith(user("a", "@g"), grant("@g", "read", "x"), grant("@g", "write", "w"));
   driver.apply(
     open("c", { identity, will: willOf("w", { delaySeconds: 1 }) }),
@@ -63,7 +63,7 @@ it("a session that is away is out of a share while it may not read it, and its d
   expect(sharedCounts(driver.machine)).toMatchObject({ shares: 1, waiting: 1 });
 });
 
-it("a message of a share goes to another member, also when the revoked one comes back in the same entry", () => {
+it("a revoked member's shared message goes to another member, even if it reconnects in the same entry", () => {
   const driver = driverWith(user("a"), user("b", "@admins"), grant("a", "read", "x"));
   const share = { filter: "x", share: "s" };
   driver.apply(open("c", { identity }), subscribe(1, 1, share), publishOf("x", "m"));
@@ -72,7 +72,7 @@ it("a message of a share goes to another member, also when the revoked one comes
   expect(driver.machine.sessions.page(0, 2).map(({ shared }) => shared.length)).toEqual([0, 1]);
 });
 
-it("a new password ends the connection and a login under way, and keeps the session; removing the user ends that too", () => {
+it("a password change closes the connection and fails a pending login; only removing the user ends the session", () => {
   const driver = driverWith(user("a"), grant("a", "read", "x"));
   driver.apply(open("c", { identity }), subscribe(1, 1, { filter: "x" }));
   expect(story(driver.apply(change({ op: "set-user", name: "a", password: "new" })))).toBe(
@@ -84,7 +84,7 @@ it("a new password ends the connection and a login under way, and keeps the sess
   expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
 });
 
-it("wildcards that each stand for many grants have a ceiling", () => {
+it("wildcard filters that each expand to 1,000 grants are accepted only up to a limit", () => {
   const grants = Array.from({ length: 1_000 }, (_, i) =>
     grant("a", "read", `${String(i).padEnd(1_000, "x")}/#`),
   );
@@ -96,7 +96,7 @@ it("wildcards that each stand for many grants have a ceiling", () => {
   expect(stretches(driver)).toHaveLength(4);
 });
 
-it("the records are what they were, and give the state that they were written from", () => {
+it("access records match the golden bytes, and load back into the same state", () => {
   const driver = driverWith(...EVERY_KIND, user("gone"));
   driver.checkpoint();
   driver.apply(publishOf("d/t/x", "m", {}, { retain: true }));

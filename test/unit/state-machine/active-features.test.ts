@@ -12,7 +12,7 @@ import { Greedy, RULES } from "./greedy-commands.js";
 
 afterEach(() => vi.restoreAllMocks());
 
-/** Runs `task` while each entry calls every hook of every feature. */
+/** Runs `task` with every hook of every feature called for each log entry. */
 function polling<Result>(task: () => Result): Result {
   const begin = vi.spyOn(ActiveFeatures.prototype, "begin").mockImplementation(function (
     this: ActiveFeatures,
@@ -40,7 +40,7 @@ function outcomeOf(driver: Driver, commands: readonly Command[], afterMs = 0): o
 }
 
 it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
-  "results, sizes and due times equal the polled ones, with seed %i",
+  "skipping unused features gives the same results, sizes and due times as polling them all (seed %i)",
   (seed) => {
     const chance = new Chance(seed);
     const driver = started();
@@ -78,6 +78,6 @@ it("a publish calls no hook of an unused feature", () => {
   expect(spies.some(({ mock }) => mock.calls.length > 0)).toBe(true);
 });
 
-it("a feature that runs timers says when they are due", () => {
+it("every feature that runs timers also reports its next due time", () => {
   expect(FEATURES.filter(({ runDue, nextDueMs }) => runDue && !nextDueMs)).toEqual([]);
 });

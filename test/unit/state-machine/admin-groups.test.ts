@@ -1,4 +1,4 @@
-/** One group of one issuer as administrators, in the state machine. */
+/** An issuer's `adminGroup` setting, which makes the tokens with that group administrators. */
 
 import { expect, it } from "vitest";
 import type { AccessChange, Identity } from "../../../src/base/access/model.js";
@@ -19,7 +19,7 @@ const issuer = (name: string, adminGroup?: string): AccessChange => ({
 });
 const MAP = change(issuer("idp", "@ops"));
 const ANA = loginOf("ana", { by: "token", issuer: "idp", groups: ["@ops"] });
-/** The revision is not the present one, so the machine checks the right. */
+/** Adds an actor with a stale access revision, so that the state machine checks the permission again. */
 const by = (identity: Identity, command: Command): Command => ({
   ...command,
   actor: { revision: 0, identity },
@@ -31,7 +31,7 @@ function mapped(): Driver {
   return driver;
 }
 
-it("is refused before behaviour 8, while other issuers are taken", () => {
+it("an issuer with an admin group is rejected before cluster version 8, and other issuers are accepted", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   expect(driver.machine.supports(MAP)).toBe(false);
@@ -41,7 +41,7 @@ it("is refused before behaviour 8, while other issuers are taken", () => {
   expect(driver.machine.access.adminGroups.size).toBe(0);
 });
 
-it("counts only in a token of that issuer, and only from the token itself", () => {
+it("the admin group applies only to an unblocked user whose token from that issuer lists the group", () => {
   const driver = mapped();
   const joined: AccessChange = { op: "set-user", name: "bo", groups: ["@ops", "@admins"] };
   driver.apply(change(issuer("other"), joined, user("root", "@admins"), user("pat", "@ops")));
@@ -62,7 +62,7 @@ it("counts only in a token of that issuer, and only from the token itself", () =
   expect(isAdmin({})).toBe(false);
 });
 
-it("brings users who need no grant, so the room is shared", () => {
+it("an admin group makes the cluster count as having several users, even without any grant", () => {
   expect(mapped().machine.access.hasSeveralUsers).toBe(true);
 });
 
@@ -71,7 +71,7 @@ it.each([
   ["with another group", [issuer("idp", "@sre")]],
   ["removed and added again", [{ op: "remove-issuer", name: "idp" }, issuer("idp")]],
 ] satisfies [string, AccessChange[]][])(
-  "an issuer %s takes the rights from commands on their way, sessions that are away and delays",
+  "an issuer %s revokes admin permissions from in-flight commands, offline sessions and delayed messages",
   (_, changes) => {
     const driver = mapped();
     driver.apply(open("c", { identity: ANA }), subscribe(1, 1, { filter: "#" }), close(1, 1));
@@ -90,7 +90,7 @@ it.each([
   },
 );
 
-it("the bytes of its command and record are what they were", () => {
+it("the command and the record of an admin group match the golden bytes", () => {
   const golden = readGolden("admin-groups-v8.txt");
   const driver = mapped();
   driver.checkpoint();

@@ -1,4 +1,4 @@
-/** What commands really store, against what their checks said before. footprint.memory.test.ts ties the counted memory to the heap. */
+/** Compares what commands store with their admission estimates. footprint.memory.test.ts compares counted memory with the heap. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { chargedBytesOf } from "../../../src/base/limits/limits.js";
@@ -16,11 +16,11 @@ import { appended, type Driver } from "./driver.js";
 import { Greedy, RULES } from "./greedy-commands.js";
 import { TICK } from "./session-script.js";
 
-/** What any command may add unasked: a user's sums, a table's first entry, the record of an ended connection. */
+/** Bytes that any command may add beyond its estimate: a user's totals, a table's first entry, a closed connection's record. */
 const SLACK_BYTES = 2_000;
-/** A repeated SUBSCRIBE is free up to this, so that a device returns to a full node. */
+/** A repeated SUBSCRIBE up to this size needs no capacity, so that a device can reconnect to a full node. */
 const REPEATED_FILTERS_BYTES = 16 * 1024;
-/** They publish wills and announcements, which were admitted with their connections and wait for room on the disk. */
+/** These commands publish wills and client events, which were admitted with the connection and wait for free disk space. */
 const ENDS_CONNECTIONS: readonly string[] = [
   "open-session",
   "close-session",
@@ -33,7 +33,7 @@ const ENDS_CONNECTIONS: readonly string[] = [
 const sum = (numbers: Iterable<number>): number => [...numbers].reduce((a, b) => a + b, 0);
 const jobsOf = (machine: Machine): number => sum([...machine.consumers.all()].map(({ size }) => size));
 
-/** The state, with the bytes of its records as the checkpoints leave them. */
+/** Wraps a driver, and tracks the size of the state in memory and in checkpointed records. */
 class Measured {
   readonly driver: Driver;
   readonly #records = new Map<string, number>();
@@ -49,11 +49,11 @@ class Measured {
       this.#recordBytes += (value?.byteLength ?? 0) - (this.#records.get(key) ?? 0);
       this.#records.set(key, value?.byteLength ?? 0);
     }
-    // Jobs have a ceiling of their own, and beyond it wait in the store.
+    // Jobs have their own limit, and those beyond it wait in the message store.
     return { memory: chargedBytesOf(machine.size) - COSTS.job * jobsOf(machine), records: this.#recordBytes };
   }
 
-  /** The promises of the command's check that it breaks. */
+  /** Applies the command, and returns the admission estimates that it exceeded. */
   apply(command: Command): { applied: Applied; broken: string[] } {
     const { driver } = this;
     const needs = driver.machine.needsOf(command);
@@ -67,7 +67,7 @@ class Measured {
     const free =
       SLACK_BYTES + (command.kind === "subscribe" && needs.memory === null ? REPEATED_FILTERS_BYTES : 0);
     const shared = isBooked ? COSTS.sharedHeld * messages.length * driver.machine.shares.size : 0;
-    // A schedule that retains counts with its retained message from the start.
+    // A schedule with the retain flag reserves memory for its retained message from the start.
     const reserved = command.kind === "recur" ? 2 * needs.causedBytes : 0;
     const memory =
       (needs.memory?.bytes ?? 0) +
@@ -105,7 +105,7 @@ class Measured {
     return { applied, broken };
   }
 
-  /** Lets time pass. What becomes due may take no memory that it did not have, except in the shares and consumers that get it. */
+  /** Advances time. Due messages may use no new memory, except in the shared subscriptions and consumers that receive them. */
   pass(ms: number): string[] {
     const { driver } = this;
     const before = this.sizes().memory;
@@ -117,10 +117,10 @@ class Measured {
   }
 }
 
-describe("a command stores no more than its check has said", () => {
+describe("a command stores no more than its admission check estimated", () => {
   const seeds = Array.from({ length: sample(6, 200) }, (_, n) => n + 1);
 
-  it.each(seeds)("among greedy users, with seed %i", (seed) => {
+  it.each(seeds)("for random commands that maximise their storage (seed %i)", (seed) => {
     const chance = new Chance(seed);
     const measured = new Measured(started({}, NEWEST_CLUSTER_VERSION));
     measured.driver.apply(RULES, put(measured.driver.machine, "bridge", { destination: "mqtt://localhost" }));
@@ -132,7 +132,7 @@ describe("a command stores no more than its check has said", () => {
         .filter(({ kind, actor }) => kind !== "adopt-behaviour" && actor === undefined)
         // Like passing time, downtime makes delays due, which the next command would be blamed for.
         .filter(({ kind }) => kind !== "count-downtime")
-        // A time of 285,000 years passes no edge, and would not fit a record once the log's time is added.
+        // The protocol servers reject a time of 285,000 years, which would overflow a record once log time is added.
         .filter((command) => !/"(?:delay|at|every|offset)Ms":-?9\d{15}/.test(JSON.stringify(command))),
       { seed, numRuns: 150 },
     );

@@ -57,7 +57,7 @@ export class Cluster extends Driver {
     return applied;
   }
 
-  /** With the ticks of a healthy leader. */
+  /** Advances time, applying a tick at each due time as a healthy leader would. */
   pass(ms: number): this {
     const endMs = this.timeMs + ms;
     for (
@@ -81,7 +81,7 @@ export class Cluster extends Driver {
     return this;
   }
 
-  /** What was published since the last call, after these commands. */
+  /** Applies the commands, and returns the alarm events published since the last call. */
   news(...commands: Command[]): string[] {
     if (commands.length > 0) this.apply(...commands);
     const fresh = this.sent.slice(this.#told);

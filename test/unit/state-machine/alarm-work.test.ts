@@ -1,4 +1,4 @@
-/** The work of alarms with many rules and many topics. */
+/** The CPU cost of alarms with many rules and many topics. */
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
@@ -11,7 +11,7 @@ import { appended, Driver } from "./driver.js";
 
 const SILENCE = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
 
-it("200 rules with a where condition read a payload about as often as one does", () => {
+it("200 rules with a where condition read a payload less than twice as often as one rule", () => {
   const readsWith = (rules: number): number => {
     const driver = new Driver();
     driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE });
@@ -67,7 +67,7 @@ it("many rules raise the same alarms in the same order as if each were tested al
   );
 });
 
-it("widening a silence rule over ten times the topics takes ten times the comparisons", () => {
+it("widening a silence rule to ten times as many topics takes about ten times as many comparisons", () => {
   const comparisonsFor = (topics: number): number => {
     const rule = new AlarmRule(0, "quiet", SILENCE);
     let comparisons = 0;
@@ -87,7 +87,7 @@ it("widening a silence rule over ten times the topics takes ten times the compar
   expect(comparisonsFor(2_000) / comparisonsFor(200)).toBeLessThan(11);
 });
 
-it("the queue stays sorted in whatever order watches enter and leave it", () => {
+it("a rule's queue stays sorted when its watches are added and removed in any order", () => {
   const move = fc.tuple(fc.nat(9), fc.nat(5), fc.constantFrom(...PHASES, "waiting", "waiting"));
   fc.assert(
     fc.property(fc.array(move, { minLength: 40 }), (moves) => {

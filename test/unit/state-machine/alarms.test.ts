@@ -1,4 +1,4 @@
-/** Alarms in the machine. A name in brackets is that of a public report about the same trouble in another system. */
+/** Alarms in the state machine. A name in parentheses is a public bug report about the same problem in another system. */
 
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -16,8 +16,8 @@ import { PLAIN, RULES } from "./greedy-commands.js";
 import { setRule } from "./retention-script.js";
 import { close, open, TICK, willOf } from "./session-script.js";
 
-describe("a silence", () => {
-  it("is raised at its time, retained, and cleared by the next message", () => {
+describe("a silence alarm", () => {
+  it("is raised and retained at the timeout, and cleared by the next message", () => {
     const cluster = new Cluster(QUIET, reports(1), reports(1, "d/2"), reports(1, "other"));
     cluster.pass(HOUR).apply(reports(1, "d/2"));
     expect(cluster.pass(HOUR - 1).news()).toEqual([]);
@@ -40,7 +40,7 @@ describe("a silence", () => {
     expect(cluster.pass(9 * HOUR).news()).toEqual(["raised d/1", "cleared d/1", "raised d/1"]);
   });
 
-  it("is not ended by a will, or by the deletion of a retained message (rtlamr2mqtt 200)", () => {
+  it("is not cleared by a will, or by the deletion of a retained message (rtlamr2mqtt 200)", () => {
     const cluster = new Cluster(
       QUIET,
       set("gone", { when: "= will" }),
@@ -51,13 +51,13 @@ describe("a silence", () => {
     expect(cluster.retained).toEqual(["$alarms/quiet/d/1", "$alarms/gone/d/1"]);
   });
 
-  it("is ended by a message that reports a fault (uptime-kuma 5639)", () => {
+  it("is not raised while the device keeps reporting a faulty value (uptime-kuma 5639)", () => {
     const cluster = new Cluster(QUIET, HOT);
     for (let hour = 0; hour < 9; hour += 1) cluster.pass(HOUR).apply(reports(9));
     expect(cluster.sent).toMatchObject([{ name: "$alarms/hot/d/1" }]);
   });
 
-  it("outlasts a topic that retention has ended, but not one that is forgotten or deleted", () => {
+  it("survives the removal of its topic by retention, but ends when the topic is forgotten or deleted", () => {
     const cluster = new Cluster(QUIET, reports(1), reports(1, "d/2"), reports(1, "d/3"));
     const { id, newestPosition } = cluster.machine.topics.byName("d/1")!;
     cluster.apply(
@@ -70,13 +70,13 @@ describe("a silence", () => {
     expect(cluster.pass(9 * HOUR).news()).toEqual([]);
   });
 
-  it("counts only the messages of its sensor", () => {
+  it("counts only the messages that match its where condition", () => {
     const cluster = new Cluster(set("quiet", { forMs: HOUR, where: ["t = 7"] }), reports(7));
     for (let n = 0; n < 4; n += 1) cluster.pass(20 * MINUTE).apply(reports(8));
     expect(cluster.news()).toEqual(["raised d/1"]);
   });
 
-  it("of 10,000 devices is published in small portions", () => {
+  it("for 10,000 devices at once is published in batches of 256", () => {
     const cluster = new Cluster(QUIET, ...Array.from({ length: 10_000 }, (_, n) => reports(1, `d/${n}`)));
     cluster.pass(2 * HOUR - 1).timeMs += 1;
     expect(cluster.news(TICK)).toHaveLength(256);
@@ -84,8 +84,8 @@ describe("a silence", () => {
   });
 });
 
-describe("a condition", () => {
-  it("that rests on one report is raised when its time is up", () => {
+describe("a condition alarm", () => {
+  it("is raised after its duration, even if only one reading arrived", () => {
     const cluster = new Cluster(WARM, reports(-12.5)).pass(HOUR);
     expect(cluster.sent).toMatchObject([
       {
@@ -114,7 +114,7 @@ describe("a condition", () => {
     expect(cluster.machine.alarms.get("hot")?.counts).toMatchObject({ raised: 0, unreadable: 1 });
   });
 
-  it("of equality takes a missing value for no answer, unless it names that", () => {
+  it("that tests equality ignores a missing value, unless it compares with null", () => {
     const cluster = new Cluster(
       set("leak", { when: "t = true" }),
       set("code", { when: "t != 0", filter: "d/2" }),
@@ -125,7 +125,7 @@ describe("a condition", () => {
     expect(cluster.news()).toEqual(["raised d/1", "raised d/3"]);
   });
 
-  it("says in other words that it is over (maintenant 67)", () => {
+  it("has different texts when it is raised and when it is cleared (maintenant 67)", () => {
     const cluster = new Cluster(HOT, reports(9), reports(3));
     expect(cluster.sent.map(({ text }) => text)).toEqual([
       "hot: t on d/1 is 9, which is above 8.",
@@ -133,7 +133,7 @@ describe("a condition", () => {
     ]);
   });
 
-  it("that flaps in one batch ends in its last state, after few messages (kibana 49412)", () => {
+  it("that flaps within one batch publishes only a few events, and ends in the last state (kibana 49412)", () => {
     const flapping = Array.from({ length: 1_001 }, (_, n) => reports(n % 2 === 0 ? 9 : 1));
     const cluster = new Cluster(HOT, ...flapping);
     expect(cluster.news()).toEqual(
@@ -142,11 +142,11 @@ describe("a condition", () => {
     expect(cluster.retained).toHaveLength(1);
   });
 
-  it("asks for no entry while all is well", () => {
+  it("needs no extra log entry while readings are normal", () => {
     expect(new Cluster(WARM, reports(-20)).pass(9 * HOUR).entries).toBe(1);
   });
 
-  it("keeps what a device wrote as text, and fits the longest topic", () => {
+  it("sanitises a device's topic and value in its text, and supports the longest topic name", () => {
     const [topic, long] = ["d/<!channel> @all", `d/${"x".repeat(1_022)}`];
     const value = `[a](http://www.b.c) {{x}}\n\u202e${"y".repeat(900)}`;
     const cluster = new Cluster(
@@ -163,7 +163,7 @@ describe("a condition", () => {
     });
   });
 
-  it("reaches a consumer in the same entry", () => {
+  it("is delivered to a waiting consumer in the same log entry", () => {
     const cluster = new Cluster(HOT);
     cluster.apply(put(cluster.machine, "phone", { filters: ["$alarms/#"] }));
     const consumer = cluster.machine.consumers.byName("phone")!.number;
@@ -172,7 +172,7 @@ describe("a condition", () => {
   });
 });
 
-describe("trouble in the cluster", () => {
+describe("during a cluster outage, the alarm logic", () => {
   const troubles: Record<string, (cluster: Cluster) => unknown> = {
     "a stop of a week": (cluster) => cluster.stopFor(168 * HOUR),
     "a leap of the clock, or a sleep"(cluster) {
@@ -187,21 +187,21 @@ describe("trouble in the cluster", () => {
     },
   };
 
-  it.each(Object.entries(troubles))("is no silence, and does not start the time anew: %s", (_, trouble) => {
+  it.each(Object.entries(troubles))("pauses a silence timer without resetting it: %s", (_, trouble) => {
     const cluster = new Cluster(QUIET, reports(1)).pass(HOUR);
     trouble(cluster);
     expect(cluster.pass(HOUR - 1).news()).toEqual([]);
     expect(cluster.pass(1).news()).toEqual(["raised d/1"]);
   });
 
-  it("lets time that runs fast count for its true length", () => {
+  it("uses real elapsed time while log time runs fast to catch up", () => {
     const cluster = new Cluster(QUIET, reports(1));
     cluster.lagMs = HOUR;
     expect(cluster.pass(2.1 * HOUR).news()).toEqual([]);
     expect(cluster.pass(MINUTE).news()).toEqual(["raised d/1"]);
   });
 
-  it("gives the devices of a lost node five minutes, and at most fifteen if it fails again and again", () => {
+  it("gives the devices of a failed node five minutes to reconnect, and at most fifteen after repeated failures", () => {
     const [once, often] = [0, 1].map(() => new Cluster(QUIET, reports(1)).pass(2 * HOUR - MINUTE)) as [
       Cluster,
       Cluster,
@@ -216,19 +216,19 @@ describe("trouble in the cluster", () => {
     expect(lateMs).toEqual([4 * MINUTE, 15 * MINUTE]);
   });
 
-  it("repeats no alarm, and loses neither its beginning nor its end (uptime-kuma 4085, simplemonitor 560, shinken 230)", () => {
+  it("publishes each raise and clear exactly once across restarts (uptime-kuma 4085, simplemonitor 560, shinken 230)", () => {
     const cluster = new Cluster(WARM, reports(0)).pass(MINUTE).stopFor(HOUR).pass(HOUR).stopFor(HOUR);
     cluster.apply(reports(0));
     cluster.pass(HOUR).stopFor(HOUR).apply(reports(-20));
     expect(cluster.sent).toMatchObject([{ state: "raised", since: START_MS }, { state: "cleared" }]);
   });
 
-  it("takes no retained message for a new report (home-assistant.io 40043)", () => {
+  it("does not count a retained message as a new reading after a restart (home-assistant.io 40043)", () => {
     const cluster = new Cluster(QUIET, publishOf("d/1", "1", {}, { retain: true })).pass(3 * HOUR);
     expect(cluster.stopFor(MINUTE).pass(HOUR).news()).toEqual(["raised d/1"]);
   });
 
-  it("holds messages back while the disk is full", () => {
+  it("delays alarm events while the disk is full", () => {
     const cluster = new Cluster(HOT);
     cluster.lacksCapacity = true;
     expect(cluster.news(reports(9))).toEqual([]);
@@ -237,15 +237,15 @@ describe("trouble in the cluster", () => {
   });
 });
 
-describe("a rule", () => {
-  it("that is muted raises what is still wrong afterwards, and repeats nothing (uptime-kuma 7148)", () => {
+describe("an alarm rule", () => {
+  it("raises the alarms that still apply when its mute ends, and repeats none (uptime-kuma 7148)", () => {
     const cluster = new Cluster(HOT, reports(9), reports(9, "d/2"), mute("hot", HOUR));
     cluster.apply(reports(1, "d/2"), reports(9, "d/3"), reports(9, "d/4"), reports(1, "d/4"));
     expect(cluster.pass(HOUR - 1).news()).toEqual(["raised d/1", "raised d/2", "cleared d/2"]);
     expect(cluster.pass(1).news()).toEqual(["raised d/3"]);
   });
 
-  it("that is changed keeps the alarms which still hold, and one that is removed clears them", () => {
+  it("keeps the alarms that still apply when it is edited, and clears all when it is removed", () => {
     const cluster = new Cluster(HOT, reports(9), reports(20, "d/2"), set("hot", { when: "t > 10" }));
     const last = (topic: string, verdict: LastReading["verdict"], position: number) => ({
       topic,
@@ -274,7 +274,7 @@ describe("a rule", () => {
     expect(cluster.records().filter(({ key }) => key.startsWith("w/"))).toEqual([]);
   });
 
-  it("counts the time that has passed before it, and gives devices time after a start", () => {
+  it("counts silence from before its creation, but gives devices time to reconnect after a restart", () => {
     const cluster = new Cluster(...["d/1", "d/2", "d/3"].map((topic) => reports(1, topic))).pass(9 * HOUR);
     cluster.apply(QUIET);
     const nowMs = cluster.timeMs;
@@ -303,13 +303,13 @@ describe("a rule", () => {
     ).toEqual(["d/3 4", "d/2 30", "d/1 60"]);
   });
 
-  it("with a new threshold goes on waiting for a value that breaks both", () => {
+  it("keeps its timer after a threshold change if the value exceeds both thresholds", () => {
     const cluster = new Cluster(WARM, reports(0), reports(-14, "d/2")).pass(9 * MINUTE);
     cluster.apply(set("warm", { when: "t > -10", forMs: 10 * MINUTE }));
     expect(cluster.pass(MINUTE).news()).toEqual(["raised d/1"]);
   });
 
-  it("counts its topics and their alarms to the user that made them", () => {
+  it("charges its watched topics and their alarms to the publishing user", () => {
     const cluster = new Cluster(RULES, HOT, QUIET);
     const actor = { revision: cluster.machine.access.revision, identity: PLAIN };
     cluster.apply({ ...reports(9), actor }, { ...reports(1, "d/2"), actor });
@@ -321,7 +321,7 @@ describe("a rule", () => {
     expect([...cluster.machine.holdings.all()]).toEqual([]);
   });
 
-  it("waits for its behaviour, as do consumers and retention rules of alarms", () => {
+  it("is rejected before the cluster version that adds alarms, as are consumers and retention rules on $alarms", () => {
     const driver = new Driver();
     driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE - 1 });
     for (const command of [
@@ -334,7 +334,7 @@ describe("a rule", () => {
     }
   });
 
-  it("may be replaced at the limit of rules, and not added", () => {
+  it("can be replaced but not added when the limit on rules is reached", () => {
     const cluster = new Cluster(
       ...Array.from({ length: ALARM_LIMITS.rulesMax }, (_, n) => set(`r${n}`, { when: "> 1" })),
     );
@@ -346,7 +346,7 @@ describe("a rule", () => {
 });
 
 it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
-  "a node that restarts all the time decides like one that runs on, with seed %i",
+  "a node that restarts after every step publishes the same alarms as one that keeps running (seed %i)",
   (seed) => {
     const chance = new Chance(seed);
     const [running, restarting] = [new Cluster(), new Cluster()];
@@ -424,7 +424,7 @@ it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
   },
 );
 
-describe("the formats", () => {
+describe("the stored formats of alarms", () => {
   const golden = readGolden("alarms-v8.txt");
   const reading = {
     topic: "d/é",
@@ -444,12 +444,12 @@ describe("the formats", () => {
     ["remove", { kind: "remove-alarm", name: "warm" }],
     ["mute", mute("warm", 300)],
     ["forget", { kind: "forget-topic", name: "warm", topic: "d/1" }],
-  ])("keep the bytes of %s", (name, command) => {
+  ])("match the golden bytes for the %s command", (name, command) => {
     expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(golden.get(name));
     expect(decodeEnvelope(golden.get(name)!).commands).toEqual([command]);
   });
 
-  it("keep the bytes of the records", () => {
+  it("match the golden bytes for the records", () => {
     const cluster = new Cluster(HOT);
     cluster.lacksCapacity = true;
     cluster.apply(reports(9));

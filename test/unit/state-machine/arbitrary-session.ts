@@ -1,6 +1,7 @@
 /**
- * Random histories of a cluster with clients: nodes that start, clients that come and go, subscribe, publish and acknowledge. A step says what
- * a client does; which session and epoch that is, a machine that follows says.
+ * Random cluster histories: nodes start, and clients connect, disconnect, subscribe, publish and acknowledge. A step
+ * says what a client does. Its session number and epoch come from a state machine that applies the history as it is
+ * generated.
  */
 import fc from "fast-check";
 import type { Command, Envelope, SubscriptionOptions } from "../../../src/state-machine/command.js";
@@ -9,12 +10,12 @@ import { Machine, type MachineOptions } from "../../../src/state-machine/machine
 import { publishOf } from "../commands/arbitrary-command.js";
 import { close, open, optionsOf, willOf } from "./session-script.js";
 
-/** A command that is known when its turn comes. */
+/** A command that is built from the state just before it is applied. */
 type Late = (machine: Machine) => Command;
 
 interface Step {
   readonly node: string;
-  /** The node was started again before. */
+  /** Whether the node restarts before this step. */
   readonly isNewStart: boolean;
   readonly passesMs: number;
   readonly commands: readonly Late[];
@@ -43,7 +44,7 @@ const options: fc.Arbitrary<SubscriptionOptions> = fc
   })
   .map(optionsOf);
 
-/** The client's session and its epoch, now and then of a connection that it had before. */
+/** The client that sends a command. With age 1, it uses the epoch of its previous connection. */
 const speaker = fc.record({ clientId, age: fc.constantFrom(0, 0, 0, 0, 1) });
 type Speaker = { readonly clientId: string; readonly age: number };
 
@@ -108,7 +109,7 @@ const releasing = late(fc.record({ speaker, packetId: fc.constantFrom(1, 2) }), 
   packetId: it.packetId,
 }));
 
-/** Parts of a hundred of the way from the session's cursor to the head, or of a pass. */
+/** A percentage of the distance from the session's cursor to the head, or to the end of a retained pass. */
 const part = fc.integer({ min: 0, max: 100 });
 const acknowledging = late(
   fc.record({
@@ -166,7 +167,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   commands: fc.array(command, { minLength: 1, maxLength: 3 }),
 });
 
-/** Envelopes in log order, of two nodes. */
+/** Envelopes from two nodes, in log order. */
 export function clusterHistory(ceilings: MachineOptions): fc.Arbitrary<Envelope[]> {
   return fc
     .array(step, { minLength: 1, maxLength: 40, size: "max" })

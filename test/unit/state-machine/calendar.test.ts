@@ -1,4 +1,4 @@
-/** The dates of the log's times, after the clocks were wrong in the usual ways. */
+/** The mapping from log time to dates, after common kinds of wall-clock error. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";
@@ -8,10 +8,10 @@ const START_MS = 1_780_000_000_000;
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const [WEEK, YEAR] = [7 * DAY, 365 * DAY];
 
-/** A single node, as its leader would write the calendar. */
+/** A single node that updates the calendar as a leader would. */
 class Computer {
   readonly calendar = new Calendar();
-  /** One at the end of each run. */
+  /** One message at the end of each run. */
   readonly messages: { timeMs: number; trueMs: number }[] = [];
   trueMs = START_MS;
   timeMs: number;
@@ -42,7 +42,7 @@ class Computer {
     return this.set(wrongMs);
   }
 
-  /** How wrong each message's date is. */
+  /** The error in each message's date. */
   get errors(): number[] {
     return this.messages.map(({ timeMs, trueMs }) => this.calendar.dateOf(timeMs) - trueMs);
   }
@@ -53,7 +53,7 @@ class Computer {
   }
 }
 
-it("takes back a run under a clock that was a year ahead, up to the downtime after it", () => {
+it("corrects the dates of a run whose clock was a year ahead, to within the downtime that followed", () => {
   const node = new Computer().run(WEEK).boot(HOUR, YEAR).run(DAY).run(DAY);
   expect(node.kept(30 * DAY)).toBe(2);
   node.boot(MINUTE).run(HOUR);
@@ -63,34 +63,37 @@ it("takes back a run under a clock that was a year ahead, up to the downtime aft
   expect(node.kept(24.5 * DAY)).toBe(3);
 });
 
-it("takes back a clock that was ahead from the first start, and does so again", () => {
+it("corrects the dates when the clock was ahead from the first start, and again when that recurs", () => {
   const node = new Computer(YEAR).run(DAY).run(DAY).set(0).run(WEEK);
   expect(node.errors).toEqual([0, 0, 0]);
   expect(node.boot(HOUR, YEAR).run(MINUTE).set(0).run(DAY).errors).toEqual([0, 0, 0, 0, 0]);
 });
 
-it("leaves the dates before a correction forward, which ages no message", () => {
+it("a forward clock correction leaves earlier dates unchanged, and makes no message older", () => {
   const node = new Computer().run(DAY).boot(WEEK, -WEEK).run(5_000).set(0).run(HOUR);
   expect(node.errors).toEqual([0, -WEEK, 0]);
   expect(node.kept(DAY)).toBe(3);
   expect(node.set(YEAR).run(MINUTE).kept(DAY)).toBe(4);
 });
 
-it.each(["set", "boot"])("gives the past its dates back when a clock that was behind ends by a %s", (how) => {
-  const node = new Computer();
-  for (let day = 0; day < 40; day += 1) node.run(8 * HOUR).boot(16 * HOUR);
-  node
-    .run(HOUR)
-    .boot(0, -30 * DAY)
-    .run(DAY)
-    .boot(0, -30 * DAY)
-    .run(DAY);
-  expect(node.errors.slice(-3)).toEqual([-30 * DAY, -30 * DAY, -30 * DAY]);
-  (how === "set" ? node.set(0) : node.boot(HOUR)).run(HOUR);
-  expect(new Set(node.errors)).toEqual(new Set([0]));
-});
+it.each(["set", "boot"])(
+  "restores earlier dates when a clock that was behind is corrected by a %s",
+  (how) => {
+    const node = new Computer();
+    for (let day = 0; day < 40; day += 1) node.run(8 * HOUR).boot(16 * HOUR);
+    node
+      .run(HOUR)
+      .boot(0, -30 * DAY)
+      .run(DAY)
+      .boot(0, -30 * DAY)
+      .run(DAY);
+    expect(node.errors.slice(-3)).toEqual([-30 * DAY, -30 * DAY, -30 * DAY]);
+    (how === "set" ? node.set(0) : node.boot(HOUR)).run(HOUR);
+    expect(new Set(node.errors)).toEqual(new Set([0]));
+  },
+);
 
-it("does not add up the corrections of a clock that gains every day", () => {
+it("daily corrections of a fast clock do not accumulate in earlier dates", () => {
   const node = new Computer();
   for (let day = 0; day < 100; day += 1)
     node
@@ -101,7 +104,7 @@ it("does not add up the corrections of a clock that gains every day", () => {
   expect(new Set(drifts)).toEqual(new Set([0]));
 });
 
-it("forgets the eras that matter least", () => {
+it("after 4,200 restarts, the calendar's record stays bounded and its dates stay correct", () => {
   const node = new Computer().run(DAY).boot(WEEK, -WEEK).set(0).run(YEAR);
   for (let boots = 0; boots < 4_200; boots += 1) node.boot(HOUR).run(HOUR);
   const out = new RecordBatch();
@@ -110,7 +113,7 @@ it("forgets the eras that matter least", () => {
   expect(new Set(node.errors)).toEqual(new Set([0]));
 });
 
-it("has dates that never go back, finds the first time of each, and survives its record", () => {
+it("after any clock changes, dates are monotonic, map back to log time, and survive a reload", () => {
   const span = fc.constantFrom(1_000, MINUTE, HOUR, DAY, WEEK, YEAR);
   const wrong = fc.constantFrom(0, 0, 5_000, -5_000, HOUR, -HOUR, -WEEK, YEAR, -YEAR);
   const steps = fc.array(fc.tuple(fc.boolean(), span, wrong, span), { maxLength: 12 });
@@ -137,7 +140,7 @@ it("has dates that never go back, finds the first time of each, and survives its
   );
 });
 
-it("keeps the dates of a short run with the right clock between two with a clock that was behind", () => {
+it("keeps the dates of a short run with a correct clock between two runs whose clock was behind", () => {
   const node = new Computer().run(WEEK).boot(HOUR, -YEAR).run(HOUR).set(0).run(MINUTE);
   node
     .boot(0, -YEAR)
@@ -146,13 +149,16 @@ it("keeps the dates of a short run with the right clock between two with a clock
   expect(node.errors.slice(2)).toEqual([0, 0]);
 });
 
-it.each([3_000, 10 * MINUTE])("gives the past its dates back though its clock was %i ms fast", (fastMs) => {
-  const node = new Computer(fastMs).run(WEEK).run(HOUR).boot(0, -YEAR).run(MINUTE).set(0).run(HOUR);
-  // No date lies after the start of the next run.
-  expect(node.errors).toEqual([fastMs, 1, 0, 0]);
-});
+it.each([3_000, 10 * MINUTE])(
+  "restores earlier dates even if the clock was %i ms fast at that time",
+  (fastMs) => {
+    const node = new Computer(fastMs).run(WEEK).run(HOUR).boot(0, -YEAR).run(MINUTE).set(0).run(HOUR);
+    // A date is never later than the start of the next run.
+    expect(node.errors).toEqual([fastMs, 1, 0, 0]);
+  },
+);
 
-it("gives the past its dates back when a clock that was behind is put right in two steps", () => {
+it("restores earlier dates when a clock that was behind is corrected in two steps", () => {
   const node = new Computer().run(WEEK).set(-YEAR).run(MINUTE).set(-DAY).run(HOUR).set(0).run(HOUR);
   expect(node.errors).toEqual([0, 0, 0, 0]);
 });

@@ -1,4 +1,4 @@
-/** The rules that all nodes decide by: they change for all at one entry, and a node that does not know them stops. */
+/** The cluster version changes for all nodes at the same log entry, and a node that does not support it stops. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -7,7 +7,7 @@ import { fatalCodeOf } from "../../support/fatal-code.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 
-it("a group begins with the first, adopts another for ever, and never goes back", () => {
+it("the cluster version starts at 1, never decreases, and survives a restart", () => {
   const driver = new Driver();
   expect(driver.machine.clusterVersion).toBe(1);
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
@@ -18,14 +18,14 @@ it("a group begins with the first, adopts another for ever, and never goes back"
   expect(driver.machine.clusterVersion).toBe(2);
 });
 
-it("until then the state has the bytes of the first release", () => {
+it("before any upgrade, records use the format version of the first release", () => {
   const driver = new Driver();
   driver.apply({ kind: "create-topic", topic: "a", retention: {}, ifMissing: false }, publishOf("b", "x"));
   driver.checkpoint();
   expect(driver.records().map(({ key, value }) => `${key[0]}${value[0]}`)).toEqual(["m2", "o2", "t2", "t2"]);
 });
 
-it("a node that does not know the group's behaviour stops, by the log and by its store", () => {
+it("an unsupported cluster version is fatal, both in a log entry and in the stored state", () => {
   const driver = new Driver();
   const next = NEWEST_CLUSTER_VERSION + 1;
   expect(fatalCodeOf(() => driver.apply({ kind: "adopt-behaviour", clusterVersion: next }))).toBe(
@@ -40,7 +40,7 @@ it("a node that does not know the group's behaviour stops, by the log and by its
   expect(fatalCodeOf(() => Machine.load(records))).toBe("store_version");
 });
 
-it("since the second there is more room for retained messages", () => {
+it("cluster version 2 raises the size limit of retained messages", () => {
   const driver = new Driver();
   const retain = (topic: string, bytes: number) =>
     driver.result({

@@ -1,4 +1,4 @@
-/** What a correction of the dates does to delayed publishes, since behaviour 8. */
+/** How a wall-clock correction affects delayed publishes, from cluster version 8. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -12,7 +12,7 @@ const [MINUTE, HOUR] = [60_000, 3_600_000];
 const correct = (offsetMs: number): Command => ({ kind: "correct-dates", offsetMs });
 const at = (ms: number) => ({ delayMs: 0, atMs: START_MS + ms });
 
-/** Everything is due in ten minutes, except for the schedule that is postponed. */
+/** Creates delayed messages that are all due in ten minutes, except for the schedule "postponed". */
 function waiting(): Driver {
   const driver = new Driver();
   driver.apply(
@@ -39,13 +39,13 @@ function minutesLeft({ machine }: Driver): Record<string, number> {
   );
 }
 
-it("is refused until its behaviour is adopted", () => {
+it("a date correction is rejected before cluster version 8", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   expect(driver.result(correct(HOUR))).toMatchObject({ code: "upgrade_pending" });
 });
 
-it("moves what waits for a date, once, and stores that", () => {
+it("a repeated date correction moves date-based messages only once, and survives a restart", () => {
   const driver = waiting();
   driver.apply(correct(4 * MINUTE), correct(4 * MINUTE));
   const hash = driver.machine.stateHash();
@@ -60,7 +60,7 @@ it.each([
   [9, 1_200, 10],
   [8, 600, 10],
 ])(
-  "in cluster version %i, a step of %i ms leaves an interval %f minutes",
+  "in cluster version %i, after a clock step of %i ms, an interval schedule is due in %f minutes",
   (clusterVersion, stepMs, period) => {
     const driver = waiting();
     driver.apply({ kind: "adopt-behaviour", clusterVersion }, correct(stepMs));
@@ -68,7 +68,7 @@ it.each([
   },
 );
 
-it("lets a schedule begin anew after a step back, without an occurrence", () => {
+it("after the clock is set back, a cron schedule is rescheduled without publishing", () => {
   const driver = waiting();
   driver.apply(correct(-150 * MINUTE));
   expect(minutesLeft(driver)).toMatchObject({ delay: 10, period: 10, at: 160, grid: 40, postponed: 210 });
@@ -88,7 +88,7 @@ it("publishes a late message whose properties cannot be read", () => {
   expect(appended(driver.apply({ kind: "tick" }))).toHaveLength(1);
 });
 
-it("reads and writes the bytes of version 8", () => {
+it("the date correction's command and records match the golden bytes of version 8", () => {
   const golden = readGolden("corrections-v8.txt");
   const driver = waiting();
   const envelope = {
@@ -116,7 +116,7 @@ function restart(driver: Driver): void {
   expect(driver.machine.stateHash()).toBe(hash);
 }
 
-it("counts missed downtime once, against the delays from before the stop, from behaviour 9 on", () => {
+it("from cluster version 9, missed downtime is subtracted once from the delays created before the stop", () => {
   const driver = waiting();
   driver.timeMs += MINUTE;
   expect(driver.result(DOWNTIME)).toMatchObject({ code: "upgrade_pending" });
@@ -134,7 +134,7 @@ it("counts missed downtime once, against the delays from before the stop, from b
   });
 });
 
-it("counts it against the sessions, wills and messages from before the stop", () => {
+it("missed downtime is subtracted from the expiry of sessions, wills and messages created before the stop", () => {
   const driver = new Driver();
   driver.apply(ADOPT_9);
   const messages = ["old", "new"].flatMap((name, index) => {
@@ -175,7 +175,7 @@ it.each([
   [8, 1],
   [9, 0],
 ])(
-  "at behaviour %i, a schedule that is set back and registered again repeats %i times",
+  "in cluster version %i, a schedule that is registered again after the clock is set back repeats %i times",
   (clusterVersion, repeats) => {
     const driver = new Driver();
     const job = cronOf("t", "job", "0 * * * *", START_MS);
@@ -190,7 +190,7 @@ it.each([
   },
 );
 
-it("does not silence a schedule that has run under a clock that was far ahead", () => {
+it("a schedule that ran while the clock was far ahead still runs after the correction", () => {
   const driver = new Driver();
   driver.apply(ADOPT_9, cronOf("t", "job", "0 * * * *", START_MS));
   occur(driver, START_MS + HOUR);
@@ -200,7 +200,7 @@ it("does not silence a schedule that has run under a clock that was far ahead", 
   expect(occur(driver, driver.timeMs + HOUR)).toBe(1);
 });
 
-it("reads and writes the bytes of version 9", () => {
+it("the downtime command and its records match the golden bytes of version 9", () => {
   const golden = readGolden("corrections-v9.txt");
   const driver = new Driver();
   driver.apply(ADOPT_9, cronOf("t", "job", "0 * * * *", START_MS));

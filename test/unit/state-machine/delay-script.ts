@@ -1,4 +1,4 @@
-/** Delayed publishes in short. */
+/** Helpers that build delayed publish commands. */
 import type { DelayCommand, OutgoingMessage } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 

@@ -1,4 +1,4 @@
-/** Delayed publishes in the state machine, since behaviour 6. */
+/** Delayed publishes in the state machine, from cluster version 6. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -42,7 +42,7 @@ function outcome(driver: Driver, command: Command): string {
   return result.kind === "failed" ? result.code : result.kind;
 }
 
-it("gets its position when it is due, once, with all that it was given", () => {
+it("a delayed message is published once when due, with all its fields and the next position", () => {
   const driver = started();
   const message = { qos: 2, retain: true, contentType: "text/plain", properties: Buffer.of(1, 1) } as const;
   const result = driver.result(delayOf("t", "k", { expirySeconds: 60, publisher: 9 }, message));
@@ -68,7 +68,7 @@ it("gets its position when it is due, once, with all that it was given", () => {
   expect([tickAt(driver, 6_000), driver.machine.nextDueMs()]).toEqual([[], 0]);
 });
 
-it("goes by due time, then by arrival; a replacement arrives anew", () => {
+it("delayed messages are published by due time, then by arrival; a replacement counts as a new arrival", () => {
   const driver = started();
   driver.apply(delayOf("b", "1"), delayOf("a", "2"), delayOf("c", "3"), delayOf("b", "1"));
   driver.apply(
@@ -78,13 +78,13 @@ it("goes by due time, then by arrival; a replacement arrives anew", () => {
   expect(payloadsAt(driver, 1_000)).toEqual(["past", "at", "2", "3", "1"]);
 });
 
-it("counts from the log's time when its node's clock is behind", () => {
+it("a delay counts from log time when the proposing node's clock is behind", () => {
   const driver = started();
   driver.timeMs -= 60_000;
   expect(driver.result(delayOf("t", "k"))).toMatchObject({ dueMs: START_MS + 1_000 });
 });
 
-it("is replaced and cancelled by topic and key, until it is due", () => {
+it("a delayed message can be replaced or cancelled by topic and key until it is due", () => {
   const driver = started();
   driver.apply(delayOf("t", "k"), delayOf("u", "k"), delayOf("t", "gone"));
   driver.apply(delayOf("t", "k", { delayMs: 2_000 }, { payload: Buffer.from("renewed") }));
@@ -96,7 +96,7 @@ it("is replaced and cancelled by topic and key, until it is due", () => {
   expect(appended(late)).toMatchObject([{ payload: Buffer.from("renewed") }]);
 });
 
-it("a backlog takes several envelopes, and a batch is never split", () => {
+it("a backlog of due messages is spread over several envelopes, without splitting a batch", () => {
   const driver = started();
   driver.apply(
     ...Array.from({ length: 4_000 }, (_, n) => delayOf("t", `${n}`)),
@@ -109,7 +109,7 @@ it("a backlog takes several envelopes, and a batch is never split", () => {
   expect([1, 2].map(() => tickAt(driver, 2_000).length)).toEqual([4, 1]);
 });
 
-it("a repeated Idempotency-Key gives the first answer, also after a start and after it was due", () => {
+it("a repeated Idempotency-Key returns the first result, even after a restart or after publication", () => {
   const driver = started();
   const keyed = delayOf("t", "k", { idempotency: { key: "i", digest: "d" } });
   const again = { ...driver.result(keyed), replayed: true };
@@ -124,7 +124,7 @@ it("a repeated Idempotency-Key gives the first answer, also after a start and af
   expect(driver.result({ ...keyed, topic: "u" })).toMatchObject({ replayed: false });
 });
 
-it("a kept session's repeat at QoS 2 stores nothing", () => {
+it("a QoS 2 retransmission from a persistent session stores no second delayed message", () => {
   const driver = started();
   driver.apply(open("c"));
   const received = (key: string, epoch = 1) =>
@@ -136,13 +136,13 @@ it("a kept session's repeat at QoS 2 stores nothing", () => {
   expect(payloadsAt(driver, 1_000)).toEqual(["a"]);
 });
 
-describe("refusals", () => {
+describe("rejected delayed publishes", () => {
   it.each<[string, Partial<DelayCommand>]>([
     ["invalid_topic", { topic: "$delayed/1/t" }],
     ["topic_not_found", { autoCreate: false }],
     ["invalid_request", { delayMs: Number.MAX_SAFE_INTEGER }],
     ["invalid_request", { atMs: START_MS + 3_661 * 86_400_000 }],
-  ])("%s leaves nothing", (code, changes) => {
+  ])("a rejection with %s leaves the state unchanged", (code, changes) => {
     const driver = started();
     const other = started();
     other.apply({ kind: "tick" });
@@ -150,7 +150,7 @@ describe("refusals", () => {
     expect(driver.machine.stateHash()).toBe(other.machine.stateHash());
   });
 
-  it("before behaviour 6", () => {
+  it("delaying and cancelling fail with upgrade_pending before cluster version 6", () => {
     const driver = started({}, 5);
     expect([outcome(driver, delayOf("t", "k")), outcome(driver, cancel("t", "k"))]).toEqual(
       Array(2).fill("upgrade_pending"),
@@ -158,7 +158,7 @@ describe("refusals", () => {
     expect(driver.checkpoint().filter((key) => key.startsWith("d/"))).toEqual([]);
   });
 
-  it("the quota counts the messages of a batch; a replacement passes, and a refused one keeps the old", () => {
+  it("the quota counts each message of a batch; at the quota, a larger replacement fails and the old one stays", () => {
     const driver = started({ delayedMessagesMax: 8 });
     const commands = [
       batchOf("a", 9),
@@ -181,7 +181,7 @@ describe("refusals", () => {
     expect(outcome(driver, delayOf("t", "c"))).toBe(taken);
   });
 
-  it("the quota of bytes lets a somewhat longer replacement pass", () => {
+  it("at the byte quota, a slightly larger replacement is still accepted", () => {
     const driver = started({ delayedBytesMax: 1_000 });
     const sized = (key: string, bytes: number) =>
       outcome(driver, delayOf("t", key, {}, { payload: Buffer.alloc(bytes) }));
@@ -189,7 +189,7 @@ describe("refusals", () => {
     expect(outcomes).toEqual(["delayed", "delayed_full", "delayed", "delayed_full"]);
   });
 
-  it("one that cannot be published when it is due is counted, and holds back no other", () => {
+  it("a message that cannot be published when due is counted, and does not block the others", () => {
     const driver = started({ topicsMax: 1 });
     driver.apply(delayOf("a", "1"), delayOf("b", "2"), delayOf("a", "3"));
     expect(payloadsAt(driver, 1_000)).toEqual(["1", "3"]);
@@ -206,7 +206,7 @@ describe("refusals", () => {
   });
 });
 
-describe("rights", () => {
+describe("permissions for delayed messages", () => {
   const ANN: Identity = { ...loginOf("ann"), cookie: "c" };
   const by = (identity: Identity, command: Command): Command => ({
     ...command,
@@ -234,7 +234,7 @@ describe("rights", () => {
     ["a block", ANN, change(block(true)), false],
     ["a new user of the same name", ANN, change(REMOVE, user("ann")), false],
     ["the removal of the issuer", TOKEN, change({ op: "remove-issuer", name: "i" }), false],
-  ])("when it is due, after %s", (_, identity, command, isPublished) => {
+  ])("are checked again when the message is due, after %s", (_, identity, command, isPublished) => {
     const driver = closed();
     expect(outcome(driver, by(identity, delayOf("t", "k")))).toBe("delayed");
     driver.checkpoint();
@@ -244,7 +244,7 @@ describe("rights", () => {
     expect(delayedCounts(driver.machine)).toMatchObject({ messages: 0, unauthorized: Number(!isPublished) });
   });
 
-  it("are judged with the client id both times, without a session", () => {
+  it("are checked with the client id on submission and when due, without needing a session", () => {
     const driver = closed();
     const outcomes = ["dev", "other"].map((clientId) =>
       outcome(driver, by(ANN, delayOf("t/dev", clientId, { clientId }))),
@@ -252,7 +252,7 @@ describe("rights", () => {
     expect([outcomes, payloadsAt(driver, 1_000)]).toEqual([["delayed", "not_authorized"], ["dev"]]);
   });
 
-  it("a node that missed a revocation can neither replace nor cancel", () => {
+  it("are checked on replacing and cancelling, even if the proposing node missed the revocation", () => {
     const driver = closed();
     driver.apply(by(TOKEN, delayOf("t", "k")), change(block(true)));
     const attempts = [
@@ -268,7 +268,7 @@ describe("rights", () => {
     expect(outcome(driver, by(TOKEN, cancel("t", "k")))).toBe("done");
   });
 
-  it("a message from before the first user has the rights of a client without a login", () => {
+  it("are those of an anonymous client if the message was submitted before any user existed", () => {
     const driver = started();
     const actor = { revision: 0, identity: OPEN_IDENTITY };
     driver.apply({ ...delayOf("public", "1"), actor }, { ...delayOf("private", "2"), actor });
@@ -277,7 +277,7 @@ describe("rights", () => {
   });
 });
 
-it("a new message is lasting growth, at least as the state counts it, and a renewal is none", () => {
+it("admission estimates the lasting memory of a new delayed message, and none for an equal replacement", () => {
   const driver = started();
   const command = delayOf("t", "k", {}, { retain: true, payload: Buffer.alloc(2_000) });
   const growth = driver.machine.needsOf(command).memory;
@@ -288,8 +288,8 @@ it("a new message is lasting growth, at least as the state counts it, and a rene
   expect(driver.machine.needsOf(command).memory).toBeNull();
 });
 
-describe("records", () => {
-  it("keep their bytes", () => {
+describe("the records of delayed messages", () => {
+  it("match the expected bytes", () => {
     const driver = started();
     const delay = delayOf("t", "k", { expirySeconds: 5, clientId: "c" }, { retain: true, contentType: "x" });
     driver.apply({ ...delay, actor: { revision: 0, identity: TOKEN } });
@@ -302,7 +302,7 @@ describe("records", () => {
     ]);
   });
 
-  it("that are cut short, doubled or newer than the state stop the start", () => {
+  it("fail to load with store_corrupt if truncated, duplicated or numbered beyond the counter", () => {
     const driver = started();
     driver.apply(delayOf("t", "k"), delayOf("t", "l"));
     driver.checkpoint();
@@ -315,7 +315,7 @@ describe("records", () => {
       );
   });
 
-  it("give the same machine, whatever happens between the slices of a checkpoint", () => {
+  it("load into the same state, whatever is applied between the slices of a checkpoint", () => {
     const key = fc.constantFrom("a", "b", "c", "d");
     const step = fc.oneof(
       fc.tuple(key, key, fc.nat(3)).map(([topic, name, n]) => delayOf(topic, name, { delayMs: 1_000 * n })),

@@ -1,4 +1,4 @@
-/** Drives a machine as replication would: one origin, sequences and indexes in order, a clock that tests move by hand. */
+/** Drives a state machine as replication would: sequences and indexes in order, and a clock that tests advance by hand. */
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine, type MachineOptions, type StateRecord } from "../../../src/state-machine/machine.js";
@@ -44,14 +44,14 @@ export class Driver {
     this.machine.skip(this.#index);
   }
 
-  /** What this node proposes from now on, it proposes after another start. */
+  /** Simulates a restart of this node: its later proposals have a new incarnation. */
   startAgain(node: string): void {
     const origin = this.#origin(node);
     origin.incarnation += 1;
     origin.sequence = 0;
   }
 
-  /** The node's present start. */
+  /** The node's current incarnation. */
   incarnationOf(node: string): number {
     return this.#origin(node).incarnation;
   }
@@ -61,17 +61,17 @@ export class Driver {
     return this.apply(command).results[0]!;
   }
 
-  /** Moves what changed into the records, as a checkpoint does. Returns the keys, deleted ones with a minus. */
+  /** Saves the changes to the records, as a checkpoint does. Returns the keys, with a minus before deleted ones. */
   checkpoint(): string[] {
     return keepChanges(this.machine, this.#records);
   }
 
-  /** What the checkpoints left, ordered by key. */
+  /** The checkpointed records, ordered by key. */
   records(): StateRecord[] {
     return recordsOf(this.#records).sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
-  /** Goes on with a machine loaded from the last checkpoint. */
+  /** Replaces the state machine with one loaded from the last checkpoint. */
   restart(options = this.#options): void {
     this.machine = Machine.load(this.records(), options);
   }

@@ -1,4 +1,4 @@
-/** What becomes due while the disks have no room for it, and the leader's mark that says so. */
+/** Timed messages that become due while the disks are full, and the lacksCapacity flag that the leader then sets. */
 import { describe, expect, it } from "vitest";
 import { COPIES } from "../../../cluster/disk-pressure.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -18,7 +18,7 @@ import { presenceOf } from "./user-script.js";
 const MEGABYTE = new Uint8Array(1_000_000);
 const topicsOf = (applied: Applied): string[] => appended(applied).map(({ topic }) => topic.name);
 
-/** From a node of its own, so that the driver's sequences go on. */
+/** Applies an entry flagged as lacking disk space. It comes from a separate node, so the driver's sequences are unaffected. */
 function onFullDisk(driver: Driver, ...commands: Command[]): Applied {
   const sequence = driver.machine.origins.lastOf("9").sequence + 1;
   return driver.applyEnvelope({
@@ -31,8 +31,8 @@ function onFullDisk(driver: Driver, ...commands: Command[]): Applied {
   });
 }
 
-describe("without room", () => {
-  it("delays, wills and ends of presences wait, also across a restart, and then come in order", () => {
+describe("while the disk is full", () => {
+  it("delayed messages, wills and presence removals wait, even across a restart, and are later published in order", () => {
     const driver = started();
     driver.apply(
       delayOf("second", "k", { delayMs: 2_000 }),
@@ -56,7 +56,7 @@ describe("without room", () => {
       [],
       ["done", "done", "done"],
     ]);
-    // Sessions end all the same, because their backlog may be what fills the disk.
+    // Sessions still expire, because their backlog may be what fills the disk.
     expect([driver.machine.sessions.size, driver.machine.nextDueMs(false)]).toEqual([0, 0]);
     const hash = driver.machine.stateHash();
     driver.checkpoint();
@@ -69,7 +69,7 @@ describe("without room", () => {
     expect([driver.machine.wills.published, driver.machine.nextDueMs()]).toEqual([2, 0]);
   });
 
-  it("a will still comes before its client's next connection", () => {
+  it("a will is still published before its client's next connection", () => {
     const driver = started();
     const connect = open("plug", { will: willOf("plug/state", { retain: true }) });
     driver.apply(connect);
@@ -81,7 +81,7 @@ describe("without room", () => {
   });
 });
 
-describe("the wills of a node that has started again", () => {
+describe("the wills of a restarted node's clients", () => {
   const names = Array.from({ length: 20 }, (_, n) => `w${n}`);
   const connects = names.map((name) => open(name, { will: willOf(name, { payload: MEGABYTE }) }));
   function restarted(clusterVersion: number): Driver {
@@ -92,7 +92,7 @@ describe("the wills of a node that has started again", () => {
   }
   const bytesOf = (applied: Applied): number => MEGABYTE.byteLength * appended(applied).length;
 
-  it("come a few megabytes at a time, in order", () => {
+  it("are published in order, a few megabytes per entry", () => {
     const driver = restarted(ADMISSION_SINCE);
     const steps = [driver.apply({ kind: "node-up", mqtt: "" })];
     while (driver.machine.nextDueMs() !== 0) steps.push(driver.apply(TICK));
@@ -100,21 +100,21 @@ describe("the wills of a node that has started again", () => {
     expect(Math.max(...steps.map(bytesOf))).toBeLessThan(DUE_BYTES_PER_ENVELOPE_MAX + MEGABYTE.byteLength);
   });
 
-  it("do not come all at once when their clients return", () => {
+  it("are not all published in one entry when the clients reconnect together", () => {
     const applied = restarted(ADMISSION_SINCE).apply(...connects.toReversed());
     expect(bytesOf(applied)).toBeLessThan(DUE_BYTES_PER_ENVELOPE_MAX + MEGABYTE.byteLength);
     expect(applied.results[0]).toMatchObject({ code: "overloaded" });
   });
 
-  it("came in one entry under behaviour 7", () => {
+  it("are published in one entry in cluster version 7", () => {
     expect(topicsOf(restarted(7).apply({ kind: "node-up", mqtt: "" }))).toEqual(names);
   });
 });
 
-describe("the leader's mark", () => {
+describe("the leader's lacksCapacity flag", () => {
   const tick = encodeEnvelope(envelopeOf(TICK));
 
-  it("has these bytes, and no older version has it", () => {
+  it("has the expected bytes, and is invalid in an envelope of version 7", () => {
     const marked = markLacksCapacity(tick);
     expect(Buffer.from(marked).toString("hex")).toBe(
       "0808010000000300000000000000006c50c4a00100000200000000000000013156",
@@ -151,14 +151,14 @@ describe("the leader's mark", () => {
     };
   }
 
-  it("counts the entries that are not applied yet", () => {
+  it("takes into account the entries that are not applied yet", () => {
     const { driver, lacksCapacity } = leader(ADMISSION_SINCE, 20e6);
     expect([lacksCapacity(), lacksCapacity(), lacksCapacity()]).toEqual([false, false, true]);
     driver.apply(TICK);
     expect([lacksCapacity(), lacksCapacity()]).toEqual([false, true]);
   });
 
-  it("comes with no ticks, and with one line when the wait begins and one when it ends", () => {
+  it("suspends ticks, and is logged once when the wait begins and once when it ends", () => {
     const { driver, disk, lines, room } = leader(ADMISSION_SINCE, 0);
     expect([room.nextDueMs(), room.nextDueMs(), lines]).toEqual([
       0,
@@ -169,7 +169,7 @@ describe("the leader's mark", () => {
     expect([room.nextDueMs(), lines.length]).toEqual([driver.timeMs, 2]);
   });
 
-  it("is not made while a member may be of the older release", () => {
+  it("is not set in cluster version 7", () => {
     expect(leader(7, 0).lacksCapacity()).toBe(false);
   });
 });

@@ -1,4 +1,4 @@
-/** What is due comes in the order of its time, whatever was pushed, changed and forgotten before. */
+/** DueTimes returns due items in time order, after any additions, changes and removals. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DueTimes } from "../../../src/state-machine/due-times.js";
@@ -8,7 +8,7 @@ interface Item {
   dueMs: number;
 }
 
-/** Takes out all that is due, each item's time set to never. */
+/** Takes all due items, and clears the due time of each. */
 function drain(due: DueTimes<Item>, nowMs: number): string[] {
   const taken: string[] = [];
   for (let item = due.take(nowMs); item !== undefined; item = due.take(nowMs)) {
@@ -18,8 +18,8 @@ function drain(due: DueTimes<Item>, nowMs: number): string[] {
   return taken;
 }
 
-describe("due times", () => {
-  it("come earliest first, and of one time the lowest number first", () => {
+describe("the queue of due times", () => {
+  it("returns the earliest item first, and breaks ties by the lowest number", () => {
     const due = new DueTimes<Item>();
     const at = [30, 10, 20, 10, 10];
     for (const [number, dueMs] of [...at.entries()].reverse()) due.changed({ number, dueMs });
@@ -29,7 +29,7 @@ describe("due times", () => {
     expect(drain(due, 29)).toEqual([]);
   });
 
-  it("are what the item says at last", () => {
+  it("uses only an item's latest due time", () => {
     const due = new DueTimes<Item>();
     const item = { number: 1, dueMs: 10 };
     due.changed(item);
@@ -41,7 +41,7 @@ describe("due times", () => {
     expect([due.nextMs(), drain(due, 99)]).toEqual([0, []]);
   });
 
-  it("any history gives what sorting gives", () => {
+  it("returns the same items as sorting does, after any sequence of changes", () => {
     const change = fc.record({ number: fc.nat(9), dueMs: fc.nat(20) });
     fc.assert(
       fc.property(fc.array(change, { maxLength: 60 }), fc.nat(20), (changes, nowMs) => {
@@ -60,7 +60,7 @@ describe("due times", () => {
     );
   });
 
-  it("that are out of date do not gather for ever", () => {
+  it("does not accumulate stale entries", () => {
     const due = new DueTimes<Item>();
     const item = { number: 1, dueMs: 0 };
     for (let dueMs = 1; dueMs <= 5_000; dueMs += 1) {

@@ -1,4 +1,4 @@
-/** Edges as the log knows them: admitted by a member, and forgotten when they are declared down. */
+/** Edges in the replicated state: a member admits them, and they are removed when they are declared down. */
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -13,7 +13,7 @@ const incarnationOf = ({ machine }: Driver, name = EDGE): number => machine.orig
 const edgeKeys = (driver: Driver): string[] =>
   driver.records().flatMap(({ key }) => (key.includes(EDGE) ? [key] : []));
 
-/** The driver counts its own incarnations, and an edge's come from the state. */
+/** Applies an edge's envelope. The incarnation is explicit, because an edge's comes from the state and not from the driver. */
 function fromEdge(driver: Driver, incarnation: number, sequence: number, ...commands: Command[]): Applied {
   return driver.applyEnvelope({ origin: EDGE, incarnation, sequence, timeMs: driver.timeMs, commands });
 }
@@ -25,7 +25,7 @@ function withEdge(): { driver: Driver; incarnation: number } {
 }
 
 describe("admitting an edge", () => {
-  it("lists it as up, without an address for other nodes' clients", () => {
+  it("lists it as up, without an MQTT address", () => {
     const { driver, incarnation } = withEdge();
     expect(incarnation).toBeGreaterThan(0);
     expect(driver.machine.nodes.up()).toEqual([{ node: EDGE, incarnation, mqtt: "", sessions: 0 }]);
@@ -41,7 +41,7 @@ describe("admitting an edge", () => {
     expect(driver.machine.sessions.byClientId("a")?.owner).toEqual({ node: EDGE, incarnation });
   });
 
-  it("takes a worker too, and gives each its own incarnation", () => {
+  it("also works for a worker process, which gets its own incarnation", () => {
     const { driver, incarnation } = withEdge();
     driver.apply(admit("worker-1-2-abc"));
     expect(incarnationOf(driver, "worker-1-2-abc")).toBeGreaterThan(incarnation);
@@ -53,7 +53,7 @@ describe("admitting an edge", () => {
     expect(driver.machine.nodes.up()).toEqual([]);
   });
 
-  it("must come before its first batch", () => {
+  it("is required before any of its batches is applied", () => {
     const driver = new Driver();
     expect(fromEdge(driver, 1, 1, publishOf("t", "x")).outcome).toBe("duplicate");
     expect(driver.machine.head).toBe(0);
@@ -74,7 +74,7 @@ describe("an edge that is declared down", () => {
     expect(driver.machine.sessions.byClientId("a")).toMatchObject({ owner: null });
   });
 
-  it("has no batch applied any more, before or after it is admitted anew", () => {
+  it("has its late batches ignored, both before and after it is admitted again", () => {
     const { driver, incarnation } = withEdge();
     fromEdge(driver, incarnation, 1, publishOf("t", "x"));
     driver.apply(down(incarnation));
@@ -86,7 +86,7 @@ describe("an edge that is declared down", () => {
     expect(driver.machine.head).toBe(1);
   });
 
-  it("gets a higher incarnation after a restart, which a late verdict on the old one does not end", () => {
+  it("is admitted again with a higher incarnation, which a late node-down for the old one does not affect", () => {
     const { driver, incarnation } = withEdge();
     driver.apply(down(incarnation));
     driver.checkpoint();

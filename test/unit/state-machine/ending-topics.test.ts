@@ -1,4 +1,4 @@
-/** Topics that a publish made end when nothing of them is left; ids and offsets keep their promise when a name comes back. */
+/** An auto-created topic is removed when nothing of it is left. Its ids and offsets are not reused if the name returns. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -15,7 +15,7 @@ beforeEach(() => {
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
 });
 
-/** What the leader proposes when no message of these is kept any more. */
+/** Applies the command that the leader proposes when these topics have no stored messages left. */
 function end(...names: string[]): string {
   const topics = names.flatMap((name) => driver.machine.topics.byName(name) ?? []);
   return story(driver.apply({ kind: "end-topics", topics }));
@@ -29,8 +29,8 @@ const create = (topic: string): Command => ({
   ifMissing: false,
 });
 
-describe("a topic ends", () => {
-  it("that a publish made, with all that the state had of it", () => {
+describe("an empty auto-created topic", () => {
+  it("is removed together with its record", () => {
     driver.apply(publishOf("reply/1", "x"), publishOf("reply/2", "y"));
     driver.checkpoint();
     expect(end("reply/1")).toBe("~reply/1");
@@ -38,13 +38,13 @@ describe("a topic ends", () => {
     expect(driver.checkpoint()).toEqual(["m", "-t/00000001", "e/00000001", "o/1"]);
   });
 
-  it("not before behaviour 2, when nodes of the first release may be among the members", () => {
+  it("is kept before cluster version 2, when nodes of the first release may be members", () => {
     driver = new Driver();
     driver.apply(publishOf("a", "x"));
     expect(end("a")).toBe("");
   });
 
-  it("not when something was published since the leader looked", () => {
+  it("is kept if a message was published after the leader's check", () => {
     driver.apply(publishOf("a", "x"));
     const before = driver.machine.topics.byName("a")!;
     const topics = [{ id: before.id, newestPosition: before.newestPosition }];
@@ -54,13 +54,13 @@ describe("a topic ends", () => {
   });
 
   it.each<[string, () => void]>([
-    ["was made by name", () => driver.apply(create("a"), publishOf("a", "x"))],
+    ["was created explicitly", () => driver.apply(create("a"), publishOf("a", "x"))],
     [
-      "was asked for by name after a publish had made it",
+      "was also created explicitly after its first publish",
       () => driver.apply(publishOf("a", "x"), create("a")),
     ],
     [
-      "has a retention of its own",
+      "has its own retention settings",
       () =>
         driver.apply(publishOf("a", "x"), { kind: "update-topic", topic: "a", retention: { ageMs: 1_000 } }),
     ],
@@ -69,7 +69,7 @@ describe("a topic ends", () => {
       "has an idempotency key",
       () => driver.apply(publishOf("a", "x", { idempotency: { key: "k", digest: "d" } })),
     ],
-  ])("not when it %s", (_name, make) => {
+  ])("is kept if it %s", (_name, make) => {
     make();
     expect(end("a")).toBe("");
     driver.checkpoint();
@@ -78,7 +78,7 @@ describe("a topic ends", () => {
     expect(names()).toEqual(["a"]);
   });
 
-  it("when its retained message and its key are past their time", () => {
+  it("is removed once its retained message and its idempotency key have expired", () => {
     const idempotency = { key: "k", digest: "d" };
     const expiresAtMs = driver.timeMs + 1_000;
     driver.apply(publishOf("a", "x", { idempotency }, { retain: true, expiresAtMs }));
@@ -89,8 +89,8 @@ describe("a topic ends", () => {
   });
 });
 
-describe("a name that comes back", () => {
-  it("has offsets that were never given out before, also after a restart", () => {
+describe("the name of a removed topic", () => {
+  it("continues with unused offsets when it is reused, even after a restart", () => {
     driver.apply(publishOf("a", "0"), publishOf("a", "1"));
     end("a");
     driver.checkpoint();
@@ -103,7 +103,7 @@ describe("a name that comes back", () => {
     expect(appended(driver.apply(publishOf("a", "3")))).toMatchObject([{ offset: 3 }]);
   });
 
-  it("tells readers of before that something is gone", () => {
+  it("records its last position, so that earlier readers can detect missing messages", () => {
     driver.apply(publishOf("room/1", "x"), publishOf("room/2", "y"), publishOf("other", "z"));
     end("room/1", "room/2");
     const { machine } = driver;
@@ -113,7 +113,7 @@ describe("a name that comes back", () => {
   });
 });
 
-it("of very many that ended the latest are remembered by name, of the others the highest numbers", () => {
+it("beyond the limit on removed topics, the oldest are forgotten and only their highest position and offset remain", () => {
   driver.apply(publishOf("first", "0"), publishOf("first", "1"), publishOf("first", "2"));
   end("first");
   const publish = (from: number, count: number): string[] => {
@@ -137,7 +137,7 @@ it("of very many that ended the latest are remembered by name, of the others the
   expect(driver.records().filter(({ key }) => key.startsWith("e/"))).toHaveLength(PAST_TOPICS_MAX + 1);
 });
 
-it("since behaviour 7 a forgotten name is still told from a new one", () => {
+it("from cluster version 7, a forgotten topic name can still be distinguished from a new one", () => {
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   const topics = Array.from({ length: 2 * PAST_TOPICS_MAX }, (_, nth) => `answers/${nth}`);
   driver.apply(...topics.map((topic) => publishOf(topic, "x")));
@@ -152,7 +152,7 @@ it("since behaviour 7 a forgotten name is still told from a new one", () => {
   expect(topics.filter((topic) => machine.pastThrough([`${topic}0000x`]) !== 0)).toEqual([]);
 });
 
-it("the records of forgotten names are what they were, and so are their hashes", () => {
+it("the records and hashes of forgotten topic names match the golden bytes", () => {
   const golden = readGolden("forgotten-names-v7.txt");
   // The first two share a record.
   const names = ["answers/0", "answers/3017", "sala/é/🌡"];

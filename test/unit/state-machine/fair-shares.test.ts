@@ -1,4 +1,4 @@
-/** What the machine counts to each user, and which user loses at its limits. */
+/** Per-user accounting in the state machine, and which user's data is dropped at a limit. */
 
 import { readFileSync } from "node:fs";
 import fc from "fast-check";
@@ -19,7 +19,7 @@ const times = <Item>(count: number, make: (n: number) => Item): Item[] =>
 const keyed = (user: string, n: number): Command => by(user, publish(user, {}, `key-${n}`));
 
 describe("a full table of idempotency keys", () => {
-  it("forgets the oldest of the user that has most", () => {
+  it("evicts the oldest key of the user with the most keys", () => {
     const driver = withUsers({ idempotencyKeysMax: 100, idempotencyAgeMs: 1_000 });
     const ofAna = times(5, (n) => keyed("ana", n));
     driver.apply(...ofAna);
@@ -36,14 +36,14 @@ describe("a full table of idempotency keys", () => {
     expect(driver.machine.idempotency.size).toBe(0);
   });
 
-  it("forgets the oldest of all while an older member may be in the cluster", () => {
+  it("evicts the oldest key overall in cluster version 6", () => {
     const driver = withUsers({ idempotencyKeysMax: 3 }, undefined, 6);
     driver.apply(keyed("ana", 0), ...times(3, (n) => keyed("greedy", n)));
     expect(driver.result(keyed("ana", 0))).toMatchObject({ replayed: false });
   });
 });
 
-describe("the shares of all users", () => {
+describe("the shared subscriptions of all users", () => {
   const join = (driver: Driver): void =>
     void driver.apply(
       open("g", { identity: loginOf("greedy") }),
@@ -52,7 +52,7 @@ describe("the shares of all users", () => {
       subscribe(2, 1, { filter: "ana", share: "a" }),
     );
 
-  it("lose the waiting messages of the user that has most, even if each of its shares is small", () => {
+  it("drop waiting messages from the user with the most, even if each of that user's subscriptions is small", () => {
     const driver = withUsers({ sharedWaitingMax: 100 });
     join(driver);
     driver.apply(close(1, 1), close(2, 1));
@@ -67,7 +67,7 @@ describe("the shares of all users", () => {
     expect(waiting + lost).toBe(430);
   });
 
-  it("go on when one user's members hold all that may be held", () => {
+  it("keep delivering to other users when one user's members reach the limit on held messages", () => {
     const driver = withUsers({ sharedHeldMax: 20 });
     join(driver);
     driver.apply(publish("greedy"), publish("ana"));
@@ -75,7 +75,7 @@ describe("the shares of all users", () => {
   });
 });
 
-it("counts wills, delayed messages, presences and announcements to the user that caused them", () => {
+it("wills, delayed messages, presences and client events are charged to the user that caused them", () => {
   const driver = withUsers();
   driver.apply(
     { kind: "announce-clients", isOn: true },
@@ -108,7 +108,7 @@ it("counts wills, delayed messages, presences and announcements to the user that
   expect([...driver.machine.holdings.all()]).toEqual([]);
 });
 
-it("decides the same after a restart at any point, and its sums stay those of the state", () => {
+it("a restart at any point changes no result, and the per-user totals match the state", () => {
   const makers: readonly ((user: string, n: number, machine: Machine) => Command)[] = [
     keyed,
     (user, n) => by(user, publish(`t${n}`, { retain: true, payload: new Uint8Array(300 * n) }, user)),
@@ -134,7 +134,7 @@ it("decides the same after a restart at any point, and its sums stay those of th
   );
   const sums = ({ holdings }: Machine) =>
     ["greedy", "ana", "rui"].map((user) => {
-      // A topic that several users wait for counts to the first, which the records do not tell.
+      // A topic that several users wait for is charged to the first one, and the records do not store who that was.
       const { user: _, items, topics, delayMemory, ...exact } = holdings.of(user);
       return exact;
     });
@@ -168,12 +168,12 @@ it("decides the same after a restart at any point, and its sums stay those of th
   );
 });
 
-describe("behaviour 6", () => {
+describe("the state of cluster version 6", () => {
   const lines = readFileSync(new URL("../golden/state-behaviour-6.txt", import.meta.url), "utf8")
     .trim()
     .split("\n");
 
-  it("is written byte for byte as its release wrote it, and that loads", () => {
+  it("matches the bytes that its release wrote, and those bytes load", () => {
     const driver = sixthGoldenDriver();
     driver.checkpoint();
     expect(driver.records().map(({ key, value }) => `${Buffer.from(value).toString("hex")} ${key}`)).toEqual(
@@ -189,7 +189,7 @@ describe("behaviour 6", () => {
     expect(driver.machine.holdings.of("ana")).toMatchObject({ delayed: 1, retained: 1 });
   });
 
-  it("has no consumer with workers, which needs version 7 of commands", () => {
+  it("rejects a consumer with workers, whose command needs envelope version 7", () => {
     const commands = [consumerOf("b", { workers: ["ana", "@staff"] }), keyed("ana", 1)];
     expect(sixthGoldenDriver().result(commands[0]!)).toMatchObject({ code: "upgrade_pending" });
     const encoder = new EnvelopeEncoder();

@@ -1,4 +1,4 @@
-/** The table of features: what follows from a command's declaration, and what the compiler cannot check. */
+/** The table of features: what is derived from a command's declaration, and rules that the compiler cannot check. */
 import { readdirSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -12,17 +12,17 @@ import { Driver } from "./driver.js";
 
 const COMMANDS: readonly Command[] = fc.sample(anyCommand, { numRuns: 1_000, seed: 1 });
 
-it("the properties of the codec are tried on every command", () => {
+it("the codec's property tests generate every kind of command", () => {
   const tried = new Set(COMMANDS.map(rulesOf));
   expect(COMMAND_RULES.filter((rules) => !tried.has(rules)).map(({ codec }) => codec.code)).toEqual([]);
 });
 
-describe("the behaviour that a command needs", () => {
-  it("gives the versions that earlier releases wrote", () => {
+describe("the cluster version that a command needs", () => {
+  it("maps to the envelope version that earlier releases wrote", () => {
     expect([1, 2, 3, 4, 5, 6, 7].map(envelopeVersionOf)).toEqual([2, 3, 4, 5, 5, 6, 7]);
   });
 
-  it("is supported exactly when a node of that behaviour can read the envelope", () => {
+  it("is reached exactly when a node of that version can read the command's envelope", () => {
     const driver = new Driver();
     for (let clusterVersion = 1; clusterVersion <= NEWEST_CLUSTER_VERSION; clusterVersion += 1) {
       driver.apply({ kind: "adopt-behaviour", clusterVersion });
@@ -42,15 +42,15 @@ type Coded = Parameters<typeof codeTable>[0];
 it.each<[string, Coded]>([
   ["the same byte", [{ code: [0x48] }, { code: [0x48] }]],
   ["the same two bytes", [{ code: [0x48, 1] }, { code: [0x48, 1] }]],
-  ["a byte that also leads two", [{ code: [0x48, 0] }, { code: [0x48] }]],
-  ["a byte that is another's with a flag", [{ code: [0x01], flagBits: 0x08 }, { code: [0x09] }]],
+  ["a byte that also starts a two-byte code", [{ code: [0x48, 0] }, { code: [0x48] }]],
+  ["another command's byte with a flag set", [{ code: [0x01], flagBits: 0x08 }, { code: [0x09] }]],
   ["the byte of an actor", [{ code: [ACTOR] }]],
   ["a zero byte", [{ code: [0] }]],
 ])("commands cannot have %s as their code", (_, codecs) => {
   expect(() => codeTable(codecs)).toThrow(/the code/);
 });
 
-it("the example in docs/adding-a-command.md is the code of delays", () => {
+it("the example in docs/adding-a-command.md matches the source code of delays", () => {
   const root = new URL("../../../", import.meta.url);
   const folder = new URL("src/state-machine/delays/", root);
   const flat = (text: string): string => text.replace(/\s+/g, " ");

@@ -1,4 +1,4 @@
-/** The counted memory of the state, against the heap after a collection. */
+/** Compares the state's counted memory with the heap size after garbage collection. */
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
@@ -96,7 +96,7 @@ function started(): Driver {
   return driver;
 }
 
-/** As they come from the log: with texts of their own. */
+/** Encodes and decodes the commands, so that they own their strings like commands read from the log. */
 function decoded(commands: readonly Command[]): readonly Command[] {
   const encoder = new EnvelopeEncoder();
   encoder.begin("1", 1);
@@ -104,7 +104,7 @@ function decoded(commands: readonly Command[]): readonly Command[] {
   return decodeEnvelope(encoder.finish(1, START_MS)).commands;
 }
 
-/** The machine, and the message store's tables of its topics. */
+/** Builds a loaded state machine, and the message store's tables for its topics. */
 function filled(load: (n: number) => Command[]): { machine: Machine; stores: unknown } {
   const driver = started();
   for (let from = 0; from < COUNT; from += 500)
@@ -130,11 +130,11 @@ function filled(load: (n: number) => Command[]): { machine: Machine; stores: unk
   return { machine, stores: [table, index] };
 }
 
-/** No state is let go: the compiler may hold one for a while, and its end would fall into another's measurement. */
+/** Keeps every state alive. The JIT may hold one for a while, and freeing it later would distort another measurement. */
 const held: unknown[] = [];
 
-describe.each(Object.entries(LOADS))("the memory of %s", (title, load) => {
-  it("is counted as the heap has it", () => {
+describe.each(Object.entries(LOADS))("the counted memory of %s", (title, load) => {
+  it("is close to the measured heap size", () => {
     const before = heapBytes();
     const state = filled(load);
     held.push(state);
@@ -144,7 +144,7 @@ describe.each(Object.entries(LOADS))("the memory of %s", (title, load) => {
     expect(measured / counted).toBeLessThan(1.15);
   });
 
-  it("is the same after a start, and gone after deleting", () => {
+  it("is the same after a restart, and zero after deletion", () => {
     const driver = started();
     for (let n = 0; n < 50; n += 1) driver.apply(...load(n));
     const { memoryBytes, outsideBytes } = driver.machine.size;
@@ -158,7 +158,7 @@ describe.each(Object.entries(LOADS))("the memory of %s", (title, load) => {
     for (const { name: rule } of [...driver.machine.alarms.all()])
       driver.apply({ kind: "remove-alarm", name: rule });
     for (let hold = 1; hold <= 50; hold += 1) driver.apply({ kind: "release-presence", hold });
-    // Displaced connections are remembered for a while, for their last words. A transaction's key belongs to no topic, and goes by age.
+    // Displaced connections are remembered briefly, for their last publishes. A transaction's key has no topic, and expires by age.
     driver.timeMs += title === "keys of transactions" ? 25 * 3_600_000 : 60_000;
     driver.apply({ kind: "tick" });
     for (const { name: topic } of [...driver.machine.topics.all()])

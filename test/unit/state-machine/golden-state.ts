@@ -1,4 +1,4 @@
-/** The states whose records are in test/unit/golden: one of every record, with and without what may be missing. */
+/** Builds the states stored in test/unit/golden: every kind of record, with and without its optional fields. */
 
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, START_MS } from "./driver.js";
@@ -28,14 +28,14 @@ export function firstGoldenDriver(): Driver {
   return driver;
 }
 
-/** test/unit/golden/state-v2.txt: the same, and then clients. */
+/** test/unit/golden/state-v2.txt: the same state, plus nodes and sessions. */
 export function goldenDriver(): Driver {
   const driver = firstGoldenDriver();
   driver.apply({ kind: "node-up", mqtt: "10.0.0.1:1883" });
   driver.applyFrom("2", { kind: "node-up", mqtt: "" });
   driver.applyFrom("3", { kind: "node-up", mqtt: "10.0.0.3:1883" });
   driver.apply({ kind: "node-down", node: "3", incarnation: 1 });
-  // 1: kept and connected, in the middle of everything.
+  // Session 1: persistent and connected, with exchanges and retained passes in progress.
   driver.apply(open("sensor", { will: willOf("gone", { qos: 2, retain: true, contentType: "text/plain" }) }));
   driver.apply(
     subscribe(
@@ -52,17 +52,17 @@ export function goldenDriver(): Driver {
   driver.apply(subscribe(1, 1, { filter: "set", qos: 2, noLocal: true, retainAsPublished: true }));
   driver.apply(progress(1, 1, { through: 2, done: [5], received: [4, 3], sentThrough: 5 }));
   driver.apply(progress(1, 1, { source: 1, received: [1] }));
-  // 2: kept, gone, its will still to come.
+  // Session 2: persistent and disconnected, with a pending will.
   driver.timeMs += 1000;
   const waiting = willOf("later", { delaySeconds: 30, expirySeconds: 60, properties });
   driver.applyFrom("2", open("asleep", { expirySeconds: 120, will: waiting }));
   driver.applyFrom("2", close(2, 1, { withWill: true }));
-  // 3: not kept.
+  // Session 3: not persistent.
   driver.applyFrom("2", open("guest", { expirySeconds: 0 }));
   return driver;
 }
 
-/** test/unit/golden/state-v3.txt: a session that waits for what is gone of the second of its passes. */
+/** test/unit/golden/state-v3.txt: a session whose second retained pass still refers to deleted messages. */
 export function goneDriver(): Driver {
   const driver = new Driver();
   driver.apply(open("a"));
@@ -76,7 +76,7 @@ export function goneDriver(): Driver {
   return driver;
 }
 
-/** test/unit/golden/state-v4.txt: since behaviour 2, with a topic that was made by name and two that ended. */
+/** test/unit/golden/state-v4.txt: cluster version 2, with an explicitly created topic and two removed ones. */
 export function upkeptDriver(): Driver {
   const driver = new Driver();
   driver.apply({ kind: "genesis", streamTag: "k3x9" }, { kind: "adopt-behaviour", clusterVersion: 2 });
@@ -88,7 +88,7 @@ export function upkeptDriver(): Driver {
   return driver;
 }
 
-/** test/unit/golden/state-v4-listed.txt: since behaviour 3, with persisted exchanges of the live stream and of a pass. */
+/** test/unit/golden/state-v4-listed.txt: cluster version 3, with persisted exchanges of the live stream and a retained pass. */
 export function listedDriver(): Driver {
   const driver = goneDriver();
   const live = {

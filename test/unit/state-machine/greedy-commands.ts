@@ -1,4 +1,4 @@
-/** For each kind of command, some that fit the state as it is, and that cause as much as they can beyond their own size. */
+/** Generates commands of each kind that are valid in the current state, and store as much as possible beyond their own size. */
 
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
@@ -64,7 +64,7 @@ export class Greedy {
     this.#machine = machine;
   }
 
-  /** A kind that is missing here does not compile. `null` stands for one whose fields are all that it could store. */
+  /** Every kind must be listed, or this does not compile. `null` marks a command that stores only its own fields. */
   readonly kinds: Record<Command["kind"], (() => Command) | null> = {
     publish: () => this.#acted(this.#publish()),
     delay: () => this.#acted(this.#delay(this.#chance.pick([1, 40]))),
@@ -160,7 +160,7 @@ export class Greedy {
       kind: "set-retention",
       rule: { filter: `r/${this.#next()}`, bytes: 1e9, whenFull: "refuse" },
     }),
-    // Its alarms are never due within a test: they are the cluster's messages, which the room of their watches has paid for.
+    // Its alarms never become due in a test. Their memory is reserved with the watches, and not by a later command.
     "set-alarm": () => ({
       kind: "set-alarm",
       name: "quiet",

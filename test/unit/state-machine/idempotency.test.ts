@@ -1,4 +1,4 @@
-/** Idempotency keys: the first answer again, a refusal, or a new start once forgotten. */
+/** Idempotency keys: a repeat gets the first result, a different request is rejected, and an expired key can be reused. */
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -11,7 +11,7 @@ const conflict = expect.objectContaining({ kind: "failed", code: "idempotency_co
 const isNew = expect.objectContaining({ kind: "published", replayed: false });
 
 describe("an idempotency key", () => {
-  it("gives the first answer to a repeat, and appends nothing", () => {
+  it("returns the first result for a repeated request, and appends nothing", () => {
     const driver = new Driver();
     driver.apply(publishOf("a", "0"));
     const { messages } = publishOf("a", "1");
@@ -28,26 +28,26 @@ describe("an idempotency key", () => {
     expect(driver.machine.head).toBe(4);
   });
 
-  it("works within one envelope", () => {
+  it("detects repeats and conflicts within one envelope", () => {
     const applied = new Driver().apply(keyed("a", "k"), keyed("a", "k"), keyed("a", "k", "other"));
     expect(applied.results).toEqual([isNew, expect.objectContaining({ replayed: true }), conflict]);
     expect(appended(applied)).toHaveLength(1);
   });
 
-  it("refuses another request", () => {
+  it("causes a conflict when it is reused for a different request", () => {
     const driver = new Driver();
     driver.apply(keyed("a", "k"));
     expect(driver.result(keyed("a", "k", "other"))).toEqual(conflict);
     expect(driver.machine.head).toBe(1);
   });
 
-  it("belongs to its topic", () => {
+  it("is scoped to its topic", () => {
     const driver = new Driver();
     driver.apply(keyed("a", "k"));
     expect(driver.result(keyed("b", "k", "other"))).toEqual(isNew);
   });
 
-  it("is not taken by a publish that failed", () => {
+  it("is not recorded by a failed publish", () => {
     const driver = new Driver({ retainedMessagesMax: 0 });
     const idempotency = { key: "k", digest: "d" };
     expect(driver.result(publishOf("a", "x", { idempotency }, { retain: true }))).toMatchObject({
@@ -58,7 +58,7 @@ describe("an idempotency key", () => {
     );
   });
 
-  it("is forgotten at its age by the log's time, not a moment earlier", () => {
+  it("expires exactly at its maximum age in log time", () => {
     const driver = new Driver({ idempotencyAgeMs: AGE_MS });
     driver.apply(keyed("a", "k"));
     driver.timeMs += AGE_MS - 1;
@@ -68,7 +68,7 @@ describe("an idempotency key", () => {
     expect(driver.machine.idempotency.size).toBe(1);
   });
 
-  it("is forgotten with its topic", () => {
+  it("is removed when its topic is deleted", () => {
     const driver = new Driver();
     driver.apply(keyed("a", "k"), keyed("b", "k"), { kind: "delete-topic", topic: "a" });
     expect(driver.machine.idempotency.size).toBe(1);
@@ -77,8 +77,8 @@ describe("an idempotency key", () => {
   });
 });
 
-describe("the table of keys", () => {
-  it("forgets the oldest past its ceiling", () => {
+describe("the table of idempotency keys", () => {
+  it("evicts the oldest key at its limit", () => {
     const driver = new Driver({ idempotencyKeysMax: 2 });
     driver.apply(keyed("a", "1"), keyed("b", "2"), keyed("a", "3"));
     expect(driver.machine.idempotency.size).toBe(2);
@@ -87,7 +87,7 @@ describe("the table of keys", () => {
     expect(driver.result(keyed("a", "1"))).toEqual(isNew);
   });
 
-  it("finds the oldest past holes that deleted topics left", () => {
+  it("still evicts the oldest key after a topic deletion left gaps", () => {
     const driver = new Driver({ idempotencyKeysMax: 2 });
     driver.apply(keyed("gone", "1"), keyed("a", "2"), { kind: "delete-topic", topic: "gone" });
     driver.apply(keyed("a", "3"), keyed("a", "4"));
@@ -96,7 +96,7 @@ describe("the table of keys", () => {
     expect(driver.result(keyed("a", "2"))).toEqual(isNew);
   });
 
-  it("after a long silence forgets some in each envelope, and answers as if all were forgotten", () => {
+  it("removes many expired keys over several envelopes, but treats them as expired at once", () => {
     const driver = new Driver({ idempotencyAgeMs: AGE_MS });
     const keys = Array.from({ length: 1200 }, (_, i) => keyed("a", `k${i}`));
     driver.apply(...keys);
@@ -110,7 +110,7 @@ describe("the table of keys", () => {
     expect(driver.result(keyed("a", "k1199", "other"))).toMatchObject({ replayed: true });
   });
 
-  it("is the same after a restart, and goes on forgetting", () => {
+  it("survives a restart, and keeps evicting and expiring keys", () => {
     const driver = new Driver({ idempotencyKeysMax: 3, idempotencyAgeMs: AGE_MS });
     driver.apply(keyed("a", "1"), keyed("a", "2"), keyed("a", "3"), keyed("a", "4"));
     driver.checkpoint();

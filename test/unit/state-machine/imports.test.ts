@@ -41,16 +41,16 @@ it.each([
   expect(decodeEnvelope(bytes).commands).toEqual([command]);
 });
 
-it("refuses them before cluster version 9", () => {
+it("import commands are rejected before cluster version 9", () => {
   for (const command of [IMPORT, ERASE, { kind: "set-retention", rule: IMPORT_RULE } as const])
     expect(driverAt(8).result(command)).toMatchObject({ code: "upgrade_pending" });
 });
 
-it("stores them under a name that no valid filter can spell", () => {
+it("imported readings are stored under a topic name that is not a valid filter", () => {
   expect(isTopicFilter(importedTopicOf("#"))).toBe(false);
 });
 
-it("appends only if nothing was imported or removed since the check for duplicates", () => {
+it("an import is appended only if nothing was imported or removed since the check for duplicates", () => {
   const driver = driverAt(9);
   expect(driver.result({ ...IMPORT, autoCreate: false })).toMatchObject({ code: "topic_not_found" });
   expect(driver.result(IMPORT).kind).toBe("published");
@@ -63,7 +63,7 @@ it("appends only if nothing was imported or removed since the check for duplicat
   expect(driver.machine.topics.size).toBe(0);
 });
 
-it("keeps a topic whose live messages are gone for as long as it has imported readings", () => {
+it("a topic without live messages is kept for as long as it has imported readings", () => {
   const driver = driverAt(9);
   const end: Command = { kind: "end-topics", topics: [{ id: 1, newestPosition: 1 }] };
   const remove: Command = { kind: "delete-topic", topic: importedTopicOf("t") };
@@ -74,7 +74,7 @@ it("keeps a topic whose live messages are gone for as long as it has imported re
   expect(driver.machine.pastThrough(["t"])).toBe(1);
 });
 
-it("accepts no change of their retention rule that could remove them", () => {
+it("a change to the import retention rule is rejected if it could remove imported readings", () => {
   const driver = driverAt(9);
   driver.apply(IMPORT);
   const refusal = { code: "invalid_request", detail: expect.stringContaining("jangada import rm") };

@@ -18,7 +18,7 @@ function put(filter: string, revision: number): Command {
   };
 }
 
-test("a deleted topic takes its jobs from a consumer whose filters no longer match it", () => {
+test("deleting a topic removes its jobs, even from a consumer whose filters no longer match it", () => {
   const machine = new Machine();
   const apply = (...commands: Command[]) => {
     const sequence = machine.appliedIndex + 1;

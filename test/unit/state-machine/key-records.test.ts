@@ -1,4 +1,4 @@
-/** Where the records of idempotency keys lie, and what that does to the state file. */
+/** The record keys under which idempotency keys are stored, and their effect on the size of the state file. */
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import { by, withUsers } from "./user-script.js";
 const keyed = (user: string, key: unknown, topic = user) => by(user, publish(topic, {}, `key/${key}`));
 const isKey = (key: string) => /^[iu]\//.test(key);
 
-it("keys from before behaviour 8 stay where they are, and are forgotten in their turn", () => {
+it("idempotency keys from before cluster version 8 keep their record keys, and are evicted in order", () => {
   const driver = withUsers({ idempotencyKeysMax: 2 }, undefined, 7);
   driver.apply(keyed("ana", 1), { kind: "adopt-behaviour", clusterVersion: 8 }, keyed("ana", 2));
   driver.checkpoint();
@@ -32,15 +32,18 @@ it("keys from before behaviour 8 stay where they are, and are forgotten in their
   }
 });
 
-it.each(["u/00000001", "u/zz/00000001", "u//", "i/1"])("a key's record at %s is damage", (key) => {
-  const driver = withUsers();
-  driver.apply(keyed("ana", 1));
-  driver.checkpoint();
-  const records = driver.records().map((record) => (isKey(record.key) ? { ...record, key } : record));
-  expect(() => Machine.load(records)).toThrow(/unknown key/);
-});
+it.each(["u/00000001", "u/zz/00000001", "u//", "i/1"])(
+  "an idempotency record under the malformed key %s fails to load",
+  (key) => {
+    const driver = withUsers();
+    driver.apply(keyed("ana", 1));
+    driver.checkpoint();
+    const records = driver.records().map((record) => (isKey(record.key) ? { ...record, key } : record));
+    expect(() => Machine.load(records)).toThrow(/unknown key/);
+  },
+);
 
-it("a table that is stored and loaded now and then answers as a plain list does", () => {
+it("the idempotency table behaves like a plain list across random checkpoints and restarts", () => {
   const step = fc.record({
     user: fc.constantFrom("ana", "ana", "rui", "greedy"),
     topic: fc.constantFrom("a", "b", "c"),

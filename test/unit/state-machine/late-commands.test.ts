@@ -1,4 +1,4 @@
-/** What the state remembers of late envelopes and of ended connections. Every step is followed by a restart from the records. */
+/** How the state handles late envelopes and closed connections. Every step is followed by a restart from the records. */
 import { beforeEach, expect, it } from "vitest";
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -33,7 +33,7 @@ const publishBy = (epoch: number, topic = "door") => publishOf(topic, "x", { pub
 const within = (ms: number, follows = false) => ({ deadline: { atMs: driver.timeMs + ms, follows } });
 const endedConnections = () => driver.records().filter(({ key }) => key.startsWith("l/"));
 
-it("a late envelope takes those with it that follow it, but still ends a connection", () => {
+it("an envelope past its deadline fails, as do those that follow it, but a disconnect still applies", () => {
   step("a", open("c"));
   expect(step("a", publishBy(1), within(0))).toBe("published");
   expect(step("a", publishBy(1), within(-1))).toBe("no_leader");
@@ -43,7 +43,7 @@ it("a late envelope takes those with it that follow it, but still ends a connect
   expect(step("a", publishBy(2), within(5_000, true))).toBe("published");
 });
 
-it("each connection has its last words until a later one publishes", () => {
+it("a displaced connection's publishes are accepted until a newer connection publishes", () => {
   step("a", open("c", { will: willOf("status") }));
   for (const node of ["b", "a"]) step(node, open("c"));
   expect(step("a", publishBy(1, "status"))).toBe("session_displaced");
@@ -52,7 +52,7 @@ it("each connection has its last words until a later one publishes", () => {
   expect(endedConnections()).toEqual([]);
 });
 
-it("two devices with one client id leave little behind, and not for long", () => {
+it("repeated takeovers of one client id leave at most 16 records, which expire within 20 seconds", () => {
   for (let i = 0; i < 40; i += 1) step("a", open("c"));
   expect(endedConnections()).toHaveLength(16);
   driver.timeMs += 20_000;
@@ -65,7 +65,7 @@ it.each([
   [8, 60_000, 106_000],
   [9, 60_000, 100_000],
 ])(
-  "at behaviour %i with a lag of %i ms, 100 seconds last %i ms of the log's time",
+  "in cluster version %i with a lag of %i ms, a 100-second expiry takes %i ms of log time",
   (clusterVersion, lagMs, lastsMs) => {
     driver = started({}, clusterVersion);
     step("a", TICK, { lagMs });
@@ -75,10 +75,10 @@ it.each([
   },
 );
 
-it("a CONNECT that waited for a new leader takes over no connection of another node from that time", () => {
+it("a CONNECT that waited for a new leader does not take over a connection opened on another node meanwhile", () => {
   const seenMs = driver.timeMs;
   driver.timeMs += 5_000;
-  // The cluster has restarted with a time that is three seconds behind the clock of the node a.
+  // The cluster has restarted with a log time that is three seconds behind the clock of node a.
   const waited = open("c", { arrivedMs: driver.timeMs + 500, seenMs });
   expect(step("b", open("c", { arrivedMs: driver.timeMs }))).toBe("opened");
   const deadline = { ...within(5_000).deadline, hasOutlivedLeader: true } as const;
@@ -87,14 +87,14 @@ it("a CONNECT that waited for a new leader takes over no connection of another n
   expect(step("a", waited)).toBe("opened");
 });
 
-it("a CONNECT that waited through a downtime takes over no connection from right after it", () => {
+it("a CONNECT that waited through an outage does not take over a connection opened just after it", () => {
   const seenMs = driver.timeMs;
   expect(step("b", open("c", { arrivedMs: seenMs + 100 }))).toBe("opened");
   const deadline = { ...within(5_000).deadline, hasOutlivedLeader: true } as const;
   expect(step("a", open("c", { arrivedMs: seenMs + 50, seenMs }), { deadline })).toBe("not_ready");
 });
 
-it("while the log lags, a CONNECT takes over only a connection that its node knew of", () => {
+it("while log time lags, a CONNECT takes over only a connection that its node had seen", () => {
   const seenMs = driver.timeMs;
   driver.timeMs += 900;
   const arrivedMs = driver.timeMs;
@@ -104,7 +104,7 @@ it("while the log lags, a CONNECT takes over only a connection that its node kne
   expect(step("b", open("c", { arrivedMs, seenMs }), { lagMs: 20 })).toBe("opened");
 });
 
-it("a delay is not made longer by the clock of a node that is ahead of the log's time", () => {
+it("a delay is not extended when the proposing node's clock is ahead of log time", () => {
   const { timeMs } = driver;
   const delay = {
     ...publishOf("lamp", "off"),

@@ -82,17 +82,20 @@ describe.each([false, true])("with a restart before each reading: %s", (restarts
     ["is set back by an hour", 3, (nowMs) => nowMs - HOUR],
     ["is set back by 26 years", 3, (nowMs) => nowMs - 26 * YEAR],
     ["is stuck in 2000", 3, () => "2000-01-01"],
-  ])("a clock that %s costs %i readings of three a minute, and its correction none", (_, missed, clock) => {
-    const cluster = new Cluster(UPGRADE, HOT, taken(1, START_MS));
-    const next = (value: number) => send(cluster.pass(20_000), taken(value, clock(cluster.timeMs)));
-    for (let nth = 0; nth < missed; nth += 1) expect(next(9)).toEqual([]);
-    expect(next(9)).toEqual(RAISED);
-    expect(next(1)).toEqual(CLEARED);
-    expect(send(cluster, taken(9, cluster.timeMs - 1_000))).toEqual(RAISED);
-  });
+  ])(
+    "a clock that %s causes %i missed readings at three per minute, and none when it is corrected",
+    (_, missed, clock) => {
+      const cluster = new Cluster(UPGRADE, HOT, taken(1, START_MS));
+      const next = (value: number) => send(cluster.pass(20_000), taken(value, clock(cluster.timeMs)));
+      for (let nth = 0; nth < missed; nth += 1) expect(next(9)).toEqual([]);
+      expect(next(9)).toEqual(RAISED);
+      expect(next(1)).toEqual(CLEARED);
+      expect(send(cluster, taken(9, cluster.timeMs - 1_000))).toEqual(RAISED);
+    },
+  );
 
   it.each([10_000, 24 * HOUR])(
-    "the only message after a clock is set back raises the alarm, %i ms after a reading",
+    "a single reading from a clock that was set back raises the alarm, %i ms after the previous reading",
     (ms) => {
       const cluster = new Cluster(UPGRADE, HOT, taken(1, START_MS)).pass(ms);
       expect(send(cluster, taken(9, cluster.timeMs - YEAR))).toEqual([]);
@@ -138,7 +141,7 @@ describe.each([false, true])("with a restart before each reading: %s", (restarts
     });
   });
 
-  it("a brief leak after a clock is set back is reported when it ends", () => {
+  it("a brief fault after a clock is set back is raised and cleared when it ends", () => {
     const cluster = new Cluster(UPGRADE, HOT, taken(1, START_MS), taken(9, START_MS - HOUR)).pass(2 * MINUTE);
     expect(send(cluster, taken(1, cluster.timeMs - HOUR))).toEqual([...RAISED, ...CLEARED]);
   });
@@ -151,14 +154,14 @@ describe.each([false, true])("with a restart before each reading: %s", (restarts
     expect([send(cluster, next), cluster.pass(HOUR).news()]).toEqual([[], []]);
   });
 
-  it("a clock that starts again in 2000 for each reading is followed", () => {
+  it("readings are evaluated from a device whose clock resets to the year 2000 before each one", () => {
     const cluster = new Cluster(UPGRADE, HOT, taken(1, "2000-01-01T00:00:09Z"));
     send(cluster.pass(HOUR), taken(9, "2000-01-01T00:00:05Z"));
     expect(send(cluster.pass(HOUR), taken(9, "2000-01-01T00:00:03Z"))).toEqual(RAISED);
   });
 });
 
-it("a late reading does not stop the timer of a condition, but ends a silence", () => {
+it("a late reading does not stop a condition's timer, but clears a silence alarm", () => {
   const cluster = new Cluster(UPGRADE, WARM, QUIET, reports(0), taken(-20, START_MS - HOUR));
   cluster.pass(3 * HOUR).apply(taken(-20, START_MS - YEAR));
   expect(cluster.sent).toHaveLength(3);
@@ -171,7 +174,7 @@ it("a will message is evaluated whatever its timestamp", () => {
   expect(cluster.news(reports(1), taken(9, START_MS), close(1, 1, { withWill: true }))).toEqual(RAISED);
 });
 
-it("a new rule ignores readings from before the message that it found", () => {
+it("a new rule ignores readings older than the topic's last stored message", () => {
   const cluster = new Cluster(UPGRADE, reports(9), HOT);
   expect(cluster.news(lastReading(cluster, 1, "holds"))).toEqual(RAISED);
   expect(cluster.news(taken(1, START_MS - HOUR))).toEqual([]);
@@ -192,7 +195,7 @@ it("a message with malformed properties is evaluated", () => {
   expect(new Cluster(UPGRADE, HOT, taken(9, 0, Uint8Array.of(0xff))).news()).toEqual(RAISED);
 });
 
-it("normal readings without timestamps are recorded once in ten minutes", () => {
+it("normal readings without timestamps update the watch's record only once in ten minutes", () => {
   const cluster = new Cluster(UPGRADE, HOT, ...Array(20).fill(reports(1)));
   cluster.checkpoint();
   const keys = Array.from({ length: 60 }, () => {

@@ -1,6 +1,6 @@
 /**
- * What holds of every history: the machine agrees with a naive one, with itself on another node, and with itself after
- * restarts at any point; a proposal that comes again or too early changes nothing.
+ * Properties of every history: the state machine agrees with a naive model, with another node, and with itself after
+ * restarts at any point. A duplicate or out-of-order proposal changes nothing.
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -92,13 +92,13 @@ const plain = ({ topic, timestampMs, payload, ...it }: StoredMessage): object =>
   body: textOf(payload),
 });
 
-/** The records against the order in which they came: a store has an order of its own. */
+/** Returns the records in reverse order, because a store does not keep the insertion order. */
 function stored(records: Map<string, Uint8Array>): StateRecord[] {
   return recordsOf(records).reverse();
 }
 
-describe("any history", () => {
-  it("gives what the naive machine gives", () => {
+describe("any history of topic commands", () => {
+  it("gives the same results and state as the naive model", () => {
     fc.assert(
       fc.property(history, (envelopes) => {
         const machine = new Machine(CEILINGS);
@@ -121,7 +121,7 @@ describe("any history", () => {
     );
   });
 
-  it("gives the same on every node, by way of the codec or not", () => {
+  it("gives the same results and state after a round trip through the codec", () => {
     fc.assert(
       fc.property(history, (envelopes) => {
         const one = new Machine(CEILINGS);
@@ -135,7 +135,7 @@ describe("any history", () => {
     );
   });
 
-  it("gives the same across restarts at any point", () => {
+  it("gives the same results and state with restarts at any point", () => {
     fc.assert(
       fc.property(
         history,
@@ -163,7 +163,7 @@ describe("any history", () => {
     );
   });
 
-  it("is not changed by proposals that come again or too early", () => {
+  it("is unaffected by duplicate or out-of-order proposals", () => {
     fc.assert(
       fc.property(history, fc.array(fc.integer({ min: -30, max: 30 })), (envelopes, detours) => {
         const straight = new Machine(CEILINGS);

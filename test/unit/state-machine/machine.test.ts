@@ -1,4 +1,4 @@
-/** The machine's commands, one after the other: what each gives, what it leaves, what it lets out. */
+/** The state machine's basic commands: the result, the state change and the effects of each. */
 import { describe, expect, it } from "vitest";
 import type { Command, CreateTopicCommand } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -17,7 +17,7 @@ const failed = (code: string) => expect.objectContaining({ kind: "failed", code 
 const DONE = { kind: "done" };
 
 describe("publish", () => {
-  it("gives positions over all topics and offsets in each", () => {
+  it("assigns positions across all topics, and offsets within each topic", () => {
     const driver = new Driver();
     const applied = driver.apply(publishOf("a", "1"), publishOf("b", "2"), publishOf("a", "3"));
     expect(appended(applied).map(({ topic, position, offset }) => [topic.name, position, offset])).toEqual([
@@ -40,7 +40,7 @@ describe("publish", () => {
     expect(driver.machine.topics.byName("a")).toMatchObject({ id: 1, nextOffset: 2, newestPosition: 3 });
   });
 
-  it("keeps everything of a message", () => {
+  it("preserves every field of a message", () => {
     const fields = { contentType: "text/plain", qos: 2, retain: true, expiresAtMs: START_MS + 1 } as const;
     const message = { ...fields, properties: Buffer.of(1, 1) };
     const [stored] = appended(new Driver().apply(publishOf("a", "body", { publisher: 7 }, message)));
@@ -56,7 +56,7 @@ describe("publish", () => {
     });
   });
 
-  it("places several messages of one command side by side", () => {
+  it("gives the messages of one command consecutive positions and offsets", () => {
     const driver = new Driver();
     driver.apply(publishOf("a", "0"));
     const { messages } = publishOf("a", "x");
@@ -76,7 +76,7 @@ describe("publish", () => {
     expect(driver.machine.topics.size).toBe(0);
   });
 
-  it("makes a missing topic only when it may, and within the ceiling", () => {
+  it("creates a missing topic only with autoCreate, and only within the topic limit", () => {
     const driver = new Driver({ topicsMax: 1 });
     expect(driver.result(publishOf("a", "1", { autoCreate: false }))).toEqual(failed("topic_not_found"));
     expect(story(driver.apply(publishOf("a", "1")))).toBe("+a [a@1]");
@@ -88,7 +88,7 @@ describe("publish", () => {
     expect(story(second)).toBe("[a@2]");
   });
 
-  it("refuses a command without messages loudly: no encoder writes one", () => {
+  it("throws an invariant error for a command without messages, which no encoder writes", () => {
     expect(() => new Driver().apply(publishOf("a", "", { messages: [] }))).toThrow(
       expect.objectContaining({ code: "invariant" }),
     );
@@ -96,7 +96,7 @@ describe("publish", () => {
 });
 
 describe("effects", () => {
-  it("gather the messages of an envelope into one append, topics first", () => {
+  it("list new topics first, then all messages of an envelope in one append", () => {
     const driver = new Driver();
     driver.apply(publishOf("a", "1"));
     expect(
@@ -104,7 +104,7 @@ describe("effects", () => {
     ).toBe("+b +c [a@2 b@3 c@4]");
   });
 
-  it("begin another append after a deletion", () => {
+  it("start a new append after a topic deletion", () => {
     const driver = new Driver();
     const applied = driver.apply(
       publishOf("a", "1"),
@@ -119,13 +119,13 @@ describe("effects", () => {
     expect(third?.offset).toBe(0);
   });
 
-  it("are none when nothing happened", () => {
+  it("are empty when nothing changed", () => {
     const driver = new Driver();
     expect(driver.apply(remove("a"), create("#")).effects).toEqual([]);
     expect(driver.apply()).toMatchObject({ outcome: "applied", results: [], effects: [] });
   });
 
-  it("name a topic by one frozen object", () => {
+  it("refer to a topic by one shared, frozen object", () => {
     const driver = new Driver();
     const [first, second] = appended(driver.apply(publishOf("a", "1"), publishOf("a", "2")));
     expect(first?.topic).toBe(second?.topic);
@@ -135,7 +135,7 @@ describe("effects", () => {
 });
 
 describe("topics", () => {
-  it("are created once, unless that is fine", () => {
+  it("cannot be created twice, and ifMissing leaves the existing one unchanged", () => {
     const driver = new Driver();
     driver.timeMs += 5;
     expect(driver.result(create("a", { retention: { ageMs: 10, bytes: 20 } }))).toEqual(DONE);
@@ -151,10 +151,10 @@ describe("topics", () => {
 
   it.each([
     ["a bad name", create("a/#"), "invalid_topic"],
-    ["no age", create("b", { retention: { ageMs: 0 } }), "invalid_request"],
-    ["no bytes", create("b", { retention: { bytes: 0 } }), "invalid_request"],
-    ["one too many", create("b"), "too_many_topics"],
-    ["one too many, if missing", create("b", { ifMissing: true }), "too_many_topics"],
+    ["a retention age of 0", create("b", { retention: { ageMs: 0 } }), "invalid_request"],
+    ["a retention size of 0", create("b", { retention: { bytes: 0 } }), "invalid_request"],
+    ["over the topic limit", create("b"), "too_many_topics"],
+    ["over the topic limit, with ifMissing", create("b", { ifMissing: true }), "too_many_topics"],
   ])("are not created: %s", (_, command, code) => {
     const driver = new Driver({ topicsMax: 1 });
     driver.apply(create("a"));
@@ -168,14 +168,14 @@ describe("topics", () => {
     [{ bytes: null }, { ageMs: 10 }],
     [{ ageMs: null, bytes: 21 }, { bytes: 21 }],
     [{ ageMs: null, bytes: null }, {}],
-  ])("change their retention by %j to %j", (retention, after) => {
+  ])("apply the retention update %j, giving %j", (retention, after) => {
     const driver = new Driver();
     driver.apply(create("a", { retention: { ageMs: 10, bytes: 20 } }));
     expect(driver.result({ kind: "update-topic", topic: "a", retention })).toEqual(DONE);
     expect(driver.machine.topics.byName("a")?.retention).toEqual(after);
   });
 
-  it("are neither changed nor deleted when they are not there", () => {
+  it("cannot be updated or deleted if they do not exist, or updated to an invalid retention", () => {
     const driver = new Driver();
     expect(driver.result({ kind: "update-topic", topic: "a", retention: {} })).toEqual(
       failed("topic_not_found"),
@@ -187,7 +187,7 @@ describe("topics", () => {
     );
   });
 
-  it("take everything along when they are deleted, and their id is not used again", () => {
+  it("lose their retained message and idempotency keys when deleted, and their id is not reused", () => {
     const driver = new Driver();
     const keyed = publishOf("a", "1", { idempotency: { key: "k", digest: "d" } }, { retain: true });
     driver.apply(keyed);
@@ -202,10 +202,10 @@ describe("topics", () => {
   });
 });
 
-describe("genesis", () => {
+describe("the genesis command", () => {
   const genesis = (streamTag: string): Command => ({ kind: "genesis", streamTag });
 
-  it("counts the first time", () => {
+  it("sets the stream tag only the first time", () => {
     const driver = new Driver();
     expect(driver.machine.streamTag).toBe("");
     expect(driver.result(genesis("ab12"))).toEqual(DONE);
@@ -213,11 +213,11 @@ describe("genesis", () => {
     expect(driver.machine.streamTag).toBe("ab12");
   });
 
-  it("renews the tag that is in force, and remembers how far its ids lead", () => {
+  it("replaces the current tag, and records the last position of the old one", () => {
     const driver = new Driver();
     driver.apply(genesis("ab12"), publishOf("a", "1"), publishOf("a", "2"));
     driver.apply({ kind: "genesis", streamTag: "cd34", renews: "ab12" });
-    // Who came second: the tag that it wants to renew is none any more.
+    // A second renewal of the same tag is ignored, because that tag is no longer current.
     expect(driver.result({ kind: "genesis", streamTag: "ef56", renews: "ab12" })).toEqual(DONE);
     driver.apply(publishOf("a", "3"));
     driver.checkpoint();
@@ -225,7 +225,7 @@ describe("genesis", () => {
     expect(driver.machine).toMatchObject({ streamTag: "cd34", formerTags: [{ tag: "ab12", through: 2 }] });
   });
 
-  it("remembers 64 tags", () => {
+  it("keeps the last 64 former tags", () => {
     const driver = new Driver();
     const tagOf = (number: number): string => `a${String(number).padStart(3, "0")}`;
     driver.apply(genesis(tagOf(0)));
@@ -245,7 +245,7 @@ describe("genesis", () => {
 });
 
 describe("time and indexes", () => {
-  it("time never moves backwards", () => {
+  it("log time never moves backwards", () => {
     const driver = new Driver();
     driver.apply(publishOf("a", "1"));
     driver.timeMs -= 3_600_000;
@@ -254,7 +254,7 @@ describe("time and indexes", () => {
     expect(driver.result(publishOf("a", "3"))).toMatchObject({ timestampMs: START_MS + 1 });
   });
 
-  it("entries without a command only move the index, which never goes back", () => {
+  it("an empty entry only advances the applied index, and an index that does not advance throws", () => {
     const machine = new Machine();
     machine.skip(2);
     expect(machine.appliedIndex).toBe(2);

@@ -1,4 +1,4 @@
-/** A field that goes missing while its device keeps reporting is a problem, and can raise an alarm. */
+/** A field that goes missing while its device keeps reporting is listed as a problem, and can raise an alarm. */
 import { describe, expect, it } from "vitest";
 import { missingFieldProblems } from "../../../src/services/overview/missing-fields.js";
 import { MISSING_FIELDS_SINCE } from "../../../src/state-machine/cluster-version.js";
@@ -35,16 +35,19 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
     return problemsOf(cluster).flatMap(({ topics }) => topics);
   }
 
-  it.each(FAILED)("a probe that fails with %s is a problem until it has a value", (payload) => {
-    const cluster = new Cluster(UPGRADE, WARM, QUIET);
-    send(cluster, VALUE, 3);
-    expect(send(cluster, payload, 2)).toEqual([]);
-    expect(send(cluster, payload)).toEqual(["d/1"]);
-    expect(send(cluster, VALUE)).toEqual([]);
-    expect(cluster.news()).toEqual([]);
-  });
+  it.each(FAILED)(
+    "a sensor that starts sending %s is listed as a problem until it sends a value",
+    (payload) => {
+      const cluster = new Cluster(UPGRADE, WARM, QUIET);
+      send(cluster, VALUE, 3);
+      expect(send(cluster, payload, 2)).toEqual([]);
+      expect(send(cluster, payload)).toEqual(["d/1"]);
+      expect(send(cluster, VALUE)).toEqual([]);
+      expect(cluster.news()).toEqual([]);
+    },
+  );
 
-  it.each(FAILED)("a probe that fails with %s raises one alarm", (payload) => {
+  it.each(FAILED)("a sensor that starts sending %s raises one alarm", (payload) => {
     const cluster = new Cluster(UPGRADE, PROBE, reports(1));
     expect(send(cluster, payload, 6)).toEqual([]);
     expect(send(cluster, payload, 3)).toEqual(["d/1"]);
@@ -56,7 +59,7 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
   });
 
   it.each([BATTERY, '{"t":null}'])(
-    "a topic that only ever sent %s is left alone (Ruuvi Station 686)",
+    "a topic that only ever sent %s causes no problem or alarm (Ruuvi Station 686)",
     (payload) => {
       const cluster = new Cluster(UPGRADE, HOT, PROBE);
       expect([send(cluster, payload, 10), cluster.news()]).toEqual([[], []]);
@@ -72,7 +75,7 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
     expect(send(cluster, '{"t":null}')).toEqual(["d/1"]);
   });
 
-  it("a probe that drops out briefly and then for good is a problem (Tasmota 1036)", () => {
+  it("a sensor is listed as a problem after a lasting dropout, but not after brief ones (Tasmota 1036)", () => {
     const cluster = new Cluster(UPGRADE, HOT);
     send(cluster, VALUE, 20);
     for (const payload of [BATTERY, VALUE, BATTERY, VALUE]) expect(send(cluster, payload)).toEqual([]);
@@ -97,13 +100,13 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
     expect(send(cluster, BATTERY, 3)).toEqual(topics);
   });
 
-  it("cluster version 8 tracks nothing", () => {
+  it("cluster version 8 does not track missing fields", () => {
     const cluster = new Cluster(HOT, reports(1));
     expect(send(cluster, '{"t":null}', 3)).toEqual([]);
   });
 });
 
-it.each([0, false, "off", { inner: 1 }])("%j is a value", (value) => {
+it.each([0, false, "off", { inner: 1 }])("the value %j does not count as missing", (value) => {
   expect(new Cluster(UPGRADE, PROBE, reports(1), reports(value)).pass(HOUR).news()).toEqual([]);
 });
 
@@ -114,21 +117,21 @@ it("a rule without a wildcard needs no earlier value (ThingsBoard 13284)", () =>
   ]);
 });
 
-it("a device that goes offline has no missing field", () => {
+it("a device's will message does not raise a missing-field alarm", () => {
   const will = willOf("d/1", { payload: Buffer.from("offline") });
   const cluster = new Cluster(UPGRADE, PROBE, open("c", { will }));
   cluster.apply(reports(1), close(1, 1, { withWill: true }));
   expect(cluster.pass(HOUR).news()).toEqual([]);
 });
 
-it("an edited duration keeps the timer, and another condition clears the alarm", () => {
+it("editing the duration keeps the timer, and changing the condition clears the alarm", () => {
   const cluster = new Cluster(UPGRADE, PROBE, reports(1), reports(null)).pass(20 * MINUTE);
   expect(cluster.news(set("probe", { ...MISSING, forMs: 15 * MINUTE }))).toEqual(["raised d/1"]);
   expect(cluster.news(set("probe", { when: "t > 8" }))).toEqual(["cleared d/1"]);
   expect(problemsOf(cluster)).toEqual([]);
 });
 
-it("the condition needs cluster version 9, unlike a comparison with the same words", () => {
+it('"is missing" needs cluster version 9, but a comparison with that text does not', () => {
   const comparison = set("text", { when: "t = is missing" });
   const cluster = new Cluster(comparison);
   expect(cluster.result(PROBE)).toMatchObject({ code: "upgrade_pending" });

@@ -1,6 +1,6 @@
 /**
- * The machine again, as simple as can be and slow: lists instead of indexes, everything looked for anew. Property tests hold
- * the real one against it.
+ * A simple, slow model of the state machine, with lists and linear searches instead of indexes. Property tests compare
+ * the real state machine with it.
  */
 
 import { isWildcard } from "../../../src/base/topic-names/topic-name.js";
@@ -21,7 +21,7 @@ interface NaiveMessage {
   readonly body: string;
   readonly qos: 0 | 1 | 2;
   readonly publisher: number;
-  /** Who had the session `publisher`. */
+  /** The client id of the session `publisher`. */
   readonly clientId: string | undefined;
   readonly expiresAtMs: number;
 }
@@ -34,7 +34,7 @@ interface NaiveAnswer {
   readonly count: number;
 }
 
-/** Ceilings, small enough for a test to reach them. */
+/** Limits that are small enough for a test to reach. */
 export const CEILINGS = {
   topicsMax: 3,
   retainedMessagesMax: 2,
@@ -53,7 +53,7 @@ export class NaiveMachine {
   #answers: NaiveAnswer[] = [];
   #nextId = 1;
 
-  /** Applies commands at a time; says of each what it gave: an error code, "done", or where its messages stand. */
+  /** Applies commands at a given time. Returns for each an error code, "done", or the positions of its messages. */
   apply(timeMs: number, commands: readonly Command[], node = "1", incarnation = 1): string[] {
     this.timeMs = Math.max(this.timeMs, timeMs);
     this.#answers = this.#answers.filter((it) => it.first.timeMs + CEILINGS.idempotencyAgeMs > this.timeMs);
@@ -182,7 +182,7 @@ export class NaiveMachine {
     return `${first.position}+${added.length}@${first.offset}`;
   }
 
-  /** What has expired goes one by one, until there is room. */
+  /** Removes expired retained messages one by one until the new one fits. */
   #makeRoom(body: string, topicId: number | undefined): boolean {
     while (!this.#fits(body, topicId)) {
       const [first] = this.retained

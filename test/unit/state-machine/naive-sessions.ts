@@ -1,6 +1,6 @@
 /**
- * Sessions as one would write them without a log to read from: every session has a queue, into which each message is put that matches
- * when it is published. Property tests hold the cursors of the real ones against it.
+ * A simple model of sessions without a log: every session has a queue, and each matching message is added to it when it
+ * is published. Property tests compare the real sessions' cursors with these queues.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -11,7 +11,7 @@ import {
   type Will,
 } from "../../../src/state-machine/command.js";
 
-/** What one session is to be sent of one message. */
+/** One pending delivery of a message to a session. */
 export interface NaiveDelivery {
   readonly position: number;
   readonly qos: 0 | 1 | 2;
@@ -23,7 +23,7 @@ interface NaivePass {
   readonly source: number;
   readonly asOf: number;
   readonly filters: readonly string[];
-  /** What goes at QoS 2 of what was retained when it began. */
+  /** The positions of the messages that were retained when the pass began and are delivered at QoS 2. */
   readonly atTwo: readonly number[];
   through: number;
   dealtWith: number[];
@@ -46,14 +46,14 @@ export interface NaiveSession {
   incoming: number[];
 }
 
-/** The rest of the naive machine, as sessions need it. */
+/** The parts of the naive machine that sessions need. */
 export interface NaiveHost {
   readonly timeMs: number;
   readonly head: number;
   publishWill(will: Will, session: number): void;
   /** Whether a retained message may match: for a wildcard, whether there is any at all. */
   mayHaveRetained(filter: string): boolean;
-  /** Those of QoS 2. */
+  /** The retained messages with QoS 2. */
   retainedAtTwo(): readonly { position: number; topic: string; clientId: string | undefined }[];
 }
 
@@ -66,7 +66,7 @@ export class NaiveSessions {
   readonly #host: NaiveHost;
   all: NaiveSession[] = [];
   nodes: { node: string; incarnation: number; mqtt: string; isUp: boolean }[] = [];
-  /** What the connections that were displaced are told, since the last `takeDisplaced`. */
+  /** The notices to displaced connections since the last `takeDisplaced`. */
   #displaced: string[] = [];
   #nextNumber = 1;
   #nextSource = 1;
@@ -79,7 +79,7 @@ export class NaiveSessions {
     return this.#displaced.splice(0);
   }
 
-  /** Begins an envelope of that node: what is due happens, the earliest first. */
+  /** Begins an envelope from that node: runs the due expiries and wills, earliest first. */
   begin(node: string, incarnation: number): void {
     for (const known of this.nodes) {
       if (known.node === node && known.incarnation === incarnation) known.isUp = true;
@@ -95,7 +95,7 @@ export class NaiveSessions {
     }
   }
 
-  /** What of a pass is retained no longer, and neither acknowledged nor known to be received. */
+  /** The messages of a pass that are no longer retained, and that the client has neither acknowledged nor received. */
   goneOf({ atTwo, through, dealtWith }: NaivePass): number[] {
     const retained = new Set(this.#host.retainedAtTwo().map(({ position }) => position));
     return atTwo.filter(
@@ -113,7 +113,7 @@ export class NaiveSessions {
     }
   }
 
-  /** Why a publish with a receipt is not carried out; `null` when it is, after which `received` is called. */
+  /** Why a publish with a receipt is skipped. If this is `null`, the caller publishes and then calls `remember`. */
   refuseReceipt(publisher: number, receipt: { epoch: number; packetId: number }): string | null {
     const session = this.#speaker({ session: publisher, epoch: receipt.epoch });
     if (session === undefined) return "session_displaced";
@@ -313,7 +313,7 @@ export class NaiveSessions {
     this.#displaced.push(`${number}/${epoch} at ${owner.node}.${owner.incarnation}: ${reason}`);
   }
 
-  /** Another connection of the same client id has come. */
+  /** Handles a takeover by another connection with the same client id. */
   #replace(session: NaiveSession, cleanStart: boolean): void {
     if (cleanStart || session.expirySeconds === 0) this.#end(session);
     else if (session.will?.delaySeconds === 0) this.#publishWill(session);

@@ -1,4 +1,4 @@
-/** Nodes as the log knows them: starts, ends, and the connections that go with them. */
+/** Nodes in the replicated state: what happens to their connections when they start or are declared down. */
 import { describe, expect, it } from "vitest";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, story } from "./driver.js";
@@ -8,7 +8,7 @@ const UP = { kind: "node-up", mqtt: "here:1883" } as const;
 const down = (node: string, incarnation: number) => ({ kind: "node-down", node, incarnation }) as const;
 const will = { will: willOf("gone") };
 
-/** Two nodes with clients: 1 and 3 at node 2, 2 at node 1. */
+/** Two nodes with clients: sessions 1 and 3 on node 2, and session 2 on node 1. */
 function twoNodes(): Driver {
   const driver = new Driver();
   driver.apply(UP);
@@ -29,7 +29,7 @@ describe("a node that starts", () => {
     ]);
   });
 
-  it("has lost the connections of its earlier starts, and nobody is told", () => {
+  it("loses the connections of its earlier incarnation and publishes their wills, without displacement effects", () => {
     const driver = twoNodes();
     driver.startAgain("2");
     expect(story(driver.applyFrom("2", UP))).toBe("+gone [gone@1 gone@2]");
@@ -42,14 +42,14 @@ describe("a node that starts", () => {
     });
   });
 
-  it("says it twice, and keeps its connections", () => {
+  it("keeps its connections if it sends node-up twice", () => {
     const driver = twoNodes();
     driver.applyFrom("2", UP);
     expect(owners(driver)).toEqual(["2", "1", "2"]);
     expect(driver.machine.nodes.up()[1]).toMatchObject({ mqtt: "here:1883", sessions: 2 });
   });
 
-  it("may let a client in before it says that it started", () => {
+  it("may accept a client before it sends node-up", () => {
     const driver = twoNodes();
     driver.startAgain("2");
     driver.applyFrom("2", open("d"));
@@ -63,8 +63,8 @@ describe("a node that starts", () => {
   });
 });
 
-describe("a node that is given up", () => {
-  it("loses those again that it let in between, before anything else was heard of it", () => {
+describe("a node that is declared down", () => {
+  it("loses a connection that it accepted since then when it is declared down again", () => {
     const driver = twoNodes();
     driver.applyFrom("2", down("2", 1), open("d"));
     expect(owners(driver)).toEqual([undefined, "1", "2"]);
@@ -72,7 +72,7 @@ describe("a node that is given up", () => {
     expect(owners(driver)).toEqual([undefined, "1", undefined]);
   });
 
-  it("loses its connections in the order of their sessions, and is told of each", () => {
+  it("loses its connections in session order, with a displacement effect for each", () => {
     const driver = twoNodes();
     const applied = driver.apply(down("2", 1));
     expect(story(applied)).toBe("session-displaced 1 session-displaced 3 +gone [gone@1 gone@2]");
@@ -89,16 +89,16 @@ describe("a node that is given up", () => {
   });
 
   it.each([
-    ["a node that nobody knows", down("9", 1)],
-    ["an earlier start", down("2", 0)],
-    ["a later start", down("2", 2)],
-  ])("%s: nothing happens", (_, command) => {
+    ["an unknown node", down("9", 1)],
+    ["an earlier incarnation", down("2", 0)],
+    ["a later incarnation", down("2", 2)],
+  ])("is unaffected if the node-down command names %s", (_, command) => {
     const driver = twoNodes();
     expect(driver.apply(command)).toMatchObject({ results: [{ kind: "done" }], effects: [] });
     expect(owners(driver)).toEqual(["2", "1", "2"]);
   });
 
-  it("is up again with whatever it proposes, but without its connections", () => {
+  it("is up again after any proposal, but without its connections", () => {
     const driver = twoNodes();
     driver.apply(down("2", 1));
     driver.checkpoint();
@@ -109,7 +109,7 @@ describe("a node that is given up", () => {
     expect(owners(driver)).toEqual([undefined, "1"]);
   });
 
-  it("publishes each will once, however often it is given up", () => {
+  it("has each will published once, even if it is declared down repeatedly", () => {
     const driver = twoNodes();
     driver.apply(down("2", 1));
     expect(story(driver.apply(down("2", 1)))).toBe("");

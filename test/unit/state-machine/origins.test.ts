@@ -3,50 +3,50 @@ import { describe, expect, it } from "vitest";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
-/** Proposals as "origin incarnation sequence", each with what becomes of it. */
+/** Proposals as "origin incarnation sequence", each with its expected outcome. */
 type Script = readonly (readonly [string, "applied" | "duplicate" | "out-of-order"])[];
 
 const SCRIPTS: Record<string, Script> = {
-  "in order": [
+  "consecutive sequence numbers are applied": [
     ["1 1 1", "applied"],
     ["1 1 2", "applied"],
     ["1 1 3", "applied"],
   ],
-  "a retry": [
+  "a retry is a duplicate": [
     ["1 1 1", "applied"],
     ["1 1 1", "duplicate"],
     ["1 1 2", "applied"],
     ["1 1 1", "duplicate"],
   ],
-  "a hole": [
+  "a proposal after a gap is out of order until the gap is filled": [
     ["1 1 1", "applied"],
     ["1 1 3", "out-of-order"],
     ["1 1 2", "applied"],
     ["1 1 3", "applied"],
   ],
-  "a stranger begins with 1": [
+  "a new origin must start at sequence 1": [
     ["9 4 2", "out-of-order"],
     ["9 4 1", "applied"],
   ],
-  "a restart begins again with 1": [
+  "a new incarnation must start at sequence 1": [
     ["1 1 1", "applied"],
     ["1 1 2", "applied"],
     ["1 2 3", "out-of-order"],
     ["1 2 1", "applied"],
     ["1 2 2", "applied"],
   ],
-  "what an earlier life proposed comes too late": [
+  "proposals of an earlier incarnation are ignored": [
     ["1 2 1", "applied"],
     ["1 1 1", "duplicate"],
     ["1 1 2", "duplicate"],
     ["1 2 2", "applied"],
   ],
-  "a hole under a new incarnation leaves the old one in force": [
+  "an out-of-order proposal of a new incarnation leaves the old incarnation current": [
     ["1 1 1", "applied"],
     ["1 2 2", "out-of-order"],
     ["1 1 2", "applied"],
   ],
-  "origins do not know each other": [
+  "each origin has its own sequence": [
     ["1 1 1", "applied"],
     ["2 1 1", "applied"],
     ["2 1 2", "applied"],
@@ -54,7 +54,7 @@ const SCRIPTS: Record<string, Script> = {
   ],
 };
 
-describe("proposals", () => {
+describe("deduplication of proposals", () => {
   it.each(Object.entries(SCRIPTS))("%s", (_, script) => {
     const machine = new Machine();
     let index = 0;
@@ -81,7 +81,7 @@ describe("proposals", () => {
     expect(machine.head).toBe(script.filter(([, outcome]) => outcome === "applied").length);
   });
 
-  it("tell which incarnation an origin is in, so that its next life can take a higher one", () => {
+  it("records each origin's incarnation, so that a restarted node can choose a higher one", () => {
     const machine = new Machine();
     expect(machine.origins.lastOf("1").incarnation).toBe(0);
     const envelope = { origin: "1", incarnation: 5, sequence: 1, timeMs: 1, commands: [] };

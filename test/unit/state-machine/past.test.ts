@@ -1,4 +1,4 @@
-/** Subscriptions of kept sessions that begin in the past: their passes, and the bytes of command and record. */
+/** Subscriptions of persistent sessions that replay history: their passes, and the bytes of their command and record. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { HISTORY_SINCE } from "../../../src/state-machine/cluster-version.js";
@@ -19,7 +19,7 @@ function past(pastAfter: number, ...filters: string[]): Command {
   };
 }
 
-/** Three messages, of which that of "r" is retained. */
+/** Connects a client and publishes three messages. The one on "r" is retained. */
 function connected(clusterVersion = HISTORY_SINCE): Driver {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion });
@@ -41,13 +41,13 @@ function passes(driver: Driver): string[] {
     );
 }
 
-it("only new filters get a pass, and only if there can be a message", () => {
+it("a history subscription creates a pass only for new filters that may have a message", () => {
   const driver = connected();
   driver.apply(past(3, "a"), past(3, "r"), past(1, "a", "r", "b"), past(0, "b"));
   expect(passes(driver)).toEqual(["r (3, 3]", "b (1, 3]"]);
 });
 
-it("UNSUBSCRIBE takes a filter out of its pass, which ends with its progress; a restart changes neither it nor the memory", () => {
+it("UNSUBSCRIBE removes a filter from its history pass, which survives a restart and ends when acknowledged", () => {
   const driver = connected();
   driver.apply(past(0, "a", "b"));
   driver.checkpoint();
@@ -61,7 +61,7 @@ it("UNSUBSCRIBE takes a filter out of its pass, which ends with its progress; a 
   expect(passes(driver)).toEqual([]);
 });
 
-it("is refused before its behaviour, and until a session of an old release has an in-flight table", () => {
+it("a history subscription is rejected before its cluster version, and until an old session has an in-flight table", () => {
   const refusal = { kind: "failed", code: "upgrade_pending" };
   expect(connected(HISTORY_SINCE - 1).machine.supports(past(0, "a"))).toBe(false);
   expect(connected(HISTORY_SINCE - 1).result(past(0, "a"))).toEqual(refusal);
@@ -72,7 +72,7 @@ it("is refused before its behaviour, and until a session of an old release has a
   expect(passes(driver)).toEqual(["a (0, 3]"]);
 });
 
-it("reads and writes the golden bytes", () => {
+it("a history subscription's command and record match the golden bytes", () => {
   const golden = readGolden("past-v7.txt");
   const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands: [past(300, "a")] };
   expect(Buffer.from(encodeEnvelope(envelope))).toEqual(golden.get("subscribe"));

@@ -30,18 +30,18 @@ function flood(driver: Driver, users: readonly string[]) {
   };
 }
 
-it("refuses the patches of the user that copies most in an envelope, and takes another's", () => {
+it("at an envelope's limit on patch output, the heaviest user's patches are rejected and another's is accepted", () => {
   const { bytes, lastTwo } = flood(withDocuments(NEWEST_CLUSTER_VERSION), Array(400).fill("greedy"));
   expect(lastTwo).toEqual(["overloaded", "published"]);
   expect(bytes).toBeGreaterThanOrEqual(8 * MIB);
   expect(bytes).toBeLessThan(9 * MIB);
 });
 
-it("bounds an envelope in which every patch has another user", () => {
+it("an envelope's patch output is bounded even if every patch comes from a different user", () => {
   const users = Array.from({ length: 1_000 }, (_, nth) => `user-${nth}`);
   expect(flood(withDocuments(NEWEST_CLUSTER_VERSION), users).bytes).toBeLessThan(17 * MIB);
 });
 
-it("decides as before until the behaviour is adopted", () => {
+it("in cluster version 7, the limit on patch output rejects the patches of all users", () => {
   expect(flood(withDocuments(7), Array(400).fill("greedy")).lastTwo).toEqual(["overloaded", "overloaded"]);
 });

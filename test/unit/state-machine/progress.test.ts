@@ -1,11 +1,11 @@
-/** How far a session is, and the packet identifiers of its publishes: what an acknowledgement leaves behind. */
+/** A session's delivery progress and the packet identifiers of its publishes: the state that acknowledgements change. */
 import { describe, expect, it } from "vitest";
 import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "./driver.js";
 import { close, open, progress, subscribe } from "./session-script.js";
 
-/** Session 1, subscribed to "t", with ten messages before it. */
+/** Session 1, subscribed to "t", with ten pending messages. */
 function withTen(): Driver {
   const driver = new Driver();
   driver.apply(open("a"), subscribe(1, 1, { filter: "t", qos: 2 }));
@@ -21,21 +21,45 @@ describe("progress in the live stream", () => {
   });
 
   it.each<[string, Partial<SessionProgress>[], object]>([
-    ["goes forward", [{ through: 3 }, { through: 5 }], state(5, [], [])],
-    ["and never back", [{ through: 5 }, { through: 3 }], state(5, [], [])],
-    ["nor beyond the head", [{ through: 99 }], state(10, [], [])],
-    ["out of order: ascending, each once", [{ done: [7, 4] }, { done: [5, 7] }], state(0, [4, 5, 7], [])],
-    ["what the cursor passes is forgotten", [{ done: [3, 5] }, { through: 3 }], state(3, [5], [])],
-    ["and not taken again", [{ through: 3 }, { done: [2, 4], received: [3, 6] }], state(3, [4], [6])],
+    ["advances the cursor", [{ through: 3 }, { through: 5 }], state(5, [], [])],
+    ["never moves the cursor back", [{ through: 5 }, { through: 3 }], state(5, [], [])],
+    ["never moves the cursor beyond the head", [{ through: 99 }], state(10, [], [])],
     [
-      "PUBREC: in the order in which they came",
+      "stores out-of-order acknowledgements sorted and without duplicates",
+      [{ done: [7, 4] }, { done: [5, 7] }],
+      state(0, [4, 5, 7], []),
+    ],
+    [
+      "drops the acknowledgements that the cursor has passed",
+      [{ done: [3, 5] }, { through: 3 }],
+      state(3, [5], []),
+    ],
+    [
+      "ignores acknowledgements at or below the cursor",
+      [{ through: 3 }, { done: [2, 4], received: [3, 6] }],
+      state(3, [4], [6]),
+    ],
+    [
+      "stores PUBRECs in arrival order",
       [{ received: [7, 4] }, { received: [5, 7] }],
       state(0, [], [7, 4, 5]),
     ],
-    ["PUBCOMP ends it", [{ received: [7, 4] }, { done: [7] }], state(0, [7], [4])],
-    ["also when it comes with its PUBREC", [{ received: [4], done: [4] }], state(0, [4], [])],
-    ["and a late PUBREC does not begin it again", [{ done: [4] }, { received: [4] }], state(0, [4], [])],
-    ["a cursor passes PUBRECs too", [{ received: [4, 6] }, { through: 5 }], state(5, [], [6])],
+    ["completes an exchange on PUBCOMP", [{ received: [7, 4] }, { done: [7] }], state(0, [7], [4])],
+    [
+      "completes an exchange whose PUBREC and PUBCOMP are reported together",
+      [{ received: [4], done: [4] }],
+      state(0, [4], []),
+    ],
+    [
+      "does not reopen a completed exchange on a late PUBREC",
+      [{ done: [4] }, { received: [4] }],
+      state(0, [4], []),
+    ],
+    [
+      "drops the PUBRECs that the cursor has passed",
+      [{ received: [4, 6] }, { through: 5 }],
+      state(5, [], [6]),
+    ],
   ])("%s", (_, news, expected) => {
     const driver = withTen();
     for (const it of news) driver.apply(progress(1, 1, it));
@@ -45,7 +69,7 @@ describe("progress in the live stream", () => {
     expect(driver.machine.sessions.byNumber(1)?.live).toMatchObject(expected);
   });
 
-  it("says how far was sent", () => {
+  it("records the highest position sent, up to the head", () => {
     const driver = withTen();
     driver.apply(progress(1, 1, { sentThrough: 6 }));
     driver.apply(progress(1, 1, { sentThrough: 4 }));
@@ -54,7 +78,7 @@ describe("progress in the live stream", () => {
     expect(driver.machine.sessions.byNumber(1)?.sentThrough).toBe(10);
   });
 
-  it("counts after the connection has ended, but not of one before", () => {
+  it("is accepted after a disconnect, but ignored once a newer connection exists", () => {
     const driver = withTen();
     driver.apply(close(1, 1), progress(1, 1, { through: 4 }));
     expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(4);
@@ -62,7 +86,7 @@ describe("progress in the live stream", () => {
     expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(4);
   });
 
-  it("is of several sessions in one command; what is of none is passed over", () => {
+  it("can cover several sessions in one command, and skips unknown sessions", () => {
     const driver = withTen();
     driver.apply(open("b"), subscribe(2, 1, { filter: "t" }), publishOf("t", "x"));
     const entry = (session: number, through: number): SessionProgress => ({
@@ -74,7 +98,7 @@ describe("progress in the live stream", () => {
     expect(driver.machine.sessions.page(0, 9).map(({ live }) => live.through)).toEqual([3, 11]);
   });
 
-  it("is not kept for a session that is not", () => {
+  it("is not stored for a non-persistent session", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }), publishOf("t", "x"));
     driver.apply(progress(1, 1, { through: 1, done: [1], sentThrough: 1 }));
@@ -84,7 +108,7 @@ describe("progress in the live stream", () => {
     });
   });
 
-  it("writes itself and not the subscriptions", () => {
+  it("rewrites the progress record, but not the subscriptions", () => {
     const driver = withTen();
     driver.checkpoint();
     driver.apply(progress(1, 1, { through: 3, done: [5] }));
@@ -103,7 +127,7 @@ describe("progress in a pass over retained messages", () => {
   const sources = (driver: Driver): number[] =>
     driver.machine.sessions.byNumber(1)!.passes.map(({ source }) => source);
 
-  it("is apart from the live stream and from other passes", () => {
+  it("is independent of the live stream and of other passes", () => {
     const driver = withPasses();
     driver.apply(progress(1, 1, { source: 2, through: 1, received: [2], sentThrough: 2 }));
     expect(driver.machine.sessions.byNumber(1)).toMatchObject({
@@ -116,7 +140,7 @@ describe("progress in a pass over retained messages", () => {
     });
   });
 
-  it("is over at its end", () => {
+  it("ends the pass when the cursor reaches its last position", () => {
     const driver = withPasses();
     driver.apply(progress(1, 1, { source: 1, through: 1 }));
     expect(sources(driver)).toEqual([1, 2]);
@@ -128,7 +152,7 @@ describe("progress in a pass over retained messages", () => {
     expect(driver.checkpoint()).toEqual(["m", "o/1", "p/00000001"]);
   });
 
-  it("of a source that is none is passed over", () => {
+  it("is ignored for an unknown source", () => {
     const driver = withPasses();
     const before = driver.machine.sessions.byNumber(1);
     expect(driver.result(progress(1, 1, { source: 7, through: 9, done: [9] }))).toEqual({ kind: "done" });
@@ -137,7 +161,7 @@ describe("progress in a pass over retained messages", () => {
   });
 });
 
-describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => {
+describe("QoS 2 publishes of a persistent session (MQTT 5.0, 4.3.3, method B)", () => {
   const qos2 = (packetId: number, body = "x", epoch = 1): Command =>
     publishOf("t", body, { publisher: 1, receipt: { epoch, packetId } }, { qos: 2 });
   const release = (packetId: number, epoch = 1): Command => ({
@@ -147,7 +171,7 @@ describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => 
     packetId,
   });
 
-  it("MQTT-4.3.3-10: one is appended once until it is released, wherever it comes again", () => {
+  it("MQTT-4.3.3-10: a retransmission is not appended again before PUBREL, even through another node", () => {
     const driver = new Driver();
     driver.apply(open("a"));
     expect(driver.apply(qos2(7)).results[0]).toMatchObject({ kind: "published", firstPosition: 1 });
@@ -161,7 +185,7 @@ describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => 
     expect(driver.apply(qos2(7, "y", 2)).results[0]).toMatchObject({ kind: "published", firstPosition: 2 });
   });
 
-  it("identifiers are apart from each other, and from those of other sessions", () => {
+  it("packet identifiers are independent of each other and of other sessions", () => {
     const driver = new Driver();
     driver.apply(open("a"), open("b"));
     driver.apply(
@@ -176,7 +200,7 @@ describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => 
     expect(driver.result(release(8))).toEqual({ kind: "done" });
   });
 
-  it("one that fails is not remembered", () => {
+  it("a failed publish does not reserve its packet identifier", () => {
     const driver = new Driver({ topicsMax: 1 });
     driver.apply(open("a"), publishOf("other", "x"));
     expect(driver.result(qos2(7))).toMatchObject({ code: "too_many_topics" });
@@ -185,14 +209,14 @@ describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => 
     expect(driver.result(qos2(7))).toMatchObject({ kind: "published" });
   });
 
-  it("of a session that keeps nothing have no place here", () => {
+  it("a publish with a receipt is rejected if the session is not persistent", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }));
     expect(driver.result(qos2(7))).toMatchObject({ code: "invalid_request" });
     expect(driver.machine.head).toBe(0);
   });
 
-  it("are gone with the session", () => {
+  it("a clean start discards the unreleased packet identifiers", () => {
     const driver = new Driver();
     driver.apply(open("a"), qos2(7), open("a", { cleanStart: true }));
     expect(driver.machine.sessions.byClientId("a")?.incoming.size).toBe(0);

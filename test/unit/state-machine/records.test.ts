@@ -1,4 +1,4 @@
-/** The state as records: the bytes of version 1 stay as they are, each change is given once, and damage stops the node. */
+/** The state as records: released formats keep their bytes, each change is written once, and damage stops the node. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -21,7 +21,7 @@ const recordsIn = (...files: string[]): StateRecord[] => {
   const byKey = new Map(files.flatMap((file) => [...readGolden(file)]));
   return [...byKey].map(([key, value]) => ({ key, value }));
 };
-/** Of version 2, unless another file is named. */
+/** The golden records of version 2, unless another file is named. */
 const goldenRecords = (file?: string): StateRecord[] =>
   file === undefined ? recordsIn("state-v2.txt", "state-v2-clients.txt") : recordsIn(file);
 
@@ -34,7 +34,7 @@ function codeOf(records: readonly StateRecord[]): string {
 }
 
 describe("records of version 1", () => {
-  it("give the state that they were written from", () => {
+  it("load into the state that they were written from", () => {
     const written = firstGoldenDriver().machine;
     const loaded = Machine.load(goldenRecords("state-v1.txt"));
     expect(loaded.stateHash()).toBe(written.stateHash());
@@ -47,13 +47,13 @@ describe("records of version 1", () => {
 });
 
 describe("records of version 2", () => {
-  it("are what they were", () => {
+  it("match the golden bytes", () => {
     const driver = goldenDriver();
     driver.checkpoint();
     expect(hex(driver.records())).toEqual(hex(goldenRecords()));
   });
 
-  it("give the state that they were written from", () => {
+  it("load into the state that they were written from", () => {
     const driver = goldenDriver();
     driver.checkpoint();
     const written = driver.machine;
@@ -66,7 +66,7 @@ describe("records of version 2", () => {
     expect(loaded.nextDueMs()).toBe(written.nextDueMs());
   });
 
-  it("of builds that knew no clients: who published a retained message was its session, and stays that", () => {
+  it("keep a session number as a retained message's publisher if an older build wrote one", () => {
     const loaded = Machine.load(recordsIn("state-v2.txt"));
     expect(loaded.stateHash()).toBe("a9a94f7da696495f");
     expect(loaded.retainedOf("set", START_MS)).toMatchObject({ publisher: 1, position: 3 });
@@ -77,7 +77,7 @@ describe("records of version 2", () => {
     expect(Machine.load(records.reverse()).stateHash()).toBe(goldenDriver().machine.stateHash());
   });
 
-  it("are copied: the store may use its bytes again", () => {
+  it("are copied on load, so the store may reuse its buffers", () => {
     const records = goldenRecords();
     const loaded = Machine.load(records);
     const before = loaded.stateHash();
@@ -85,14 +85,14 @@ describe("records of version 2", () => {
     expect(loaded.stateHash()).toBe(before);
   });
 
-  it("leave the host's own keys alone", () => {
+  it("load alongside a key that does not belong to the state machine", () => {
     const host = { key: "mark", value: Buffer.from("anything") };
     expect(codeOf([host])).toBe("none");
     expect(Machine.load([host]).appliedIndex).toBe(0);
     expect(codeOf([host, ...goldenRecords()])).toBe("none");
   });
 
-  it("keep keys short, however long the names are", () => {
+  it("have short keys, even for the longest topic names", () => {
     const driver = new Driver();
     const idempotency = { key: "k".repeat(255), digest: "d" };
     driver.apply(publishOf("ç".repeat(512), "x", { idempotency }, { retain: true }));
@@ -104,7 +104,7 @@ describe("records of version 2", () => {
   });
 });
 
-it("records with an in-flight table are what they were, and give the state that they were written from", () => {
+it("records with an in-flight table match the golden bytes, and load into the same state", () => {
   const driver = listedDriver();
   driver.checkpoint();
   expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v4-listed.txt")));
@@ -118,7 +118,7 @@ it("records with an in-flight table are what they were, and give the state that 
 });
 
 describe("records of version 3", () => {
-  it("are what they were, and give the state that they were written from", () => {
+  it("match the golden bytes, and load into the same state", () => {
     const driver = goneDriver();
     driver.checkpoint();
     expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v3.txt")));
@@ -127,12 +127,12 @@ describe("records of version 3", () => {
     expect(loaded.sessions.byNumber(1)?.passes.map(({ gone }) => gone)).toEqual([[], [2, 3]]);
   });
 
-  it("are only those of passes of which something is gone", () => {
+  it("are used only for the progress of a pass that has lost a retained message", () => {
     const versions = goldenRecords("state-v3.txt").map(({ key, value }) => `${key[0]}${value[0]}`);
     expect(new Set(versions)).toEqual(new Set(["m2", "n2", "t2", "r2", "o2", "s2", "p3"]));
   });
 
-  it("cut short or too long are damaged", () => {
+  it("fail with store_corrupt if truncated or too long", () => {
     const records = goldenRecords("state-v3.txt");
     const { value } = records.find(({ key }) => key.startsWith("p/"))!;
     const others = records.filter(({ key }) => !key.startsWith("p/"));
@@ -144,8 +144,8 @@ describe("records of version 3", () => {
   });
 });
 
-describe("records since behaviour 2", () => {
-  it("are what they were, and give the state that they were written from", () => {
+describe("records of cluster version 2", () => {
+  it("match the golden bytes, and load into the same state", () => {
     const driver = upkeptDriver();
     driver.checkpoint();
     expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v4.txt")));
@@ -153,7 +153,7 @@ describe("records since behaviour 2", () => {
     expect(loaded.stateHash()).toBe(driver.machine.stateHash());
   });
 
-  it("cut short or too long are damaged", () => {
+  it("fail with store_corrupt if truncated or too long", () => {
     const records = goldenRecords("state-v4.txt");
     for (const { key, value } of records) {
       const withOther = (other: Uint8Array): StateRecord[] =>
@@ -165,7 +165,7 @@ describe("records since behaviour 2", () => {
   });
 });
 
-describe("the first record of a stream that had other tags", () => {
+describe("the meta record of a stream with former tags", () => {
   const renewed = (): StateRecord => {
     const driver = new Driver();
     driver.apply({ kind: "genesis", streamTag: "k3x9" }, publishOf("a", "1"));
@@ -174,13 +174,13 @@ describe("the first record of a stream that had other tags", () => {
     return driver.records().find(({ key }) => key === "m")!;
   };
 
-  it("is what it was", () => {
+  it("matches the expected bytes", () => {
     expect(Buffer.from(renewed().value).toString("hex")).toBe(
       "030280d8c1a28c340202010470347930010101046b33783901",
     );
   });
 
-  it("cut short or too long is damaged", () => {
+  it("fails with store_corrupt if truncated or too long", () => {
     const { key, value } = renewed();
     for (let end = 0; end < value.length; end += 1)
       expect(codeOf([{ key, value: value.subarray(0, end) }])).toBe("store_corrupt");
@@ -188,8 +188,8 @@ describe("the first record of a stream that had other tags", () => {
   });
 });
 
-describe("changes", () => {
-  it("are given once, one a key", () => {
+describe("the changed records of a checkpoint", () => {
+  it("are returned once, with one change per key", () => {
     const driver = new Driver();
     for (let i = 0; i < 50; i += 1)
       driver.apply(publishOf("a", "1", {}, { retain: true }), publishOf("b", "2"));
@@ -199,7 +199,7 @@ describe("changes", () => {
     expect(driver.checkpoint()).toEqual(["m", "t/00000002", "o/1"]);
   });
 
-  it("have the index alone when entries changed nothing else", () => {
+  it("are only the meta record if nothing but the applied index changed", () => {
     const { machine } = new Driver();
     machine.skip(7);
     const [meta, ...others] = machine.takeChanges();
@@ -207,7 +207,7 @@ describe("changes", () => {
     expect(Machine.load([{ key: meta!.key, value: meta!.value! }]).appliedIndex).toBe(7);
   });
 
-  it("delete what a topic leaves behind", () => {
+  it("delete all records of a deleted topic", () => {
     const driver = new Driver();
     const idempotency = { key: "k", digest: "d" };
     driver.apply(publishOf("a", "1", { idempotency }, { retain: true }));
@@ -217,7 +217,7 @@ describe("changes", () => {
     expect(driver.records().map(({ key }) => key)).toEqual(["m", "o/1"]);
   });
 
-  it("share one buffer that nobody touches afterwards", () => {
+  it("are not overwritten by a later checkpoint", () => {
     const driver = new Driver();
     driver.apply(publishOf("a", "1"));
     const changes = driver.machine.takeChanges();
@@ -236,7 +236,7 @@ describe("damaged records", () => {
     );
   const keys = goldenRecords().map(({ key }) => key);
 
-  it.each(keys)("%s of a newer version asks for a newer release", (key) => {
+  it.each(keys)("fail with store_version if %s has a newer format version", (key) => {
     const newest =
       {
         p: RECORD_VERSION_ACCESS,
@@ -249,7 +249,7 @@ describe("damaged records", () => {
     expect(codeOf(newer)).toBe("store_version");
   });
 
-  it.each(keys)("%s cut short or too long", (key) => {
+  it.each(keys)("fail with store_corrupt if %s is truncated or too long", (key) => {
     const { length } = readGolden("state-v2.txt").get(key)!;
     for (let end = 0; end < length; end += 1) {
       expect(codeOf(changed(key, (value) => value.subarray(0, end)))).toBe("store_corrupt");
@@ -260,24 +260,24 @@ describe("damaged records", () => {
   it.each([
     ["no meta record", without("m")],
     ["the topic of a retained message is missing", without("t/00000001")],
-    ["a key that is no number", [...goldenRecords(), { key: "t/zz zz", value: Buffer.of(1) }]],
+    ["a key that is not a number", [...goldenRecords(), { key: "t/zz zz", value: Buffer.of(1) }]],
     [
-      "a topic twice",
+      "a duplicate topic",
       [...goldenRecords(), { key: "t/00000002", value: readGolden("state-v2.txt").get("t/00000001")! }],
     ],
     [
-      "a topic from the future",
+      "a topic id that was not assigned yet",
       [...without("t/00000003"), { key: "t/00000009", value: readGolden("state-v2.txt").get("t/00000003")! }],
     ],
     [
-      "an idempotency key from the future",
+      "an idempotency key number that was not assigned yet",
       [...without("i/00000001"), { key: "i/00000009", value: readGolden("state-v2.txt").get("i/00000001")! }],
     ],
-  ])("%s", (_, records) => {
+  ])("fail with store_corrupt: %s", (_, records) => {
     expect(codeOf(records)).toBe("store_corrupt");
   });
 
-  it("whatever the bytes are, there is a machine or that error", () => {
+  it("either load or fail with store_corrupt or store_version, whichever byte is changed", () => {
     const allowed = ["none", "store_corrupt", "store_version"];
     fc.assert(
       fc.property(fc.constantFrom(...keys), fc.nat(), fc.nat(255), (key, at, byte) => {
@@ -290,7 +290,7 @@ describe("damaged records", () => {
 });
 
 describe("the state's hash", () => {
-  it("tells states apart that differ in one thing", () => {
+  it("differs between states that differ in one detail", () => {
     const variants = [
       publishOf("a", "1"),
       publishOf("b", "1"),
@@ -307,14 +307,14 @@ describe("the state's hash", () => {
     expect(new Set([new Machine().stateHash(), ...hashes]).size).toBe(variants.length + 1);
   });
 
-  it("does not change by being asked, nor by a checkpoint", () => {
+  it("is unchanged by computing it or by a checkpoint", () => {
     const driver = goldenDriver();
     const before = driver.machine.stateHash();
     driver.checkpoint();
     expect(driver.machine.stateHash()).toBe(before);
   });
 
-  it("is the same for a state of many portions", () => {
+  it("is the same after a restart for a large state that is hashed in several chunks", () => {
     const driver = new Driver();
     const payload = Buffer.alloc(100_000, "x");
     for (let i = 0; i < 30; i += 1) driver.apply(publishOf(`t/${i}`, "", {}, { retain: true, payload }));

@@ -14,7 +14,7 @@ const all = (driver: Driver, nowMs = START_MS): string[] =>
   driver.machine.retained.matching(["#"], nowMs).map((message) => `${message.topic.name}=${body(message)}`);
 
 describe("retained messages", () => {
-  it("are the last of their topic; others leave them alone", () => {
+  it("are replaced only by a later message with the retain flag", () => {
     const driver = new Driver();
     driver.apply(retain("a", "1"), retain("a", "2"), publishOf("a", "3"), retain("b", "4"));
     expect(body(driver.machine.retainedOf("a", START_MS))).toBe("2");
@@ -22,7 +22,7 @@ describe("retained messages", () => {
     expect(all(driver)).toEqual(["a=2", "b=4"]);
   });
 
-  it("of several in one command: the last that is to be retained", () => {
+  it("keep the last one with the retain flag when one command has several messages", () => {
     const driver = new Driver();
     const message = (text: string, isRetained: boolean): OutgoingMessage =>
       publishOf("a", text, {}, { retain: isRetained }).messages[0]!;
@@ -31,7 +31,7 @@ describe("retained messages", () => {
     expect(all(driver)).toEqual(["a=2"]);
   });
 
-  it("are deleted by an empty payload, which is a message all the same (MQTT-3.3.1-10, 3.3.1-11)", () => {
+  it("are deleted by an empty payload, which is still published (MQTT-3.3.1-10, 3.3.1-11)", () => {
     const driver = new Driver();
     driver.apply(retain("a", "1"));
     const applied = driver.apply(retain("a", ""));
@@ -41,7 +41,7 @@ describe("retained messages", () => {
     expect(driver.result(retain("never", ""))).toMatchObject({ kind: "published" });
   });
 
-  it("are listed in position order, by topic", () => {
+  it("are listed in position order, and can be filtered by topic", () => {
     const driver = new Driver();
     driver.apply(retain("c", "1"), retain("a", "2"), retain("b", "3"), retain("c", "4"));
     expect(all(driver)).toEqual(["a=2", "b=3", "c=4"]);
@@ -49,7 +49,7 @@ describe("retained messages", () => {
     expect(matches.map(body)).toEqual(["2", "4"]);
   });
 
-  it("are left out from the moment they expire", () => {
+  it("are omitted from the moment they expire", () => {
     const driver = new Driver();
     driver.apply(retain("a", "1", { expiresAtMs: START_MS + 10 }), retain("b", "2"));
     expect(all(driver, START_MS + 9)).toEqual(["a=1", "b=2"]);
@@ -58,7 +58,7 @@ describe("retained messages", () => {
     expect(driver.machine.retained.count).toBe(2);
   });
 
-  it("say which client published them, whichever session it had", () => {
+  it("record the publishing client, independently of its session number", () => {
     const driver = new Driver();
     const guest = open("sensor", { expirySeconds: 0, will: willOf("will", { retain: true }) });
     driver.apply(guest, publishOf("a", "1", { publisher: 1 }, { retain: true }));
@@ -77,7 +77,7 @@ describe("retained messages", () => {
     ]);
   });
 
-  it("have a number for the client that no session has, and that stays what it is", () => {
+  it("identify the client by a stable number that cannot collide with a session number", () => {
     const ids = ["sensor", "praça", ...Array.from({ length: 10_000 }, (_, i) => `c${i}`)];
     const numbers = ids.map(clientNumberOf);
     expect(numbers.slice(0, 2)).toEqual([552_430_321_892_035, 549_727_410_435_895]);
@@ -86,7 +86,7 @@ describe("retained messages", () => {
     expect(Math.max(...numbers)).toBeLessThan(2 ** 49);
   });
 
-  it("give back every byte value of a small payload", () => {
+  it("preserve every byte value of a small payload across a restart", () => {
     const driver = new Driver();
     const payload = Uint8Array.from({ length: 256 }, (_, byte) => byte);
     driver.apply(retain("a", "", { payload }));
@@ -95,7 +95,7 @@ describe("retained messages", () => {
     expect([...driver.machine.retainedOf("a", START_MS)!.payload]).toEqual([...payload]);
   });
 
-  it("hold no more memory than their payload and their properties", () => {
+  it("copy their payload and properties instead of holding the log entry's buffer", () => {
     const driver = new Driver();
     const entry = Buffer.alloc(100_000, "x");
     driver.apply(retain("a", "", { payload: entry.subarray(0, 600), properties: entry.subarray(0, 3) }));
@@ -107,10 +107,10 @@ describe("retained messages", () => {
   });
 });
 
-describe("the ceilings of retained messages", () => {
+describe("the limits on retained messages", () => {
   const full = expect.objectContaining({ kind: "failed", code: "retained_full" });
 
-  it("on their number", () => {
+  it("reject a new retained message at the count limit, but allow a replacement", () => {
     const driver = new Driver({ retainedMessagesMax: 1 });
     driver.apply(retain("a", "1"), publishOf("b", "2"));
     expect(driver.result(retain("b", "3"))).toEqual(full);
@@ -122,7 +122,7 @@ describe("the ceilings of retained messages", () => {
     expect(driver.result(retain("b", "5"))).toMatchObject({ kind: "published" });
   });
 
-  it("on their bytes", () => {
+  it("reject growth beyond the byte limit, but allow an equal or smaller replacement", () => {
     const driver = new Driver({ retainedBytesMax: 10 });
     driver.apply(retain("a", "123456"), retain("b", "1234"));
     expect(driver.machine.retained.bytes).toBe(10);
@@ -134,7 +134,7 @@ describe("the ceilings of retained messages", () => {
     expect(driver.machine.retained.bytes).toBe(5);
   });
 
-  it("on the bytes of their properties as well", () => {
+  it("count the bytes of properties too", () => {
     const driver = new Driver({ retainedBytesMax: 10 });
     const properties = Buffer.of(1, 1);
     expect(driver.result(retain("a", "123456789", { properties }))).toEqual(full);
@@ -147,7 +147,7 @@ describe("the ceilings of retained messages", () => {
     expect(driver.machine.retained.bytes).toBe(0);
   });
 
-  it("let a smaller one take its topic's place even when they were lowered below what is there", () => {
+  it("allow a smaller replacement even after they were lowered below current usage", () => {
     const driver = new Driver();
     driver.apply(retain("a", "123456"), retain("b", "123456"));
     driver.checkpoint();
@@ -163,7 +163,7 @@ describe("retained messages that have expired", () => {
   const expiring = (topic: string, text: string, afterMs: number): Command =>
     retain(topic, text, { expiresAtMs: START_MS + afterMs });
 
-  it("make room for others, the first to expire first, and no more of them than have to", () => {
+  it("are evicted at the limit, earliest expiry first, and only as many as needed", () => {
     const driver = new Driver({ retainedMessagesMax: 4 });
     driver.apply(expiring("a", "1", 30), expiring("b", "2", 10), expiring("c", "3", 20), retain("d", "4"));
     driver.timeMs += 9;
@@ -176,7 +176,7 @@ describe("retained messages that have expired", () => {
     expect(all(driver, 0)).toEqual(["a=1", "d=4", "e=5", "f=6"]);
   });
 
-  it("make as much room as the bytes need, on their own topic as well", () => {
+  it("are evicted until the new message's bytes fit, including one on the same topic", () => {
     const driver = new Driver({ retainedBytesMax: 10 });
     driver.apply(expiring("a", "123", 1), expiring("b", "123", 2), retain("c", "1234"));
     driver.timeMs += 2;
@@ -185,7 +185,7 @@ describe("retained messages that have expired", () => {
     expect(driver.machine.retained.bytes).toBe(10);
   });
 
-  it("are no longer what a topic had when it got another, nor when it lost it", () => {
+  it("do not cause the eviction of a newer message that replaced them", () => {
     const driver = new Driver({ retainedMessagesMax: 3 });
     driver.apply(expiring("a", "1", 10), retain("a", "2"), expiring("b", "1", 10), expiring("b", "2", 20));
     driver.apply(expiring("c", "1", 10), retain("c", ""), retain("c", "2"));
@@ -194,7 +194,7 @@ describe("retained messages that have expired", () => {
     expect(all(driver, 0)).toEqual(["a=2", "b=2", "c=2"]);
   });
 
-  it("are gone from the records too, and go the same after a restart", () => {
+  it("are evicted in the same order after a restart, and their records are deleted", () => {
     const driver = new Driver({ retainedMessagesMax: 2 });
     driver.apply(expiring("a", "1", 10), expiring("b", "2", 10));
     driver.checkpoint();
@@ -206,7 +206,7 @@ describe("retained messages that have expired", () => {
     expect(all(driver, 0)).toEqual(["b=2", "c=3"]);
   });
 
-  it("that a client may have at QoS 2 stay known to its pass", () => {
+  it("stay listed in a retained pass after eviction if the client may have received them at QoS 2", () => {
     const driver = new Driver({ retainedMessagesMax: 1 });
     driver.apply(open("a"), retain("r", "x", { qos: 2, expiresAtMs: START_MS + 10 }));
     driver.apply(subscribe(1, 1, { filter: "r", qos: 2 }));

@@ -1,4 +1,4 @@
-/** Retention rules in the machine: which are taken, which one holds, what a full budget refuses, and their bytes. */
+/** Retention rules in the state machine: validation, precedence, full budgets, and stored formats. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -29,8 +29,8 @@ function measured(usedBytes: number, addedBytes: number): Command {
   return { kind: "measure-budgets", uses: [{ filter: "audit/#", usedBytes, addedBytes }] };
 }
 
-describe("a change", () => {
-  it("waits for its behaviour", () => {
+describe("a change to the retention rules", () => {
+  it("is rejected before the cluster version that adds rules", () => {
     const driver = new Driver();
     driver.apply({ kind: "adopt-behaviour", clusterVersion: RETENTION_RULES_SINCE - 1 });
     expect(driver.machine.supports(AUDIT)).toBe(false);
@@ -51,7 +51,7 @@ describe("a change", () => {
     expect(driver.machine.retention.size).toBe(0);
   });
 
-  it("may replace a rule at the limit of rules, and add none", () => {
+  it("can replace a rule but not add one when the limit on rules is reached", () => {
     const { outcomes } = setUp(
       ...Array.from({ length: limits.retentionRulesMax }, (_, n) => setRule(`t/${n}`)),
     );
@@ -72,7 +72,7 @@ describe("a change", () => {
   });
 });
 
-it("the most specific rule holds, in whatever order the rules were set, and # leaves topics under $ alone", () => {
+it("the most specific rule comes first whatever the creation order, and # does not match $ topics", () => {
   const order = ["a/b/c", "a/b/c/#", "a/b/+", "a/b/#", "a/+/c", "a/#", "+/b/c", "+/#", "#"];
   for (const filters of [order, order.toReversed()]) {
     const { current } = setUp(...[...filters, "$dead/+"].map((it) => setRule(it))).driver.machine.retention;
@@ -81,13 +81,13 @@ it("the most specific rule holds, in whatever order the rules were set, and # le
   }
 });
 
-it("a rule makes no topic permanent", () => {
+it("a retention rule does not prevent the removal of an empty topic", () => {
   const { machine } = setUp(AUDIT, FILL).driver;
   expect(machine.mayEnd(machine.topics.byName("audit/a")!)).toBe(true);
 });
 
 describe("a full budget", () => {
-  it("refuses within the same entry, makes no topic, and stays full over a restart", () => {
+  it("rejects later publishes in the same entry, creates no topic, and stays full after a restart", () => {
     const { driver, outcomes } = setUp(AUDIT, setRule("audit/debug"));
     expect(
       outcomes(FILL, publishOf("audit/b", ""), delayOf("audit/a", "k"), publishOf("audit/debug", "")),
@@ -99,7 +99,7 @@ describe("a full budget", () => {
     expect(outcomes(AUDIT, FILL)).toBe("done retention_full");
   });
 
-  it("gives a repeat its first answer, and keeps no receipt of a refused message", () => {
+  it("still returns the first result for a duplicate, and keeps no QoS 2 receipt for a rejected message", () => {
     const keyed = publishOf("audit/a", "x", { idempotency: { key: "k", digest: "d" } });
     const exact = (packetId: number) =>
       publishOf("audit/a", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
@@ -113,7 +113,7 @@ describe("a full budget", () => {
     expect(driver.machine.head).toBe(3);
   });
 
-  it("takes a will, a delayed message that is due, and the deletion of a retained message", () => {
+  it("accepts a will, a due delayed message, and the deletion of a retained message", () => {
     const retained = (body: string) => publishOf("audit/r", body, {}, { retain: true });
     const { driver, outcomes } = setUp(
       AUDIT,
@@ -128,7 +128,7 @@ describe("a full budget", () => {
     expect(outcomes(retained(""), retained(""))).toBe("published retention_full");
   });
 
-  it("counts what came after a measurement began", () => {
+  it("counts the bytes that were added after a measurement began", () => {
     const { driver, outcomes } = setUp(AUDIT, FILL);
     expect(outcomes(measured(0, 0), FILL)).toBe("done retention_full");
     const { addedBytes } = driver.machine.retention.uses()[0]!;
@@ -136,7 +136,7 @@ describe("a full budget", () => {
   });
 });
 
-describe("the formats", () => {
+describe("the stored formats of retention rules", () => {
   const golden = readGolden("retention-v7.txt");
 
   it.each([
@@ -144,12 +144,12 @@ describe("the formats", () => {
     ["set-limits", setRule("é/+", { ageMs: 300, last: 100 })],
     ["remove", removeRule("audit/#")],
     ["measure", measured(300, 5)],
-  ])("keep the bytes of %s", (name, command) => {
+  ])("match the golden bytes for the %s command", (name, command) => {
     expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(golden.get(name));
     expect(decodeEnvelope(golden.get(name)!).commands).toEqual([command]);
   });
 
-  it("keep the bytes of a record", () => {
+  it("match the golden bytes for a record", () => {
     const { driver } = setUp(AUDIT, FILL, measured(5, 0));
     driver.checkpoint();
     const { key, value } = driver.records().find((it) => it.key.startsWith("k/"))!;

@@ -1,4 +1,4 @@
-/** Changes of retention rules in short. */
+/** Helpers that build commands to set and remove retention rules. */
 import type { RetentionChange, RetentionRule } from "../../../src/state-machine/command.js";
 
 export const FOREVER = Number.POSITIVE_INFINITY;

@@ -1,4 +1,4 @@
-/** Since behaviour 6: commands whose right is gone, logouts, and the client ids that other users hold. */
+/** From cluster version 6: commands whose permission was revoked, logouts, and client ids that other users hold. */
 
 import { expect, it } from "vitest";
 import {
@@ -44,14 +44,14 @@ it.each<[string, AccessChange, string]>([
   ["a block", block("a"), "login_failed"],
   ["a new password", { op: "set-user", name: "a", password: "new" }, "login_failed"],
   ["the user's removal", { op: "remove-user", name: "a" }, "login_failed"],
-])("a publish that was taken before %s", (_, one, expected) => {
+])("a publish is authorized again if it is applied after %s", (_, one, expected) => {
   const driver = driverWith(6, user("a", "@g"), grant("@g", "write", "x"), grant("a", "write", "y"));
   driver.apply(open("c", { identity }), change(one));
   expect(outcome(driver, by(identity, publishOf("x", "m")))).toBe(expected);
   expect(outcome(driver, inSession("x"))).toBe(expected === "login_failed" ? "session_displaced" : expected);
 });
 
-it("a session's publish is judged with its client id, and a visitor's not by the user who took the session", () => {
+it("a session's publish is authorized with its client id, and an anonymous one not as the session's new user", () => {
   const driver = driverWith(6, user("a"), grant("a", "write", "%c"), grant("@anonymous", "write", "c"));
   driver.apply(open("c", { identity: ANONYMOUS_IDENTITY }), change(revoke("@anonymous", "write", "c")));
   driver.apply(open("c", { identity }));
@@ -60,7 +60,7 @@ it("a session's publish is judged with its client id, and a visitor's not by the
   expect(outcome(driver, by(ANONYMOUS_IDENTITY, inSession("c")))).toBe("not_authorized");
 });
 
-it("an act of management needs an administrator where it is applied; the first user ends the open login", () => {
+it("an access change needs an administrator when it is applied, and open access ends with the first user", () => {
   const driver = driverWith(6, user("a", "@admins"), user("b", "@admins"));
   const unblock = change(block("a", false));
   driver.apply(change(block("a")));
@@ -98,7 +98,7 @@ it.each([
   [5, 1],
   [6, 0],
 ])(
-  "at behaviour %i a new password leaves %i wills of the old one, delayed or not",
+  "in cluster version %i, a password change lets %i wills of the old connection be published, delayed or not",
   (clusterVersion, left) => {
     for (const delaySeconds of [0, 1]) {
       const driver = driverWith(clusterVersion, user("a"), grant("a", "write", "w"));
@@ -118,7 +118,7 @@ const logOut = (cookie: string, name = "a"): Command => ({
   expiresAtMs: START_MS + 1_000,
 });
 
-it("a logout ends one cookie, survives a restart, and is forgotten after the cookie has expired", () => {
+it("a logout revokes one cookie, survives a restart, and is removed after the cookie has expired", () => {
   const driver = driverWith(6, user("a"), grant("a", "write", "x"));
   const admits = (cookie: string) => driver.machine.access.admits({ ...identity, cookie });
   driver.apply(logOut("k"), logOut("k"));
@@ -134,7 +134,7 @@ it("a logout ends one cookie, survives a restart, and is forgotten after the coo
   expect([[...driver.machine.access.logouts.users()], driver.machine.stateHash()]).toEqual([["b"], hash]);
 });
 
-it("a logout that has no room ends all older cookies of the user, and no newer one", () => {
+it("a logout beyond the per-user limit revokes all of the user's older cookies, but no newer one", () => {
   const driver = driverWith(6, user("a"));
   driver.apply(...Array.from({ length: limits.logoutsPerUserMax + 1 }, (_, i) => logOut(`${i}`)));
   driver.checkpoint();
@@ -159,7 +159,7 @@ function occupied(clusterVersion: number): Driver {
   return driver;
 }
 
-it("a user takes the client id that is its name, inherits nothing, and keeps it", () => {
+it("a user can take over the client id that equals its name, gets a new session, and cannot be displaced", () => {
   const device = { identity: loginOf("dev") };
   expect(outcome(occupied(5), open("dev", device))).toBe("not_authorized");
   const driver = occupied(6);
@@ -169,7 +169,7 @@ it("a user takes the client id that is its name, inherits nothing, and keeps it"
   expect(outcome(driver, open("other", device))).toBe("not_authorized");
 });
 
-it("a block frees the user's client ids, and a session that was not taken is there after it", () => {
+it("blocking a user frees its client ids, and an untouched session resumes after unblocking", () => {
   const driver = occupied(6);
   driver.apply(change(block("a")));
   expect(driver.result(open("other", { identity: loginOf("dev") }))).toMatchObject({ present: false });
@@ -179,7 +179,7 @@ it("a block frees the user's client ids, and a session that was not taken is the
   });
 });
 
-it("the sessions without a connection are counted for each user, also after a restart", () => {
+it("offline sessions are counted per user, also after a restart", () => {
   const driver = occupied(6);
   const away = () => ["", "a", "dev"].map((name) => driver.machine.sessions.awayOf(name));
   expect(away()).toEqual([0, 1, 0]);
@@ -191,7 +191,7 @@ it("the sessions without a connection are counted for each user, also after a re
   expect(away()).toEqual([0, 0, 1]);
 });
 
-it("the records of behaviour 6 stay as they are: a logout, and a share's member with its window", () => {
+it("the records of a logout and of a shared subscription member's window match the golden bytes of version 6", () => {
   const driver = driverWith(6, user("a"), grant("a", "read", "x"));
   driver.apply(logOut("k"), open("c", { identity }), subscribe(1, 1, { filter: "x", share: "s" }));
   driver.apply(

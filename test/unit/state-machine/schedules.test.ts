@@ -1,4 +1,4 @@
-/** Schedules in the state machine, since behaviour 7. */
+/** Schedules in the state machine, from cluster version 7. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -28,7 +28,7 @@ function started(...commands: Command[]): Driver {
   return driver;
 }
 
-/** The next occurrence of everything that waits. */
+/** Builds the command that publishes the next occurrence of every schedule. */
 function recur({ machine }: Driver): Command {
   const occurrences = [...machine.delayed()].map(({ number, dueMs }) => ({
     number,
@@ -45,7 +45,7 @@ function at(driver: Driver, ms: number, ...commands: Command[]) {
 
 const dueOf = ({ machine }: Driver): number[] => [...machine.delayed()].map(({ dueMs }) => dueMs - START_MS);
 
-it("is refused until its behaviour is adopted", () => {
+it("schedule commands are rejected before cluster version 7", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
   for (const command of [EVERY, cron(1), recur(started(EVERY))]) {
@@ -73,7 +73,7 @@ describe.each([
     [[CANCEL, cron(1_000)]],
     [[delayOf("t", "k")]],
     [[cronOf("t", "k", "@daily", START_MS + 1_000)]],
-  ])("does nothing to a cancelled or replaced schedule (%#)", (commands) => {
+  ])("is not published if the schedule was cancelled or replaced (%#)", (commands) => {
     const driver = started(schedule);
     expect(at(driver, 1_000, ...commands, recur(driver))).toEqual([]);
   });
@@ -85,7 +85,7 @@ describe.each([
   });
 });
 
-it("before behaviour 8, what is late neither waits nor expires nor says so", () => {
+it("before cluster version 8, a late message is published without waiting, expiring or being marked as late", () => {
   const driver = started({ ...everyOf("t", "k", 9_000), expirySeconds: 1 }, delayOf("t", "once"));
   const messages = [...at(driver, 15_000, { kind: "tick" }), ...at(driver, 15_000, recur(driver))];
   expect(messages.map(({ payload, properties }) => `${payload} ${properties.length}`)).toEqual([
@@ -94,12 +94,12 @@ it("before behaviour 8, what is late neither waits nor expires nor says so", () 
   ]);
 });
 
-it("a proposal that has outlasted its next time makes no second late message", () => {
+it("an occurrence that is applied after its next due time is not published", () => {
   const driver = started(cron(1_000));
   expect([at(driver, 2_000, recur(driver)), dueOf(driver)]).toEqual([[], [1_000]]);
 });
 
-it("a period keeps its grid over a restore and an outage", () => {
+it("an interval schedule stays aligned to its start time across a restore and an outage", () => {
   const driver = started(EVERY);
   driver.checkpoint();
   driver.restart();
@@ -109,26 +109,38 @@ it("a period keeps its grid over a restore and an outage", () => {
 });
 
 it.each([
-  ["the same period keeps its time", EVERY, 900, EVERY, 1_000],
+  ["the same period keeps the due time", EVERY, 900, EVERY, 1_000],
   ["the same period keeps a late occurrence", EVERY, 5_500, EVERY, 1_000],
-  ["another period starts anew", EVERY, 900, everyOf("t", "k", 2_000), 2_900],
-  ["a past time gives the grid", EVERY, 900, anchored(-7_700), 1_300],
-  ["the next time of the grid keeps a late occurrence", anchored(1_000), 5_500, anchored(6_000), 1_000],
-  ["a later time postpones", anchored(1_000), 900, anchored(6_000), 6_000],
+  ["a different period restarts the timer", EVERY, 900, everyOf("t", "k", 2_000), 2_900],
+  ["a start time in the past aligns the period to it", EVERY, 900, anchored(-7_700), 1_300],
+  [
+    "starting at the next aligned time keeps a late occurrence",
+    anchored(1_000),
+    5_500,
+    anchored(6_000),
+    1_000,
+  ],
+  ["a later start time postpones it", anchored(1_000), 900, anchored(6_000), 6_000],
   ["the same expression keeps a late occurrence", cron(1_000), 5_500, cron(6_000), 1_000],
   ["a past time keeps a late occurrence", cron(1_000), 5_500, cron(6_000, START_MS), 1_000],
   ["a delay postpones an expression that is due", cron(1_000), 1_000, cron(9_000, 7_500), 9_000],
   ["a time postpones an expression that is due", cron(1_000), 1_000, cron(9_000, START_MS + 9_000), 9_000],
-  ["a delay is given up just as the expression is due", cron(9_000, 8_500), 1_100, cron(1_000), 1_100],
   [
-    "a time is given up just as the expression is due",
+    "removing the delay just as the expression is due makes it due at once",
+    cron(9_000, 8_500),
+    1_100,
+    cron(1_000),
+    1_100,
+  ],
+  [
+    "removing the start time just as the expression is due makes it due at once",
     cron(9_000, START_MS + 9_000),
     1_100,
     cron(1_000),
     1_100,
   ],
   ["a later start postpones an expression", cron(1_000), 900, cron(6_000, 5_000), 6_000],
-])("registered again: %s", (_, first, ms, second, dueMs) => {
+])("registering a schedule again: %s", (_, first, ms, second, dueMs) => {
   const driver = started(first);
   expect([at(driver, ms, second), dueOf(driver)]).toEqual([[], [dueMs]]);
 });
@@ -137,7 +149,7 @@ it.each([
   [7, 1_013],
   [8, 1_000],
 ])(
-  "at behaviour %i, a first time that passes before its commit is due at %i, and occurs",
+  "in cluster version %i, a first occurrence that passes before the commit is due at %i ms, and is published",
   (clusterVersion, dueMs) => {
     const driver = started({ kind: "adopt-behaviour", clusterVersion });
     expect([at(driver, 1_013, cron(1_000)), dueOf(driver)]).toEqual([[], [dueMs]]);
@@ -145,7 +157,7 @@ it.each([
   },
 );
 
-it("a slow registration with another start repeats no occurrence, also after a restart", () => {
+it("a delayed registration with a different start repeats no occurrence, even after a restart", () => {
   const driver = started(cron(1_000, 500));
   expect(at(driver, 1_000, recur(driver), cron(1_000, 500))).toHaveLength(1);
   driver.checkpoint();
@@ -153,7 +165,7 @@ it("a slow registration with another start repeats no occurrence, also after a r
   expect([at(driver, 1_100, cron(1_000, 5)), dueOf(driver)]).toEqual([[], [2_000]]);
 });
 
-it("the records give the same machine, whatever happens between the slices of a checkpoint", () => {
+it("the records load into the same state, whatever is applied between the slices of a checkpoint", () => {
   const command = fc
     .tuple(
       fc.constantFrom<Command>(EVERY, cron(1_000), delayOf("t", "k"), CANCEL),
@@ -185,7 +197,7 @@ it("the records give the same machine, whatever happens between the slices of a 
   );
 });
 
-describe("the formats", () => {
+describe("the stored formats of schedules", () => {
   const golden = readGolden("schedules-v7.txt");
   const schedules = [
     ["every", EVERY],
@@ -193,7 +205,7 @@ describe("the formats", () => {
   ] as const;
 
   it.each([...schedules, ["recur", recur(started(cron(1_000)))] as const])(
-    "keep the command %s",
+    "match the golden bytes for the %s command",
     (name, command) => {
       const bytes = golden.get(name)!;
       expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(bytes);
@@ -201,7 +213,7 @@ describe("the formats", () => {
     },
   );
 
-  it("keep the command with last missed times, which needs behaviour 8", () => {
+  it("match the golden bytes for a recur command with last missed times, which needs cluster version 8", () => {
     const occurrences = [{ number: 1, dueMs: START_MS, nextMs: START_MS + 2_000, lastMs: START_MS + 1_000 }];
     const command: Command = { kind: "recur", occurrences, delaysThroughMs: START_MS + 1_500 };
     const bytes = readGolden("schedules-v8.txt").get("recur")!;
@@ -210,7 +222,7 @@ describe("the formats", () => {
     expect(started().result(command)).toMatchObject({ code: "upgrade_pending" });
   });
 
-  it.each(schedules)("keep the record of %s", (name, command) => {
+  it.each(schedules)("match the golden bytes for the record of a new %s schedule", (name, command) => {
     const driver = started(command);
     driver.checkpoint();
     const record = driver.records().find(({ key }) => key === "d/00000001");
@@ -219,17 +231,20 @@ describe("the formats", () => {
     expect([...driver.machine.delayed()]).toMatchObject([{ schedule: command.schedule }]);
   });
 
-  it.each(schedules)("keep the record of %s that has occurred", (name, command) => {
-    const driver = started(command);
-    at(driver, 1_000, recur(driver));
-    driver.checkpoint();
-    const record = driver.records().find(({ key }) => key === "d/00000001");
-    const bytes = golden.get(`${name}-occurred-record`)!;
-    expect(Buffer.from(record!.value)).toEqual(bytes);
-    expect(decodeDelay(bytes)).toMatchObject({
-      dueMs: START_MS + 2_000,
-      schedule: command.schedule,
-      hasOccurred: true,
-    });
-  });
+  it.each(schedules)(
+    "match the golden bytes for the record of the %s schedule after an occurrence",
+    (name, command) => {
+      const driver = started(command);
+      at(driver, 1_000, recur(driver));
+      driver.checkpoint();
+      const record = driver.records().find(({ key }) => key === "d/00000001");
+      const bytes = golden.get(`${name}-occurred-record`)!;
+      expect(Buffer.from(record!.value)).toEqual(bytes);
+      expect(decodeDelay(bytes)).toMatchObject({
+        dueMs: START_MS + 2_000,
+        schedule: command.schedule,
+        hasOccurred: true,
+      });
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** The logins of a login service in the state machine: their own grants count wherever a login is judged again. */
+/** Identities from a login service in the state machine: their grants apply wherever a permission is checked again. */
 
 import { expect, it } from "vitest";
 import type { Identity } from "../../../src/base/access/model.js";
@@ -19,7 +19,7 @@ const BLOCK = change({ op: "set-user", name: "ana", blocked: true });
 const answered = (read: string[], write: string[] = [], groups: string[] = []): Identity =>
   loginOf("ana", { by: "service", groups, grants: { read, write } });
 const ANA = answered(["in/%u/#"], ["out/%u"], ["@g"]);
-/** The revision is not the present one, so the machine checks the right. */
+/** Adds an actor with a stale access revision, so that the state machine checks the permission again. */
 const by = (identity: Identity, command: Command): Command => ({
   ...command,
   actor: { revision: 0, identity },
@@ -32,7 +32,7 @@ function served(): Driver {
   return driver;
 }
 
-it("before behaviour 7 a login service is refused, and its logins count for nothing", () => {
+it("before cluster version 7, a login service is rejected and its identities have no permissions", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
   expect(driver.machine.supports(USE)).toBe(false);
@@ -43,7 +43,7 @@ it("before behaviour 7 a login service is refused, and its logins count for noth
   expect(driver.machine.access.permissionsOf(ANA, "").read).toEqual([]);
 });
 
-it("a login service closes the cluster, so that the first user is no administrator by chance", () => {
+it("a login service makes authentication required, and the first user does not become an administrator", () => {
   const driver = served();
   expect(driver.result(open("c"))).toMatchObject({ code: "login_required" });
   expect(driver.machine.access.hasSeveralUsers).toBe(true);
@@ -51,7 +51,7 @@ it("a login service closes the cluster, so that the first user is no administrat
   expect(driver.machine.access.user("bo")?.groups).toEqual([]);
 });
 
-it("an answer's grants add to the stored ones, for that login alone, and make no administrator", () => {
+it("a login service's grants add to the stored ones for that identity only, and cannot make an administrator", () => {
   const driver = served();
   driver.apply(change(grant("@g", "read", "news"), { op: "set-user", name: "ana", groups: ["@admins"] }));
   const { access } = driver.machine;
@@ -66,7 +66,7 @@ it("an answer's grants add to the stored ones, for that login alone, and make no
   expect(access.admits({ ...ANA, revision: access.revision })).toBe(false);
 });
 
-it("the second check of a publish, a presence and a delay goes by the answer's grants", () => {
+it("publishes, presences and delayed messages are authorized again with the login service's grants", () => {
   const driver = served();
   for (const commandOf of [
     (topic: string) => publishOf(topic, "m"),
@@ -84,7 +84,7 @@ it("the second check of a publish, a presence and a delay goes by the answer's g
   expect(driver.result(by(ANA, publishOf("out/ana", "m")))).toMatchObject({ code: "login_failed" });
 });
 
-it("a kept session has its grants across a restart and other changes, and those of the next answer after that", () => {
+it("a persistent session keeps its grants across restarts and access changes, until its next login", () => {
   const driver = served();
   driver.apply(
     open("c", { identity: ANA, will: willOf("out/ana", { delaySeconds: 1 }) }),
@@ -112,7 +112,7 @@ it("the grants of a session count as memory", () => {
   expect(bytesOf(many) - bytesOf(answered([]))).toBeGreaterThan(200 * 50);
 });
 
-it("the bytes of commands and records are what they were", () => {
+it("the commands and records of a login service match the golden bytes", () => {
   const golden = readGolden("service-logins-v7.txt");
   const head = { origin: "1", incarnation: 2, sequence: 3, timeMs: 4 };
   const driver = served();

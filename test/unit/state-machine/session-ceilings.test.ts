@@ -1,4 +1,4 @@
-/** Everything that a client can make the replicated state hold has a ceiling. */
+/** Everything that a client can add to the replicated state has a limit. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -7,7 +7,7 @@ import { close, open, optionsOf, willOf } from "./session-script.js";
 
 const publish = (packetId: number) => publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
 
-describe("the ceiling of the bytes of wills", () => {
+describe("the limit on the total size of wills", () => {
   it("counts their properties as well, which may be larger than the payload", () => {
     const driver = new Driver({ willBytesMax: 10 });
     const will = (payload: number, properties: number) => ({
@@ -28,8 +28,8 @@ describe("the ceiling of the bytes of wills", () => {
   });
 });
 
-describe("the ceiling of QoS 2 packet identifiers that are not released", () => {
-  it("refuses another one, but not what came before, and takes it when one is released", () => {
+describe("the limit on unreleased QoS 2 packet identifiers", () => {
+  it("rejects a new identifier until one is released, but accepts a retransmission", () => {
     const driver = new Driver();
     driver.apply(open("a"));
     driver.apply(...Array.from({ length: limits.unreleasedMax }, (_, at) => publish(at + 1)));
@@ -41,7 +41,7 @@ describe("the ceiling of QoS 2 packet identifiers that are not released", () => 
     expect(driver.result(publish(limits.unreleasedMax + 1))).toMatchObject({ kind: "published" });
   });
 
-  it("is that of MQTT since behaviour 2", () => {
+  it("is MQTT's own maximum from cluster version 2", () => {
     const driver = new Driver();
     driver.apply(open("a"), { kind: "adopt-behaviour", clusterVersion: 2 });
     driver.apply(...Array.from({ length: limits.unreleasedMax }, (_, at) => publish(at + 1)));
@@ -49,7 +49,7 @@ describe("the ceiling of QoS 2 packet identifiers that are not released", () => 
   });
 });
 
-it("a session has room for more subscriptions since behaviour 2", () => {
+it("cluster version 2 raises the limit on subscriptions per session", () => {
   const driver = new Driver();
   driver.apply(open("a"));
   const filters = Array.from({ length: limits.subscriptionsPerConnectionMax + 1 }, (_, i) =>

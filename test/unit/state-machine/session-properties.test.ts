@@ -1,6 +1,6 @@
 /**
- * What holds of every history of clients: cursors over the stream give what a queue for each session would have given, on every
- * node alike, and across restarts at any point.
+ * Properties of every client history: cursors over the stream deliver the same as a queue per session would, on every
+ * node, and across restarts at any point.
  */
 
 import fc from "fast-check";
@@ -47,7 +47,7 @@ function displacedIn(effects: readonly Effect[]): string[] {
   });
 }
 
-/** What is still to be delivered, found as a node finds it that resumes the session: by its cursor and its subscriptions. */
+/** The pending deliveries, derived from the cursor and the subscriptions as on a node that resumes the session. */
 function pendingOf(session: Session, messages: readonly StoredMessage[]): NaiveDelivery[] {
   return messages.flatMap(({ position, topic, qos, retain, publisher }) => {
     if (position <= session.live.through || session.live.done.includes(position)) return [];
@@ -62,7 +62,7 @@ function pendingOf(session: Session, messages: readonly StoredMessage[]): NaiveD
   });
 }
 
-/** A session of either machine, as both can say it. */
+/** A session in a form that can be compared between the real and the naive machine. */
 function plain(session: Session, messages: readonly StoredMessage[]): object {
   const { number, clientId, epoch, owner, expirySeconds, endsAtMs, will, isPersistent, incoming } = session;
   const queue = pendingOf(session, messages);
@@ -94,7 +94,7 @@ function plainNaive(sessions: NaiveSessions, session: NaiveSession): object {
 }
 
 describe("any history of clients", () => {
-  it("gives what queues would give", () => {
+  it("gives the same results and deliveries as a model with a queue per session", () => {
     fc.assert(
       fc.property(history, (envelopes) => {
         const machine = new Machine(CEILINGS);
@@ -128,7 +128,7 @@ describe("any history of clients", () => {
     );
   });
 
-  it("gives the same on every node, by way of the codec or not, and across restarts at any point", () => {
+  it("gives the same state after a round trip through the codec, and with restarts at any point", () => {
     const fates = fc.array(fc.constantFrom("go on", "checkpoint", "restart"));
     fc.assert(
       fc.property(history, fates, (envelopes, chosen) => {
@@ -156,13 +156,13 @@ describe("any history of clients", () => {
   });
 });
 
-/** Without the counters of the process. */
+/** The session counts, without the counters that reset on a restart. */
 function countsOf(machine: Machine): object {
   const { sessions, connected, subscriptions } = sessionCounts(machine);
   return { sessions, connected, subscriptions };
 }
 
-/** A store has an order of its own. */
+/** Reverses the records, because a store does not keep the insertion order. */
 function reversed(records: Map<string, Uint8Array>): StateRecord[] {
   return recordsOf(records).reverse();
 }

@@ -1,4 +1,4 @@
-/** Commands about sessions in short, for tests that read as scripts. */
+/** Helpers that build session commands, so that tests read as scripts. */
 import type {
   CloseSessionCommand,
   Command,
@@ -11,7 +11,7 @@ import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
 
 const NOTHING = new Uint8Array(0);
 
-/** Connects and goes on with what there is, for ever, unless `changes` say otherwise. */
+/** Connects without Clean Start and with a session that never expires, unless `changes` say otherwise. */
 export function open(clientId: string, changes: Partial<OpenSessionCommand> = {}): OpenSessionCommand {
   return {
     kind: "open-session",
@@ -54,7 +54,7 @@ export function willOf(topic: string, changes: Partial<Will> = {}): Will {
   };
 }
 
-/** A subscription of QoS 1 and nothing else, unless `changes` say otherwise. */
+/** A QoS 1 subscription with default options, unless `changes` say otherwise. */
 export function optionsOf(changes: Partial<SubscriptionOptions> & { filter: string }): SubscriptionOptions {
   return {
     share: "",

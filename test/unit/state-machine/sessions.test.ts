@@ -1,4 +1,4 @@
-/** Sessions and their connections, by clause of the standard: what a CONNECT finds, what an end leaves. */
+/** Sessions and their connections, by clause of the MQTT standard: the result of a CONNECT, and the state after a disconnect. */
 
 import { describe, expect, it } from "vitest";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
@@ -17,7 +17,7 @@ const opened = (session: number, epoch: number, present: boolean): object => ({
   present,
 });
 
-/** Who is told to let go: "session/epoch node reason". */
+/** The displaced connections, as "session/epoch node reason". */
 function displaced({ effects }: Applied): string[] {
   return effects.flatMap((it) =>
     it.kind === "session-displaced" ? [`${it.session}/${it.epoch} ${it.owner.node} ${it.reason}`] : [],
@@ -29,22 +29,32 @@ describe("Session Present and Clean Start (MQTT 5.0, 3.1.2.4 and 3.2.2.1.1)", ()
   const CLEAN = { cleanStart: true, ...KEPT };
   const SHORT = { expirySeconds: 0 };
   it.each([
-    ["a client that nobody knows", [], {}, opened(1, 1, false)],
-    ["MQTT-3.1.2-5: one that was here goes on", [open("a", KEPT), close(1, 1)], KEPT, opened(1, 2, true)],
-    ["MQTT-3.1.2-4: unless it starts clean", [open("a", KEPT), close(1, 1)], CLEAN, opened(2, 1, false)],
+    ["an unknown client gets a new session", [], {}, opened(1, 1, false)],
     [
-      "MQTT-3.1.2-23: a session of expiry 0 is over",
+      "MQTT-3.1.2-5: a returning client resumes its session",
+      [open("a", KEPT), close(1, 1)],
+      KEPT,
+      opened(1, 2, true),
+    ],
+    [
+      "MQTT-3.1.2-4: Clean Start creates a new session",
+      [open("a", KEPT), close(1, 1)],
+      CLEAN,
+      opened(2, 1, false),
+    ],
+    [
+      "MQTT-3.1.2-23: a session with expiry 0 ends with its connection",
       [open("a", SHORT), close(1, 1)],
       {},
       opened(2, 1, false),
     ],
-    ["as when DISCONNECT says so", [open("a"), close(1, 1, SHORT)], {}, opened(2, 1, false)],
-    ["3.1.4: taken over, it goes on", [open("a", KEPT)], {}, opened(1, 2, true)],
-    ["taken over with a clean start, it is over", [open("a", KEPT)], CLEAN, opened(2, 1, false)],
-    ["taken over with an expiry of 0, it is over", [open("a", SHORT)], {}, opened(2, 1, false)],
-    ["another client's session is another", [open("b"), close(1, 1)], {}, opened(2, 1, false)],
+    ["a DISCONNECT with expiry 0 ends the session", [open("a"), close(1, 1, SHORT)], {}, opened(2, 1, false)],
+    ["3.1.4: a takeover resumes the session", [open("a", KEPT)], {}, opened(1, 2, true)],
+    ["a takeover with Clean Start creates a new session", [open("a", KEPT)], CLEAN, opened(2, 1, false)],
+    ["a takeover of a session with expiry 0 creates a new one", [open("a", SHORT)], {}, opened(2, 1, false)],
+    ["a different client id gets its own session", [open("b"), close(1, 1)], {}, opened(2, 1, false)],
     [
-      "a session that goes on is kept, whatever the new connection says of its end",
+      "a session that was resumed with expiry 0 ends at the next takeover",
       [open("a"), close(1, 1), open("a", SHORT)],
       {},
       opened(2, 1, false),
@@ -60,7 +70,7 @@ describe("Session Present and Clean Start (MQTT 5.0, 3.1.2.4 and 3.2.2.1.1)", ()
     });
   });
 
-  it("what the session had is there again, or not", () => {
+  it("subscriptions survive a reconnect, but not a Clean Start", () => {
     const driver = new Driver();
     driver.apply(open("a"), subscribe(1, 1, { filter: "t" }), close(1, 1));
     driver.apply(open("a"));
@@ -70,7 +80,7 @@ describe("Session Present and Clean Start (MQTT 5.0, 3.1.2.4 and 3.2.2.1.1)", ()
     expect(driver.machine.sessions.byNumber(2)?.subscriptions).toHaveLength(0);
   });
 
-  it("a session is kept when it may outlive its first connection", () => {
+  it("a session is persistent if its first connection has an expiry above 0", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 1 }), open("b", { expirySeconds: 0 }));
     expect(driver.machine.sessions.page(0, 9).map(({ isPersistent }) => isPersistent)).toEqual([true, false]);
@@ -83,8 +93,8 @@ describe("Session Present and Clean Start (MQTT 5.0, 3.1.2.4 and 3.2.2.1.1)", ()
   });
 });
 
-describe("one connection a client id (MQTT-3.1.4-3)", () => {
-  it("the earlier one is displaced, wherever it is", () => {
+describe("one connection per client id (MQTT-3.1.4-3)", () => {
+  it("a new connection displaces the earlier one, on any node", () => {
     const driver = new Driver();
     driver.apply(open("a"));
     expect(displaced(driver.applyFrom("2", open("a")))).toEqual(["1/1 1 taken_over"]);
@@ -93,7 +103,7 @@ describe("one connection a client id (MQTT-3.1.4-3)", () => {
     expect(displaced(driver.apply(open("a")))).toEqual(["2/2 1 taken_over"]);
   });
 
-  it("one that has ended is not", () => {
+  it("a connection that has already closed is not displaced", () => {
     const driver = new Driver();
     driver.apply(open("a"), close(1, 1));
     expect(displaced(driver.apply(open("a")))).toEqual([]);
@@ -106,7 +116,7 @@ describe("one connection a client id (MQTT-3.1.4-3)", () => {
     ["release", { kind: "release", session: 1, epoch: 1, packetId: 1 } as const, DISPLACED],
     ["publish", publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId: 1 } }), DISPLACED],
     ["progress", progress(1, 1, { through: 9, done: [10] }), DONE],
-  ])("%s of the earlier one does nothing", (_, command, expected) => {
+  ])("a %s command from the displaced connection changes nothing", (_, command, expected) => {
     const driver = new Driver();
     driver.apply(open("a"));
     driver.apply(publishOf("t", "x"), open("a"), subscribe(1, 2, { filter: "t" }));
@@ -126,7 +136,7 @@ describe("one connection a client id (MQTT-3.1.4-3)", () => {
     ["subscribe", subscribe(1, 1, { filter: "t" })],
     ["close", close(1, 1)],
     ["release", { kind: "release", session: 1, epoch: 1, packetId: 1 } as const],
-  ])("nor does %s after the end, or of a session that is over", (_, command) => {
+  ])("a %s command fails after the connection has closed or the session has ended", (_, command) => {
     const driver = new Driver();
     driver.apply(open("a"), close(1, 1));
     expect(driver.result(command)).toEqual(DISPLACED);
@@ -150,14 +160,14 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
   it.each([
     [59_999, true],
     [60_000, false],
-  ])("after %d ms of 60 s the session is there: %s", (passedMs, isThere) => {
+  ])("with an expiry of 60 s, the session is present after %d ms: %s", (passedMs, isThere) => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 60 }), close(1, 1));
     driver.timeMs += passedMs;
     expect(driver.result(open("a"))).toEqual(opened(isThere ? 1 : 2, isThere ? 2 : 1, isThere));
   });
 
-  it("happens with any envelope", () => {
+  it("is applied by any envelope, not only by a tick", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 60 }), close(1, 1));
     driver.timeMs += 60_000;
@@ -166,7 +176,7 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     expect([driver.machine.nextDueMs(), driver.machine.sessions.size]).toEqual([0, 0]);
   });
 
-  it("never comes for 0xFFFFFFFF", () => {
+  it("never happens with an interval of 0xFFFFFFFF", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: SESSION_NEVER_EXPIRES }), close(1, 1));
     driver.timeMs += 0xffff_ffff * 1000 + 1;
@@ -177,8 +187,8 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
 
   it.each([
     ["MQTT-3.14.2-1: DISCONNECT may change it", 60, 120, 120_000],
-    ["and leave it alone", 60, null, 60_000],
-    ["and make it last for ever", 60, SESSION_NEVER_EXPIRES, 0],
+    ["is unchanged by a DISCONNECT without an interval", 60, null, 60_000],
+    ["can be disabled by DISCONNECT", 60, SESSION_NEVER_EXPIRES, 0],
   ])("%s", (_, expirySeconds, changed, expectedMs) => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds }), close(1, 1, { expirySeconds: changed }));
@@ -186,7 +196,7 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     expect(driver.machine.sessions.byNumber(1)).toMatchObject({ endsAtMs });
   });
 
-  it("of 0 stays 0 (MQTT-3.14.2-2)", () => {
+  it("cannot be raised from 0 by DISCONNECT (MQTT-3.14.2-2)", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }), close(1, 1, { expirySeconds: 60 }));
     expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
@@ -194,7 +204,7 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     expect(driver.machine.sessions.byNumber(2)).toBeUndefined();
   });
 
-  it("of very many is spread over envelopes, and a client that comes before its turn finds nothing", () => {
+  it("of many sessions is spread over envelopes, but a client cannot resume an expired session meanwhile", () => {
     const driver = new Driver();
     const count = 5_000;
     for (let i = 0; i < count; i += 1) driver.apply(open(`c${i}`, { expirySeconds: 1 }), close(i + 1, 1));
@@ -212,8 +222,8 @@ describe("an operator", () => {
   const displace = (forget: boolean) => ({ kind: "displace-session", clientId: "a", forget }) as const;
 
   it.each([
-    ["disconnects", false, ["1/1 1 administrative"]],
-    ["disconnects and forgets", true, ["1/1 1 administrative"]],
+    ["disconnects a client, which publishes its will and keeps its session", false, ["1/1 1 administrative"]],
+    ["deletes a connected client's session, which publishes its will", true, ["1/1 1 administrative"]],
   ])("%s", (_, forget, expected) => {
     const driver = new Driver();
     driver.apply(open("a", { will: willOf("gone") }));
@@ -224,7 +234,7 @@ describe("an operator", () => {
     expect(driver.machine.topics.byName("gone")?.nextOffset).toBe(1);
   });
 
-  it("forgets one that is not connected, and leaves it alone else", () => {
+  it("can delete an offline session, but disconnecting it changes nothing", () => {
     const driver = new Driver();
     driver.apply(open("a"), close(1, 1));
     const before = driver.machine.sessions.byNumber(1);
@@ -236,8 +246,8 @@ describe("an operator", () => {
   });
 });
 
-describe("ceilings", () => {
-  it("of sessions: who is there may go on, and nothing is touched for who is not", () => {
+describe("session limits", () => {
+  it("at the limit on sessions, a new client is rejected without effects, and a known one can reconnect", () => {
     const driver = new Driver({ sessionsMax: 2 });
     driver.apply(open("a"), open("b"));
     const refused = driver.apply(open("c"));
@@ -247,7 +257,7 @@ describe("ceilings", () => {
     expect(driver.result(open("c"))).toEqual(opened(4, 1, false));
   });
 
-  it("of the bytes of wills: a smaller one of the same client always fits", () => {
+  it("at the limit on will bytes, a client can always replace its will with a smaller one", () => {
     const driver = new Driver({ willBytesMax: 8 });
     const will = (bytes: number) => ({
       will: willOf("w", { payload: Buffer.alloc(bytes), delaySeconds: 9 }),
@@ -265,7 +275,7 @@ describe("ceilings", () => {
 });
 
 describe("the list of sessions", () => {
-  it("goes page by page in the order of the numbers, whatever has ended", () => {
+  it("is paged in order of session number, and skips ended sessions", () => {
     const driver = new Driver();
     for (let i = 1; i <= 500; i += 1) {
       driver.apply(open(`c${i}`));
@@ -283,8 +293,8 @@ describe("the list of sessions", () => {
   });
 });
 
-describe("what a connection leaves behind", () => {
-  it("after an orderly end: where the stream was, and what was sent", () => {
+describe("the positions recorded when a connection ends", () => {
+  it("after a clean disconnect, are the head and the last position sent", () => {
     const driver = new Driver();
     driver.apply(publishOf("t", "1"), open("a"), subscribe(1, 1, { filter: "t" }));
     expect(driver.machine.sessions.byNumber(1)).toMatchObject({ openedAt: 1, closedAt: 0, sentThrough: 0 });
@@ -299,9 +309,9 @@ describe("what a connection leaves behind", () => {
 
   it.each([
     ["a takeover", open("a")],
-    ["an operator's doing", { kind: "displace-session", clientId: "a", forget: false } as const],
-    ["the end of its node", { kind: "node-down", node: "1", incarnation: 1 } as const],
-  ])("after %s: anything up to the head may have been sent", (_, command) => {
+    ["a disconnect by an operator", { kind: "displace-session", clientId: "a", forget: false } as const],
+    ["a node failure", { kind: "node-down", node: "1", incarnation: 1 } as const],
+  ])("after %s, assume that everything up to the head was sent", (_, command) => {
     const driver = new Driver();
     driver.apply(open("a"), subscribe(1, 1, { filter: "t" }), publishOf("t", "1"), publishOf("t", "2"));
     driver.apply(command);

@@ -1,4 +1,4 @@
-/** A machine with shared subscriptions, its clients by name, for tests that read as scripts. */
+/** A state machine with shared subscriptions and named clients, so that tests read as scripts. */
 import type { OpenSessionCommand, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
@@ -74,19 +74,19 @@ export class ShareScript {
     return this.#clients.get(client)!;
   }
 
-  /** Number of the share that the client is subscribed to. */
+  /** The source number of the client's shared subscription. */
   source(client: string): number {
     const { subscriptions } = this.driver.machine.sessions.byNumber(this.of(client).session)!;
     return subscriptions.find(({ share }) => share !== "")!.source;
   }
 
-  /** What the client holds, as `told` writes it. */
+  /** The client's unacknowledged shared messages, in the format of `told`. */
   held(client: string): string {
     const { shared } = this.driver.machine.sessions.byNumber(this.of(client).session)!;
     return shared.map(itemText).join(" ");
   }
 
-  /** Who was given what: "a 1q1 2q2; b 3q1!", with `!` for again and `r` for received. */
+  /** The assignments per client: "a 1q1 2q2; b 3q1!", with `!` for a redelivery and `r` after PUBREC. */
   told(applied: Applied): string {
     const names = new Map([...this.#clients].map(([name, { session }]) => [session, name]));
     const parts: string[] = [];
@@ -104,7 +104,7 @@ export class ShareScript {
   }
 }
 
-/** With these members, all of the same share. */
+/** A script in which these clients are members of the same shared subscription. */
 export function scriptOf(options: MachineOptions, ...clients: string[]): ShareScript {
   const script = new ShareScript(options);
   for (const client of clients) script.join(client);

@@ -1,6 +1,6 @@
 /**
- * All shares together hold as many messages as they may: who is given what next follows from the state alone, so that a node that was
- * restarted does the same as one that goes on.
+ * At the limit on held messages across all shared subscriptions, the next assignment depends only on the stored state,
+ * so that a restarted node decides the same as one that kept running.
  */
 
 import fc from "fast-check";
@@ -12,8 +12,8 @@ import { Driver } from "./driver.js";
 import { close, open, progress, subscribe, TICK } from "./session-script.js";
 import { ShareScript } from "./share-script.js";
 
-describe("when all that may be held is held", () => {
-  it("what waits in one share goes on when the last member of another one leaves", () => {
+describe("at the limit on messages held by all shared subscriptions", () => {
+  it("a waiting message is assigned when the last member of another shared subscription leaves", () => {
     const script = new ShareScript({ sharedHeldMax: 2 });
     script.join("a", { share: "x", filter: "a" }, { expirySeconds: 0 });
     script.join("b", { share: "y", filter: "b" });
@@ -23,16 +23,16 @@ describe("when all that may be held is held", () => {
   });
 
   it.each([
-    ["that goes on", false],
+    ["that kept running", false],
     ["that was restarted", true],
-  ])("a client in two shares is served in the order of the shares on a node %s", (_node, restarts) => {
+  ])("a client's two shared subscriptions are served in creation order on a node %s", (_node, restarts) => {
     const script = new ShareScript({ sharedHeldMax: 1 });
     script.join("a", { share: "x", filter: "a" });
     script.subscribe("a", { share: "y", filter: "b" });
     script.publish(1, 1, "a");
     const { session, epoch } = script.of("a");
     const { driver } = script;
-    // From now on its subscriptions are in another order than its shares.
+    // From now on, the client's subscriptions are not in the creation order of the shared subscriptions.
     driver.apply({ kind: "unsubscribe", session, epoch, filters: [{ share: "x", filter: "a" }] });
     script.subscribe("a", { share: "x", filter: "a" });
     script.close("a");
@@ -77,13 +77,13 @@ const anyOp: fc.Arbitrary<Op> = fc.oneof(
     weight: 6,
   },
 );
-/** What one envelope brings, and whether one of the two nodes is restarted before it. */
+/** The operations of one envelope, and whether one of the two nodes restarts before it. */
 const anyEntry = fc.record({
   ops: fc.array(anyOp, { minLength: 1, maxLength: 3 }),
   restarts: fc.boolean(),
 });
 
-/** The command, as the clients are now; nothing can be said for one that is not connected. */
+/** The commands for an operation in the current state. A disconnected client can only connect. */
 function commandsOf(op: Op, { machine }: Driver): readonly Command[] {
   if (op.op === "publish") return [publishOf(op.topic, "x", {}, { qos: op.qos })];
   const clientId = CLIENTS[op.client]!;
@@ -99,7 +99,7 @@ function commandsOf(op: Op, { machine }: Driver): readonly Command[] {
 }
 
 describe("a node that is restarted now and then", () => {
-  it("gives out the same messages as one that goes on, and none waits for ever", () => {
+  it("assigns the same shared messages as one that keeps running, and eventually assigns them all", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 3 }),

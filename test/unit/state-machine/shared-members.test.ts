@@ -1,19 +1,19 @@
-/** Members of shared subscriptions that leave, with messages in flight (MQTT 5.0, 4.8.2): what they keep and what others get. */
+/** Members of shared subscriptions that leave with messages in flight (MQTT 5.0, 4.8.2): which messages are reassigned. */
 
 import { describe, expect, it } from "vitest";
 import { sharedCounts } from "../../support/counts.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { ShareScript, scriptOf } from "./share-script.js";
 
-describe("a member whose connection ends", () => {
-  it("QoS 1 goes to others at once, in the order of the messages", () => {
+describe("when a shared subscription member's connection ends", () => {
+  it("its QoS 1 messages go to other members at once, in order", () => {
     const script = scriptOf({}, "a", "b", "c");
     script.publish(1, 6);
     expect(script.close("b")).toBe("a 2q1; c 5q1");
     expect(script.held("b")).toBe("");
   });
 
-  it("QoS 1 waits at the front when nobody else has room", () => {
+  it("its QoS 1 messages wait at the front of the backlog if no other member has capacity", () => {
     const script = scriptOf({ sharedOutstandingMax: 2 }, "a", "b");
     script.publish(1, 6);
     script.close("a");
@@ -21,7 +21,7 @@ describe("a member whose connection ends", () => {
     expect(script.done("b", 1, 3)).toBe("b 5q1 6q1");
   });
 
-  it("QoS 1 comes back to the same client, with DUP, when nobody else could have it (MQTT-4.4.0-1)", () => {
+  it("its QoS 1 messages return to it with DUP if there is no other member (MQTT-4.4.0-1)", () => {
     const script = scriptOf({}, "a");
     script.publish(1, 2);
     script.close("a");
@@ -31,7 +31,7 @@ describe("a member whose connection ends", () => {
     expect(script.held("a")).toBe("1q1! 2q1! 3q1");
   });
 
-  it("QoS 2 stays with its client, which gets it again (MQTT-4.8.2-4)", () => {
+  it("its QoS 2 messages stay with it, and are resent when it reconnects (MQTT-4.8.2-4)", () => {
     const script = scriptOf({}, "z");
     script.join("a", { qos: 2 });
     script.join("b", { qos: 2 });
@@ -45,7 +45,7 @@ describe("a member whose connection ends", () => {
     expect(script.held("a")).toBe("2q2! 5q2!");
   });
 
-  it("after PUBREC only PUBREL is sent, in the order of the PUBRECs (MQTT-4.6.0-4)", () => {
+  it("its exchanges past PUBREC resume with PUBREL, in the order of the PUBRECs (MQTT-4.6.0-4)", () => {
     const script = new ShareScript();
     script.join("a", { qos: 2 });
     script.publish(2, 4);
@@ -60,7 +60,7 @@ describe("a member whose connection ends", () => {
     expect(script.held("a")).toBe("1q2r! 2q2! 4q2!");
   });
 
-  it("QoS 2 goes with its session and to nobody else (MQTT-4.8.2-5); QoS 1 goes to others", () => {
+  it("and its session ends, its QoS 2 messages are dropped (MQTT-4.8.2-5), and its QoS 1 messages go to others", () => {
     const script = scriptOf({}, "b");
     script.join("a", { qos: 2 });
     script.driver.apply(publishOf("t/1", "", {}, { qos: 1 }), publishOf("t/1", "", {}, { qos: 1 }));
@@ -70,14 +70,14 @@ describe("a member whose connection ends", () => {
     expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 3, waiting: 0, ended: 1 });
   });
 
-  it("a session that is not kept ends with its connection", () => {
+  it("and its session is not persistent, its QoS 1 messages go to other members", () => {
     const script = scriptOf({}, "a");
     script.join("b", {}, { expirySeconds: 0 });
     script.publish(1, 2);
     expect(script.close("b")).toBe("a 2q1");
   });
 
-  it("an expired session does the same", () => {
+  it("and its session later expires, its QoS 2 messages are dropped", () => {
     const script = scriptOf({}, "b");
     script.join("a", { qos: 2 }, { expirySeconds: 60 });
     script.publish(2, 2);
@@ -87,14 +87,14 @@ describe("a member whose connection ends", () => {
     expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 1, ended: 1 });
   });
 
-  it("a client that takes over its session keeps what it had, with DUP (MQTT-4.4.0-1)", () => {
+  it("by a takeover, the new connection gets its messages with DUP (MQTT-4.4.0-1)", () => {
     const script = scriptOf({}, "a", "b");
     script.publish(1, 2);
     script.open("a", {}, "2");
     expect([script.held("a"), script.held("b")]).toEqual(["1q1!", "2q1"]);
   });
 
-  it("members of one dead node are given nothing of each other", () => {
+  it("by a node failure, its messages are not reassigned to another member on that node", () => {
     const script = scriptOf({}, "a", "b");
     script.open("c", {}, "2");
     script.subscribe("c", { qos: 2 });
@@ -103,7 +103,7 @@ describe("a member whose connection ends", () => {
     expect(script.told(down)).toBe("c 1q1 2q1");
   });
 
-  it("is not told what it was given in the same breath", () => {
+  it("in the same envelope as an assignment, only the member that takes over is notified", () => {
     const script = scriptOf({}, "a", "b");
     const { session, epoch } = script.of("a");
     const applied = script.driver.apply(publishOf("t/1", "x"), {
@@ -119,7 +119,7 @@ describe("a member whose connection ends", () => {
 });
 
 describe("a member that unsubscribes", () => {
-  it("goes on with what it has (MQTT-3.10.4-3) and gets nothing more (MQTT-3.10.4-2)", () => {
+  it("keeps its in-flight messages (MQTT-3.10.4-3) and gets no new ones (MQTT-3.10.4-2)", () => {
     const script = scriptOf({}, "a", "b");
     script.publish(1, 2);
     const source = script.source("a");
@@ -135,14 +135,14 @@ describe("a member that unsubscribes", () => {
     expect(script.held("a")).toBe("");
   });
 
-  it("and then disconnects: QoS 1 goes to those who are still subscribed", () => {
+  it("and then disconnects has its QoS 1 messages reassigned to the remaining members", () => {
     const script = scriptOf({}, "a", "b");
     script.publish(1, 2);
     script.unsubscribe("a");
     expect(script.close("a")).toBe("b 1q1");
   });
 
-  it("as the last one takes along what waits; what it holds it may finish, also at its next connection", () => {
+  it("as the last member drops the backlog, but can finish its in-flight messages, even after a reconnect", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a");
     script.publish(1, 3);
     script.unsubscribe("a");
@@ -152,7 +152,7 @@ describe("a member that unsubscribes", () => {
     expect(script.held("a")).toBe("1q1!");
   });
 
-  it("subscribes again, before or after it is done: it is the same share as long as somebody is in it", () => {
+  it("and subscribes again while it holds a message rejoins the same shared subscription", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a");
     script.publish(1);
     const source = script.source("a");
@@ -163,7 +163,7 @@ describe("a member that unsubscribes", () => {
     expect(script.done("a", 1)).toBe("a 2q2");
   });
 
-  it("leaves no record behind once everything is done", () => {
+  it("leaves no record behind once the sessions of all members have ended", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
     script.publish(1, 5);
     script.driver.checkpoint();

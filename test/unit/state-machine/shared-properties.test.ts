@@ -1,6 +1,6 @@
 /**
- * Shared subscriptions under whatever clients do: each message is with one member at a time, a sent message of QoS 2 with one for ever, none
- * is forgotten, and a machine that is restarted now and then does the same as one that goes on.
+ * Shared subscriptions under random client actions: each message is with one member at a time, a sent QoS 2 message
+ * stays with its member, no message is lost uncounted, and a restarted machine behaves like one that kept running.
  */
 
 import fc from "fast-check";
@@ -83,17 +83,17 @@ const anyOp: fc.Arbitrary<Op> = fc.oneof(
   { arbitrary: fc.record({ op: fc.constant("restart") }), weight: 2 },
 );
 
-/** One message of one share. */
+/** Identifies one message of one shared subscription. */
 const keyOf = ({ source, position }: { source: number; position: number }): string => `${source}@${position}`;
 
 class World {
   readonly steady = new Driver(CEILINGS);
   readonly restarted = new Driver(CEILINGS);
-  /** Messages for shares with subscribers. */
+  /** The number of messages published to shared subscriptions that had subscribers. */
   offered = 0;
-  /** Those that were given with QoS 0, or acknowledged. */
+  /** The messages that were assigned at QoS 0, or acknowledged. */
   readonly #finished = new Set<string>();
-  /** Who was given a message with QoS 2. */
+  /** The session to which each QoS 2 message was assigned. */
   readonly #promised = new Map<string, number>();
 
   run(op: Op): void {
@@ -115,7 +115,7 @@ class World {
     }
   }
 
-  /** Everybody comes back and acknowledges everything. */
+  /** Every client reconnects and acknowledges all its messages. */
   finish(): void {
     for (const index of CLIENTS.keys())
       this.run({ op: "open", client: index, node: "1", kept: true, clean: false });
@@ -178,7 +178,7 @@ class World {
     }
   }
 
-  /** In a return the picked messages were sent. The others are promised no longer, unless an earlier connection had them. */
+  /** In a "return", the picked messages were sent. The others may be reassigned, unless an earlier connection had them. */
   #ofMember(op: Extract<Op, { op: "window" | "return" }>): Command[] | null {
     const { machine } = this.steady;
     const session = machine.sessions.byClientId(CLIENTS[op.client]!);
@@ -244,7 +244,7 @@ class World {
     }
   }
 
-  /** What was given with QoS 2 goes to nobody else (MQTT-4.8.2-4, MQTT-4.8.2-5). */
+  /** A message assigned at QoS 2 never goes to another session (MQTT-4.8.2-4, MQTT-4.8.2-5). */
   #checkPromise(session: number, item: SharedItem): void {
     const key = keyOf(item);
     const promised = this.#promised.get(key);
@@ -254,7 +254,7 @@ class World {
 }
 
 describe("shared subscriptions", () => {
-  it("keep their promises whatever happens", () => {
+  it("assign each message to one member at a time and account for all, under random actions and restarts", () => {
     fc.assert(
       fc.property(fc.array(anyOp, { minLength: 1, maxLength: 60, size: "max" }), (ops) => {
         const world = new World();

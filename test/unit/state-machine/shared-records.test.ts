@@ -1,4 +1,4 @@
-/** Shares as records: the bytes of version 2 stay as they are, damage stops the node; and the backlog, whose chunks are records of their own. */
+/** The records of shared subscriptions: version 2 keeps its bytes, and damage stops the node. Backlog chunks are records too. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -14,7 +14,7 @@ import { fatalCodeOf } from "../../support/fatal-code.js";
 import { readGolden } from "../golden/read-golden.js";
 import { ShareScript } from "./share-script.js";
 
-/** Two shares; members that hold something of every kind, and one that holds nothing; what waits, with and without a holder. */
+/** Two shared subscriptions: members with messages in every state, one with none, and waiting messages with and without a holder. */
 function goldenScript(): ShareScript {
   const script = new ShareScript({ sharedOutstandingMax: 3 });
   script.join("a", { qos: 2 });
@@ -49,15 +49,15 @@ const changed = (key: string, change: (value: Buffer) => Uint8Array): StateRecor
     record.key === key ? { key, value: change(Buffer.from(record.value)) } : record,
   );
 
-describe("records of shares, version 2", () => {
-  it("are what they were", () => {
+describe("version 2 records of shared subscriptions", () => {
+  it("match the golden bytes", () => {
     const { driver } = goldenScript();
     driver.checkpoint();
     const hex = driver.records().map(({ key, value }) => `${key} ${Buffer.from(value).toString("hex")}`);
     expect(hex).toEqual([...golden].map(([key, value]) => `${key} ${value.toString("hex")}`));
   });
 
-  it("give the state that they were written from, in any order", () => {
+  it("load in any order into the state that they were written from", () => {
     const { machine } = goldenScript().driver;
     const loaded = Machine.load(goldenRecords().reverse());
     expect(loaded.stateHash()).toBe(machine.stateHash());
@@ -69,10 +69,10 @@ describe("records of shares, version 2", () => {
   });
 });
 
-describe("damaged records of shares", () => {
+describe("damaged records of shared subscriptions", () => {
   const keys = [...golden.keys()].filter((key) => key.startsWith("g/"));
 
-  it.each(keys)("%s cut short or too long", (key) => {
+  it.each(keys)("fail with store_corrupt if %s is truncated or too long", (key) => {
     for (let end = 0; end < golden.get(key)!.length; end += 1) {
       expect(codeOf(changed(key, (value) => value.subarray(0, end)))).toBe("store_corrupt");
     }
@@ -80,14 +80,23 @@ describe("damaged records of shares", () => {
   });
 
   it.each([
-    ["a share is missing whose members are there", (key: string) => (key === keys[0] ? null : key)],
-    ["a share from the future", (key: string) => key.replace("g/00000001", "g/00000009")],
-    ["a chunk from the future", (key: string) => key.replace("/q/00000001", "/q/00000009")],
-    ["a member that is no session", (key: string) => key.replace("/m/00000001", "/m/00000009")],
-    ["a part that is none", (key: string) => key.replace("/m/", "/x/")],
-    ["a session that is in no share", (key: string) => (key.startsWith("g/") ? null : key)],
-    ["shares whose members are gone", (key: string) => (/^[sp]\//.test(key) ? null : key)],
-  ])("%s", (_, rename) => {
+    ["members whose shared subscription is missing", (key: string) => (key === keys[0] ? null : key)],
+    [
+      "a subscription number that was not assigned yet",
+      (key: string) => key.replace("g/00000001", "g/00000009"),
+    ],
+    ["a chunk number that was not assigned yet", (key: string) => key.replace("/q/00000001", "/q/00000009")],
+    ["a member without a session", (key: string) => key.replace("/m/00000001", "/m/00000009")],
+    ["an unknown kind of key", (key: string) => key.replace("/m/", "/x/")],
+    [
+      "sessions whose shared subscriptions are all missing",
+      (key: string) => (key.startsWith("g/") ? null : key),
+    ],
+    [
+      "shared subscriptions whose sessions are all missing",
+      (key: string) => (/^[sp]\//.test(key) ? null : key),
+    ],
+  ])("fail with store_corrupt for %s", (_, rename) => {
     const records = goldenRecords().flatMap(({ key, value }) => {
       const renamed = rename(key);
       return renamed === null ? [] : [{ key: renamed, value }];
@@ -95,19 +104,19 @@ describe("damaged records of shares", () => {
     expect(codeOf(records)).toBe("store_corrupt");
   });
 
-  it("two shares of one name", () => {
+  it("fail with store_corrupt for two shared subscriptions with the same name", () => {
     const first = golden.get(keys[0]!)!;
     expect(codeOf(changed("g/00000002", () => first))).toBe("store_corrupt");
   });
 
-  it("a member that holds what was never published", () => {
+  it("fail with store_corrupt for a member whose message refers to a position beyond the head", () => {
     const item = (asOf: number): StateRecord[] =>
       changed("g/00000001/m/00000001", () => Buffer.of(2, 1, 0, asOf, 0, 1));
     expect(codeOf(item(3))).toBe("none");
     expect(codeOf(item(99))).toBe("store_corrupt");
   });
 
-  it("whatever the bytes are, there is a machine or that error", () => {
+  it("either load or fail with store_corrupt or store_version, whichever byte is changed", () => {
     const allowed = ["none", "store_corrupt", "store_version"];
     fc.assert(
       fc.property(fc.constantFrom(...keys), fc.nat(), fc.nat(255), (key, at, byte) => {
@@ -119,16 +128,16 @@ describe("damaged records of shares", () => {
   });
 });
 
-describe("what waits", () => {
+describe("the backlog of a shared subscription", () => {
   const waiting = (position: number): UnassignedMessage => ({ position, topicId: 1, qos: 1, holder: 0 });
-  /** How many come at the end, how many are taken from the front, and which of those come back. */
+  /** How many messages are appended, how many are taken from the front, and which of those are put back. */
   const step = fc.record({
     added: fc.nat(300),
     taken: fc.nat(300),
     back: fc.array(fc.nat(299), { maxLength: 250 }),
   });
 
-  it("comes out in position order, whatever comes back, and its records say the same", () => {
+  it("stays in position order when messages are put back, in memory and in its records", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12, size: "max" }), (steps) => {
         const backlog = new SharedBacklog();
@@ -157,7 +166,7 @@ describe("what waits", () => {
     );
   });
 
-  it("is written chunk by chunk: what does not change is not written again", () => {
+  it("rewrites only the chunks that changed", () => {
     const backlog = new SharedBacklog();
     for (let position = 1; position <= 1000; position += 1) backlog.add(waiting(position));
     expect(store(backlog, new Map())).toEqual(["1", "2", "3", "4"]);

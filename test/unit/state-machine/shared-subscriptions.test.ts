@@ -6,14 +6,14 @@ import { publishOf } from "../commands/arbitrary-command.js";
 import { subscribe } from "./session-script.js";
 import { SHARE, ShareScript, scriptOf } from "./share-script.js";
 
-describe("who is given a message", () => {
-  it("one member at a time, in turn", () => {
+describe("a shared subscription assigns messages", () => {
+  it("to one member each, in round-robin order", () => {
     const script = scriptOf({}, "a", "b", "c");
     expect(script.publish(1, 5)).toBe("a 1q1 4q1; b 2q1 5q1; c 3q1");
     expect(script.publish(1)).toBe("c 6q1");
   });
 
-  it("the turn goes on after a restart", () => {
+  it("in the same round-robin order after a restart", () => {
     const script = scriptOf({}, "a", "b", "c");
     script.publish(1, 2);
     script.driver.checkpoint();
@@ -21,7 +21,7 @@ describe("who is given a message", () => {
     expect(script.publish(1, 2)).toBe("c 3q1; a 4q1");
   });
 
-  it("shares of other names and of other filters get one each, and subscriptions that are not shared have no part in it", () => {
+  it("independently of those with another name or filter, and not to ordinary subscribers", () => {
     const script = scriptOf({}, "a");
     script.join("b", { share: "other" });
     script.join("c", { filter: "t/+" });
@@ -30,7 +30,7 @@ describe("who is given a message", () => {
     expect(script.publish(1, 1)).toBe("a 1q1; b 1q1; c 1q1");
   });
 
-  it("a client in two shares gets a message for each", () => {
+  it("to a client that also gets them through another shared subscription", () => {
     const script = scriptOf({}, "a");
     script.subscribe("a", { share: "other" });
     expect(script.publish(1)).toBe("a 1q1 1q1");
@@ -46,13 +46,13 @@ describe("who is given a message", () => {
     expect([script.held("a"), script.held("b"), script.held("c")]).toEqual(["", "2q1", "3q2"]);
   });
 
-  it("nobody who is not connected", () => {
+  it("only to connected members", () => {
     const script = scriptOf({}, "a", "b");
     script.close("a");
     expect(script.publish(1, 2)).toBe("b 1q1 2q1");
   });
 
-  it("a topic that comes later, and one that was deleted and comes again", () => {
+  it("from topics that are created later, or deleted and created again", () => {
     const script = scriptOf({}, "a");
     expect(script.publish(1, 1, "t/new")).toBe("a 1q1");
     script.driver.apply({ kind: "delete-topic", topic: "t/new" });
@@ -62,7 +62,7 @@ describe("who is given a message", () => {
     expect(script.publish(1, 1, "elsewhere")).toBe("b 4q1");
   });
 
-  it("from a subscription to the end of it, and no retained message at all", () => {
+  it("only between SUBSCRIBE and UNSUBSCRIBE, and never the retained ones", () => {
     const script = new ShareScript();
     script.driver.apply(publishOf("t/1", "retained", {}, { retain: true }));
     expect(script.join("a")).toBe("");
@@ -71,7 +71,7 @@ describe("who is given a message", () => {
     expect(script.publish(1)).toBe("");
   });
 
-  it("says as of which position, so that it has its place among the client's other messages", () => {
+  it("with the current head position, which orders them among the client's other messages", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a");
     script.publish(1, 3);
     script.done("a", 1);
@@ -82,15 +82,15 @@ describe("who is given a message", () => {
   });
 });
 
-describe("members that have no room", () => {
-  it("are passed over", () => {
+describe("when members of a shared subscription are at their in-flight limit", () => {
+  it("they are skipped", () => {
     const script = scriptOf({ sharedOutstandingMax: 2 }, "slow", "quick");
     script.publish(1, 4);
     script.done("quick", 2, 4);
     expect(script.publish(1, 2)).toBe("quick 5q1 6q1");
   });
 
-  it("what nobody has room for waits, and goes first when there is room", () => {
+  it("messages wait, and are assigned oldest first as capacity frees up", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
     expect(script.publish(1, 5)).toBe("a 1q1; b 2q1");
     expect(script.done("b", 2)).toBe("b 3q1");
@@ -98,7 +98,7 @@ describe("members that have no room", () => {
     expect(script.join("c")).toBe("c 5q1");
   });
 
-  it("what waits survives a restart", () => {
+  it("the backlog survives a restart", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a");
     script.publish(1, 700);
     script.driver.checkpoint();
@@ -113,7 +113,7 @@ describe("members that have no room", () => {
     expect(script.driver.records().filter(({ key }) => key.includes("/q/"))).toEqual([]);
   });
 
-  it("QoS 0 needs no room with a member that asks for QoS 0, and does not wait for one that asks for more", () => {
+  it("a QoS 0 message is dropped instead of waiting, and a QoS 0 member needs no capacity", () => {
     const script = new ShareScript({ sharedOutstandingMax: 1 });
     script.join("a");
     script.publish(1);
@@ -123,21 +123,21 @@ describe("members that have no room", () => {
     expect(script.publish(1, 2)).toBe("b 3q0 4q0");
   });
 
-  it("past the ceiling the oldest that waits is lost and counted", () => {
+  it("the oldest waiting message is dropped and counted beyond the backlog limit", () => {
     const script = scriptOf({ sharedOutstandingMax: 1, sharedBacklogMax: 2 }, "a");
     script.publish(1, 5);
     expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 1, waiting: 2, lost: 2 });
     expect(script.done("a", 1)).toBe("a 4q1");
   });
 
-  it("past the ceiling of all shares as well", () => {
+  it("waiting messages are dropped and counted beyond the total limit of all backlogs", () => {
     const script = scriptOf({ sharedOutstandingMax: 1, sharedWaitingMax: 2 }, "a");
     script.join("b", { share: "h" });
     script.publish(1, 4);
     expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 2, waiting: 2, lost: 4 });
   });
 
-  it("when all shares together hold as many as they may, what waits goes on as soon as they hold less", () => {
+  it("or at the total limit on held messages, waiting messages are assigned as soon as some are acknowledged", () => {
     const script = scriptOf({ sharedHeldMax: 2 }, "a");
     script.publish(1, 2);
     script.join("b", { share: "h" });
@@ -148,7 +148,7 @@ describe("members that have no room", () => {
 });
 
 describe("acknowledgements", () => {
-  it("of what a member does not hold, twice, or of another epoch, say nothing", () => {
+  it("are ignored if they are duplicates, from an old epoch, or for a message that the member does not hold", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
     script.publish(1, 4);
     const old = script.of("a");
@@ -163,7 +163,7 @@ describe("acknowledgements", () => {
     expect(script.held("a")).toBe("1q1!");
   });
 
-  it("of a share that the session is not in say nothing", () => {
+  it("are ignored for a shared subscription that the session is not a member of", () => {
     const script = scriptOf({}, "a");
     script.join("b", { share: "h" });
     script.publish(1);
@@ -182,8 +182,8 @@ describe("acknowledgements", () => {
   });
 });
 
-describe("what has to be kept for shares", () => {
-  it("everything from the lowest position on that a member holds or that waits", () => {
+describe("the retention cursor of a shared subscription", () => {
+  it("is the lowest position that is unacknowledged or waiting", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
     const holds = (): unknown[] => [...script.driver.machine.shares.cursors()];
     expect(holds()).toEqual([]);
@@ -196,8 +196,8 @@ describe("what has to be kept for shares", () => {
   });
 });
 
-describe("a subscription of a share", () => {
-  it("changes its QoS for what comes", () => {
+describe("a member's shared subscription", () => {
+  it("applies a QoS change only to later messages", () => {
     const script = scriptOf({}, "a");
     script.publish(2);
     script.subscribe("a", { qos: 2 });
@@ -208,7 +208,7 @@ describe("a subscription of a share", () => {
     ]);
   });
 
-  it("is one of its own beside that of the same filter without a share", () => {
+  it("is separate from an ordinary subscription with the same filter", () => {
     const script = scriptOf({}, "a");
     const { session, epoch } = script.of("a");
     script.driver.apply(subscribe(session, epoch, { filter: SHARE.filter }));
@@ -218,15 +218,18 @@ describe("a subscription of a share", () => {
   });
 });
 
-describe("the name of a share", () => {
-  it.each(["a+", "#", "a/b", "a\0", "x".repeat(2000)])("is not %j", (share) => {
-    const script = new ShareScript();
-    script.open("a");
-    const { session, epoch } = script.of("a");
-    const result = script.driver.result(subscribe(session, epoch, { share, filter: "t" }));
-    expect(result).toEqual({
-      kind: "subscribed",
-      subscriptions: [{ existed: false, refused: "invalid_filter" }],
-    });
-  });
+describe("the name of a shared subscription", () => {
+  it.each(["a+", "#", "a/b", "a\0", "x".repeat(2000)])(
+    "is rejected as invalid_filter if it is %j",
+    (share) => {
+      const script = new ShareScript();
+      script.open("a");
+      const { session, epoch } = script.of("a");
+      const result = script.driver.result(subscribe(session, epoch, { share, filter: "t" }));
+      expect(result).toEqual({
+        kind: "subscribed",
+        subscriptions: [{ existed: false, refused: "invalid_filter" }],
+      });
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** The window of a member and the return of its unsent messages: from which behaviour they hold, and their bytes. */
+/** A shared subscription member's window and the return of its unsent messages: their cluster version and their bytes. */
 import { expect, test } from "vitest";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -24,7 +24,7 @@ function report(script: ShareScript, client: string, news: Partial<SessionProgre
   return script.told(script.driver.apply(command));
 }
 
-test("a member gets one message, then its window, and returns what it has not begun", () => {
+test("a member gets one message until it reports a window, and returns its unsent messages when the window closes", () => {
   const script = scriptAt(6);
   expect(script.publish(2, 5)).toBe("a 1q2");
   expect(report(script, "a", { window: 3 })).toBe("a 2q2 3q2");
@@ -36,7 +36,7 @@ test("a member gets one message, then its window, and returns what it has not be
   expect(script.held("a")).toBe("1q2");
 });
 
-test("behaviour 5 knows neither windows nor returns", () => {
+test("cluster version 5 ignores windows and returned messages", () => {
   const script = scriptAt(5);
   expect(script.publish(2, 3)).toBe("a 1q2 2q2 3q2");
   script.join("b", { qos: 2 });
@@ -44,7 +44,7 @@ test("behaviour 5 knows neither windows nor returns", () => {
   expect(script.publish(2, 2)).toBe("b 4q2; a 5q2");
 });
 
-test("a report with a window is of version 6", () => {
+test("a progress report with a window needs envelope version 6", () => {
   const commands = [progress(1, 2, { source: 5, window: 0, begun: [7, 8] })];
   const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands };
   const bytes = Buffer.from(encodeEnvelope(envelope));

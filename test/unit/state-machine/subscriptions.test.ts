@@ -1,4 +1,4 @@
-/** Subscriptions of kept sessions, by clause (MQTT 5.0, 3.8 and 3.10): what they match, what they replace, which retained messages they ask for. */
+/** Subscriptions of persistent sessions, by clause (MQTT 5.0, 3.8 and 3.10): matching, replacement and retained messages. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { Command, SessionProgress, SubscriptionOptions } from "../../../src/state-machine/command.js";
@@ -20,7 +20,7 @@ function connected(changes = {}): Driver {
   return driver;
 }
 
-/** "filter qos (since, until]", one a subscription. */
+/** Each subscription as "filter qos (since, until]". */
 function ranges(driver: Driver, session = 1): string[] {
   return driver.machine.sessions
     .byNumber(session)!
@@ -28,14 +28,14 @@ function ranges(driver: Driver, session = 1): string[] {
 }
 
 describe("a subscription", () => {
-  it("matches what comes after its command, and nothing before", () => {
+  it("matches only messages that are published after it", () => {
     const driver = connected();
     const applied = driver.apply(message(), subscribe(1, 1, { filter: "t" }), message());
     expect(applied.results[1]).toEqual(subscribed(taken()));
     expect(ranges(driver)).toEqual(["t 1 (1, Infinity]"]);
   });
 
-  it("has everything that was asked for, also after a restart", () => {
+  it("keeps all its options, also after a restart", () => {
     const all: SubscriptionOptions[] = [0, 1, 2].flatMap((qos) =>
       [false, true].flatMap((flag) =>
         [0, 1, 268_435_455].map((subscriptionId, retainHandling) =>
@@ -63,12 +63,32 @@ describe("a subscription", () => {
   });
 
   it.each([
-    ["MQTT-3.8.4-3: of the same filter, replaces the other", { qos: 2 }, ["t 1 (0, 2]", "t 2 (2, Infinity]"]],
-    ["of another identifier as well", { subscriptionId: 9 }, ["t 1 (0, 2]", "t 1 (2, Infinity]"]],
-    ["No Local", { noLocal: true }, ["t 1 (0, 2]", "t 1 (2, Infinity]"]],
-    ["Retain As Published", { retainAsPublished: true }, ["t 1 (0, 2]", "t 1 (2, Infinity]"]],
-    ["one that asks for the same is the same", {}, ["t 1 (0, Infinity]"]],
-    ["whatever it says of retained messages", { retainHandling: 2 }, ["t 1 (0, Infinity]"]],
+    [
+      "MQTT-3.8.4-3: with another QoS replaces the one with the same filter",
+      { qos: 2 },
+      ["t 1 (0, 2]", "t 2 (2, Infinity]"],
+    ],
+    [
+      "with another identifier replaces the one with the same filter",
+      { subscriptionId: 9 },
+      ["t 1 (0, 2]", "t 1 (2, Infinity]"],
+    ],
+    [
+      "with another No Local option replaces the one with the same filter",
+      { noLocal: true },
+      ["t 1 (0, 2]", "t 1 (2, Infinity]"],
+    ],
+    [
+      "with another Retain As Published option replaces the one with the same filter",
+      { retainAsPublished: true },
+      ["t 1 (0, 2]", "t 1 (2, Infinity]"],
+    ],
+    ["with identical options continues the existing one", {}, ["t 1 (0, Infinity]"]],
+    [
+      "that differs only in Retain Handling continues the existing one",
+      { retainHandling: 2 },
+      ["t 1 (0, Infinity]"],
+    ],
   ] as const)("%s", (_, changes, expected) => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t" }), message(), message());
@@ -78,7 +98,7 @@ describe("a subscription", () => {
     expect(driver.machine.sessions.byNumber(1)?.subscriptions.at(-1)).toMatchObject(changes);
   });
 
-  it("that was replaced before anything came leaves nothing", () => {
+  it("that is replaced before any message arrives leaves no entry behind", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t" }, { filter: "t", qos: 2 }));
     driver.apply(subscribe(1, 1, { filter: "t", qos: 0 }));
@@ -87,7 +107,7 @@ describe("a subscription", () => {
 });
 
 describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
-  it("ends it here: what came before is still to be delivered", () => {
+  it("ends the subscription at the current position, and earlier messages stay pending", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t" }), message());
     const result = driver.result(unsubscribe(1, 1, "t", "t", "u"));
@@ -96,7 +116,7 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
     expect(driver.machine.sessions.subscriptions).toBe(0);
   });
 
-  it("forgets it when nothing is left to be delivered, now or later", () => {
+  it("removes the subscription's entry once the cursor has passed its last message", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t" }), message(), unsubscribe(1, 1, "t"));
     driver.apply(progress(1, 1, { done: [1] }));
@@ -110,14 +130,14 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
     expect(ranges(driver)).toEqual([]);
   });
 
-  it("and subscribing again begins anew", () => {
+  it("and subscribing again starts a new range of positions", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t" }), message(), unsubscribe(1, 1, "t"), message());
     expect(driver.result(subscribe(1, 1, { filter: "t" }))).toEqual(subscribed(taken()));
     expect(ranges(driver)).toEqual(["t 1 (0, 1]", "t 1 (2, Infinity]"]);
   });
 
-  it("the session's first one begins at the head, not where the session did", () => {
+  it("a session's first subscription moves its cursor to the head, and a second one does not", () => {
     const driver = connected();
     for (let i = 0; i < 9; i += 1) driver.apply(message());
     expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(0);
@@ -127,7 +147,7 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
     expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(9);
   });
 
-  it("but behind a PUBREL that is still to be answered", () => {
+  it("a new subscription does not move the cursor past an exchange that still waits for PUBCOMP", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t", qos: 2 }), message(), message());
     driver.apply(progress(1, 1, { received: [2] }), progress(1, 1, { through: 1 }));
@@ -137,8 +157,8 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
   });
 });
 
-describe("what is refused", () => {
-  it("takes nothing from the others (MQTT-3.8.4-6)", () => {
+describe("rejected subscriptions", () => {
+  it("an invalid filter does not affect the others in the same SUBSCRIBE (MQTT-3.8.4-6)", () => {
     const driver = connected();
     const result = driver.result(
       subscribe(1, 1, { filter: "a/#/b" }, { filter: "t" }, { filter: "" }, { filter: "t", share: "a/b" }),
@@ -149,14 +169,14 @@ describe("what is refused", () => {
     expect(ranges(driver)).toEqual(["t 1 (0, Infinity]"]);
   });
 
-  it("subscriptions of a session that is not kept stay at its connection", () => {
+  it("a non-persistent session cannot store an ordinary subscription in the replicated state", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }));
     expect(driver.result(subscribe(1, 1, { filter: "t" }))).toEqual(subscribed(refused("invalid_request")));
     expect(driver.machine.sessions.byNumber(1)).toMatchObject({ subscriptions: [], passes: [] });
   });
 
-  it("more than a session may have; what replaces another is none more", () => {
+  it("at the per-session limit, a new filter is rejected and a replacement is accepted", () => {
     const driver = connected();
     const many = Array.from({ length: MAX }, (_, i) => ({ filter: `t/${i}` }));
     driver.apply(subscribe(1, 1, ...many));
@@ -166,7 +186,7 @@ describe("what is refused", () => {
     expect(driver.result(subscribe(1, 1, { filter: "more" }))).toEqual(subscribed(taken()));
   });
 
-  it("more of the past than a cursor that stands still may hold", () => {
+  it("a replacement is rejected while a stalled cursor holds too many ended subscriptions", () => {
     const driver = connected();
     const all = (qos: 1 | 2) => Array.from({ length: MAX }, (_, i) => ({ filter: `t/${i}`, qos }));
     driver.apply(subscribe(1, 1, ...all(2)), message());
@@ -178,7 +198,7 @@ describe("what is refused", () => {
     expect(driver.result(again)).toEqual(subscribed(taken(true), taken(true)));
   });
 
-  it("but nothing for the sake of what was at QoS 0: that is owed to nobody, and the oldest of it gives way", () => {
+  it("ended QoS 0 subscriptions cause no rejection, because the oldest are dropped", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "held" }), message("held"), unsubscribe(1, 1, "held"));
     for (let i = 0; i <= 2 * MAX; i += 1) {
@@ -189,7 +209,7 @@ describe("what is refused", () => {
     expect([first, second, rest.length]).toEqual(["held 1 (0, 1]", "t/2 0 (3, 4]", 2 * MAX - 2]);
   });
 
-  it("more than the whole group may have", () => {
+  it("at the cluster-wide limit, a new filter is rejected until another session ends", () => {
     const driver = connected({ subscriptionsMax: 2 });
     driver.apply(open("b"));
     const result = driver.result(subscribe(1, 1, { filter: "a" }, { filter: "b" }, { filter: "c" }));
@@ -203,7 +223,7 @@ describe("what is refused", () => {
 });
 
 describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
-  /** Which filters a pass is about, one text a pass. */
+  /** The filters of each retained pass, as one string per pass. */
   const passes = (driver: Driver): string[] =>
     driver.machine.sessions
       .byNumber(1)!
@@ -217,9 +237,19 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
   }
 
   it.each([
-    ["MQTT-3.3.1-9: Retain Handling 0", 0, ["t as of 1"], ["t as of 1", "t as of 1"]],
-    ["MQTT-3.3.1-10: 1, if the subscription is new", 1, ["t as of 1"], ["t as of 1"]],
-    ["MQTT-3.3.1-11: 2", 2, [], []],
+    [
+      "MQTT-3.3.1-9: Retain Handling 0 sends them on every SUBSCRIBE",
+      0,
+      ["t as of 1"],
+      ["t as of 1", "t as of 1"],
+    ],
+    [
+      "MQTT-3.3.1-10: Retain Handling 1 sends them only for a new subscription",
+      1,
+      ["t as of 1"],
+      ["t as of 1"],
+    ],
+    ["MQTT-3.3.1-11: Retain Handling 2 never sends them", 2, [], []],
   ] as const)("%s", (_, retainHandling, first, second) => {
     const driver = withRetained();
     driver.apply(subscribe(1, 1, { filter: "t", retainHandling }));
@@ -228,7 +258,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     expect(passes(driver)).toEqual(second);
   });
 
-  it("are one pass a command, of the filters that may match any", () => {
+  it("each SUBSCRIBE creates one retained pass, with the filters that may match", () => {
     const driver = withRetained();
     driver.apply(
       message("u"),
@@ -238,7 +268,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     expect(driver.machine.sessions.byNumber(1)?.passes[0]).toMatchObject({ source: 1, through: 0 });
   });
 
-  it("a filter twice in one command counts as it is said last", () => {
+  it("a filter that appears twice in one SUBSCRIBE uses its last options", () => {
     const driver = withRetained();
     driver.apply(subscribe(1, 1, { filter: "t", qos: 0 }, { filter: "t", qos: 2 }));
     expect(driver.machine.sessions.byNumber(1)?.passes).toMatchObject([
@@ -246,7 +276,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     ]);
   });
 
-  it("no pass when there is none, or it is expired", () => {
+  it("no pass is created if there is no retained message, or if it has expired", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "#" }));
     expect(passes(driver)).toEqual([]);
@@ -256,7 +286,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     expect(passes(driver)).toEqual([]);
   });
 
-  it("no pass for a share, nor for a session that is not kept", () => {
+  it("no pass is created for a shared subscription, of a persistent session or any other", () => {
     const driver = withRetained();
     driver.apply(open("b", { expirySeconds: 0 }));
     driver.apply(subscribe(1, 1, { filter: "t", share: "s" }), subscribe(2, 1, { filter: "t", share: "s" }));
@@ -266,7 +296,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     ]).toEqual([[], []]);
   });
 
-  describe("what is gone of a pass", () => {
+  describe("a pass's list of QoS 2 messages that are no longer retained", () => {
     /** A session with a pass over r/1 to r/3, all of QoS 2; positions 1 to 3. */
     function withThree(): Driver {
       const driver = connected();
@@ -280,12 +310,12 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     const ofPass = { source: 1 };
 
     it.each<[string, Command, number[]]>([
-      ["what is replaced", publishOf("r/2", "y", {}, AT_TWO), [2]],
-      ["what is deleted", publishOf("r/2", "", {}, AT_TWO), [2]],
-      ["what goes with its topic", { kind: "delete-topic", topic: "r/2" }, [2]],
-      ["not what stays", publishOf("r/2", "y", {}, { qos: 2 }), []],
-      ["not what is another's", publishOf("x", "y", {}, AT_TWO), []],
-    ])("is %s", (_, command, expected) => {
+      ["includes a replaced message", publishOf("r/2", "y", {}, AT_TWO), [2]],
+      ["includes a deleted message", publishOf("r/2", "", {}, AT_TWO), [2]],
+      ["includes the message of a deleted topic", { kind: "delete-topic", topic: "r/2" }, [2]],
+      ["is unaffected by a publish without the retain flag", publishOf("r/2", "y", {}, { qos: 2 }), []],
+      ["is unaffected by a retained message outside its filters", publishOf("x", "y", {}, AT_TWO), []],
+    ])("%s", (_, command, expected) => {
       const driver = withThree();
       driver.apply(command);
       expect(gone(driver)).toEqual(expected);
@@ -294,25 +324,25 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       expect(gone(driver)).toEqual(expected);
     });
 
-    it("is in order, and once", () => {
+    it("is sorted and has no duplicates", () => {
       const driver = withThree();
       for (const topic of ["r/3", "r/1", "r/1"]) driver.apply(publishOf(topic, "y", {}, AT_TWO));
       expect(gone(driver)).toEqual([1, 3]);
     });
 
     it.each<[string, Partial<SessionProgress>, number[] | undefined]>([
-      ["acknowledged", { ...ofPass, done: [2] }, [1, 3]],
-      ["received: PUBREL is owed anyway", { ...ofPass, received: [2] }, [1, 3]],
-      ["passed by the cursor", { ...ofPass, through: 2 }, [3]],
-      ["all of it dealt with", { ...ofPass, through: 3 }, undefined],
-    ])("is forgotten when it is %s", (_, news, expected) => {
+      ["it is acknowledged", { ...ofPass, done: [2] }, [1, 3]],
+      ["its PUBREC arrives", { ...ofPass, received: [2] }, [1, 3]],
+      ["the cursor passes it", { ...ofPass, through: 2 }, [3]],
+      ["the pass ends", { ...ofPass, through: 3 }, undefined],
+    ])("drops a message when %s", (_, news, expected) => {
       const driver = withThree();
       for (const topic of ["r/1", "r/2", "r/3"]) driver.apply(publishOf(topic, "y", {}, AT_TWO));
       driver.apply(progress(1, 1, news));
       expect(gone(driver)).toEqual(expected);
     });
 
-    it("is not what was acknowledged, nor what is for a lower QoS, nor the session's own with No Local", () => {
+    it("excludes acknowledged messages, lower-QoS subscriptions, and the session's own messages with No Local", () => {
       const driver = withThree();
       driver.apply(progress(1, 1, { ...ofPass, done: [2] }), publishOf("r/2", "y", {}, AT_TWO));
       expect(gone(driver)).toEqual([]);
@@ -322,7 +352,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       expect(driver.machine.sessions.byNumber(1)?.passes.map((pass) => pass.gone)).toEqual([[], []]);
     });
 
-    it("is not, with No Local, what an earlier session of the client id published (MQTT-3.8.3-3)", () => {
+    it("excludes, with No Local, messages from an earlier session of the same client id (MQTT-3.8.3-3)", () => {
       const driver = connected();
       driver.apply(publishOf("own", "x", { publisher: 1 }, AT_TWO), open("a", { cleanStart: true }));
       driver.apply(subscribe(2, 1, { filter: "own", qos: 2, noLocal: true }));
@@ -330,7 +360,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       expect(driver.machine.sessions.byNumber(2)?.passes.map((pass) => pass.gone)).toEqual([[]]);
     });
 
-    it("is kept track of up to a bound: of the first pass before the second, the lowest first", () => {
+    it("is bounded per session, and keeps the earlier pass and the lowest positions", () => {
       const driver = connected();
       const topics = Array.from({ length: limits.unsettledMax + 10 }, (_, i) => `r/${i + 1}`);
       for (const topic of topics) driver.apply(publishOf(topic, "x", {}, AT_TWO));
@@ -355,7 +385,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     });
   });
 
-  it("a pass outlives the connection, and its subscription", () => {
+  it("a pass survives UNSUBSCRIBE, a disconnect and a restart", () => {
     const driver = withRetained();
     driver.apply(subscribe(1, 1, { filter: "t" }), unsubscribe(1, 1, "t"), close(1, 1));
     driver.checkpoint();
@@ -364,7 +394,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     expect(passes(driver)).toEqual(["t as of 1"]);
   });
 
-  it("passes that nobody reads have a ceiling; what stands is not refused for that", () => {
+  it("at the limit on unread passes, a new filter is rejected and an existing one is accepted", () => {
     const driver = withRetained();
     for (let i = 0; i < MAX; i += 1) driver.apply(subscribe(1, 1, { filter: "t" }));
     expect(passes(driver)).toHaveLength(MAX);

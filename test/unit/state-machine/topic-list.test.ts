@@ -27,12 +27,12 @@ describe("listing topics", () => {
     ["after a name", "", "b/1", ["b/10", "b/2", "c", "é"]],
     ["after a name that is not there", "", "b/11", ["b/2", "c", "é"]],
     ["by prefix after a name", "b/", "b/1", ["b/10", "b/2"]],
-    ["by prefix after a name before it", "b/", "a", ["b/1", "b/10", "b/2"]],
-    ["by prefix after a name behind it", "b/", "c", []],
+    ["by prefix, after a name that sorts before the prefix", "b/", "a", ["b/1", "b/10", "b/2"]],
+    ["by prefix, after a name that sorts after all matches", "b/", "c", []],
     ["by prefix after the prefix itself", "b", "b", ["b/1", "b/10", "b/2"]],
-    ["of no such prefix", "x", null, []],
-    ["after the last", "", "é", []],
-  ])("%s", (_, prefix, after, expected) => {
+    ["none for an unknown prefix", "x", null, []],
+    ["none after the last name", "", "é", []],
+  ])("returns the sorted names: %s", (_, prefix, after, expected) => {
     expect(names(driver, prefix, after)).toEqual(expected);
   });
 
@@ -41,7 +41,7 @@ describe("listing topics", () => {
     expect(names(driver, "b", null, 0)).toEqual([]);
   });
 
-  it("keeps nothing of topics that come and go while nobody asks for them", async () => {
+  it("holds no reference to topics that are added and removed between listings", async () => {
     const list = new TopicList();
     const pass = (id: number): WeakRef<Topic> => {
       const ref = { id, name: `t${id}` };
@@ -52,14 +52,14 @@ describe("listing topics", () => {
       return new WeakRef(topic);
     };
     const passed = Array.from({ length: 100 }, (_, id) => pass(id));
-    // What a WeakRef was made of lives to the end of the turn.
+    // A WeakRef keeps its target alive until the end of the current event loop turn.
     await new Promise((resolve) => setImmediate(resolve));
     collect();
     expect(passed.filter((topic) => topic.deref() !== undefined)).toEqual([]);
     expect(list.page("", null, 10)).toEqual([]);
   });
 
-  it("is what sorting all the names would give, whatever came and went", () => {
+  it("equals the sorted names after any sequence of creations and deletions", () => {
     const name = fc.constantFrom("a", "a/b", "ab", "b", "b/a", "c");
     const step = fc.record({ name, isRemoved: fc.boolean(), isListed: fc.boolean() });
     fc.assert(

@@ -1,4 +1,4 @@
-/** The cluster's own topics and the replicated limit of topics. */
+/** Whether system topics count against the replicated limit on topics. */
 import { describe, expect, it } from "vitest";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -12,10 +12,14 @@ describe.each<[string, Command[]]>([
   ["$alarms/hot/d/1", [{ kind: "set-alarm", name: "hot", settings }]],
   ["$clients/lamp", [{ kind: "announce-clients", isOn: true }, open("lamp")]],
   ["$pins/ana", [publishOf("$pins/ana", "[]")]],
-])("%s", (name, commands) => {
+])("the system topic %s", (name, commands) => {
   it.each([
-    ["counts against the limit at cluster version 8", 8, ["failed", "failed"]],
-    ["leaves the limit to devices since then", NEWEST_CLUSTER_VERSION, ["published", "failed"]],
+    ["counts against the topic limit in cluster version 8", 8, ["failed", "failed"]],
+    [
+      "does not count against the topic limit in later versions",
+      NEWEST_CLUSTER_VERSION,
+      ["published", "failed"],
+    ],
   ])("%s", (_, clusterVersion, expected) => {
     const driver = new Driver({ topicsMax: 2 });
     driver.apply({ kind: "adopt-behaviour", clusterVersion }, ...commands, publishOf("d/1", "9"));

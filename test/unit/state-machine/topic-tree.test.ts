@@ -1,4 +1,4 @@
-/** The tree finds what `filterMatches` says of each name by itself, whatever came and went before. */
+/** The topic tree finds the same names as `filterMatches`, after any additions and removals. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
@@ -14,7 +14,7 @@ const filter = fc
   .map((levels) => levels.join("/"))
   .filter(isTopicFilter);
 
-it("finds the same topics as a look at each", () => {
+it("the topic tree finds the same topics as testing each name against the filters", () => {
   const change = fc.record({ name, isAdded: fc.boolean() });
   fc.assert(
     fc.property(

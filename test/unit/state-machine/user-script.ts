@@ -1,4 +1,4 @@
-/** A machine with users, and their commands in short. */
+/** A state machine with users, and helpers that build their commands. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";

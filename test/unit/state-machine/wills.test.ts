@@ -1,4 +1,4 @@
-/** Wills, by clause (MQTT 5.0, 3.1.2.5 and 3.1.3.2; MQTT 3.1.1, 3.1.2.5): when they are published, and when not. */
+/** Wills, by clause (MQTT 5.0, 3.1.2.5 and 3.1.3.2; MQTT 3.1.1, 3.1.2.5): when they are published and when they are not. */
 
 import { describe, expect, it } from "vitest";
 import type { Command, Will } from "../../../src/state-machine/command.js";
@@ -11,7 +11,7 @@ const GOODBYE = close(1, 1);
 const kick = (forget: boolean) => ({ kind: "displace-session", clientId: "a", forget }) as const;
 const NODE_DOWN = { kind: "node-down", node: "1", incarnation: 1 } as const;
 
-/** A client whose session outlives it by 60 s unless that is said otherwise, and then these, a second apart. */
+/** Connects a client with a will, applies the commands a second apart, and returns how many messages each one published. */
 function afterwards(will: Partial<Will>, commands: readonly Command[], expirySeconds = 60): string {
   const driver = new Driver();
   driver.apply(open("a", { will: willOf("gone", will), expirySeconds }));
@@ -23,38 +23,48 @@ function afterwards(will: Partial<Will>, commands: readonly Command[], expirySec
     .join(" ");
 }
 
-describe("without a delay a will is published", () => {
+describe("a will without a delay", () => {
   it.each<[string, Command, string]>([
-    ["MQTT-3.1.2-8: when the connection is lost", LOST, "1"],
-    ["MQTT-3.1.2-8: but not after DISCONNECT with reason 0x00", GOODBYE, "0"],
-    ["3.1.4: when another connection takes over", open("a"), "1"],
-    ["and when that one starts clean", open("a", { cleanStart: true }), "1"],
-    ["when an operator disconnects the client", kick(false), "1"],
-    ["when its node is given up", NODE_DOWN, "1"],
+    ["MQTT-3.1.2-8: is published when the connection is lost", LOST, "1"],
+    ["MQTT-3.1.2-8: is not published after DISCONNECT with reason 0x00", GOODBYE, "0"],
+    ["3.1.4: is published when another connection takes over", open("a"), "1"],
+    ["is published on a takeover with Clean Start", open("a", { cleanStart: true }), "1"],
+    ["is published when an operator disconnects the client", kick(false), "1"],
+    ["is published when its node is declared down", NODE_DOWN, "1"],
   ])("%s", (_, command, expected) => {
     expect(afterwards({}, [command])).toBe(expected);
     expect(afterwards({}, [command], 0)).toBe(expected);
   });
 });
 
-describe("with a Will Delay Interval of 2 s it is published (3.1.3.2.2)", () => {
+describe("a will with a Will Delay Interval of 2 s (3.1.3.2.2)", () => {
   it.each<[string, number, Command[], string]>([
-    ["2 s after the connection was lost", 60, [LOST, TICK, TICK, TICK], "0 0 1 0"],
-    ["MQTT-3.1.3-9: but not when the client is back before", 60, [LOST, open("a"), TICK, TICK], "0 0 0 0"],
-    ["nor when another connection takes over", 60, [open("a"), TICK, TICK], "0 0 0"],
-    ["when the session ends before, which it does at once", 0, [LOST], "1"],
-    ["or after a second", 1, [LOST, TICK, TICK], "0 1 0"],
-    ["or because the client starts clean", 60, [LOST, open("a", { cleanStart: true })], "0 1"],
-    ["even while the connection is there", 60, [open("a", { cleanStart: true })], "1"],
-    ["or because the session is forgotten", 60, [LOST, kick(true)], "0 1"],
-    ["2 s after its node was given up", 60, [NODE_DOWN, TICK, TICK], "0 0 1"],
-    ["2 s after an operator disconnected the client", 60, [kick(false), TICK, TICK], "0 0 1"],
-    ["and never after DISCONNECT", 1, [GOODBYE, TICK, TICK, TICK], "0 0 0 0"],
+    ["is published 2 s after the connection was lost", 60, [LOST, TICK, TICK, TICK], "0 0 1 0"],
+    [
+      "MQTT-3.1.3-9: is not published if the client reconnects in time",
+      60,
+      [LOST, open("a"), TICK, TICK],
+      "0 0 0 0",
+    ],
+    ["is not published when another connection takes over", 60, [open("a"), TICK, TICK], "0 0 0"],
+    ["is published at once if the session expiry is 0", 0, [LOST], "1"],
+    ["is published after 1 s if the session expires then", 1, [LOST, TICK, TICK], "0 1 0"],
+    [
+      "is published early if the client reconnects with Clean Start",
+      60,
+      [LOST, open("a", { cleanStart: true })],
+      "0 1",
+    ],
+    ["is published at once on a takeover with Clean Start", 60, [open("a", { cleanStart: true })], "1"],
+    ["is published early if an operator deletes the session", 60, [LOST, kick(true)], "0 1"],
+    ["is published 2 s after its node was declared down", 60, [NODE_DOWN, TICK, TICK], "0 0 1"],
+    ["is published 2 s after an operator disconnected the client", 60, [kick(false), TICK, TICK], "0 0 1"],
+    ["is never published after DISCONNECT", 1, [GOODBYE, TICK, TICK, TICK], "0 0 0 0"],
   ])("%s", (_, expirySeconds, commands, expected) => {
     expect(afterwards({ delaySeconds: 2 }, commands, expirySeconds)).toBe(expected);
   });
 
-  it("is what is due next, unless the session ends before", () => {
+  it("sets the next due time to its delay or the session expiry, whichever is shorter", () => {
     const due = (delaySeconds: number, expirySeconds: number): number => {
       const driver = new Driver();
       driver.apply(open("a", { will: willOf("gone", { delaySeconds }), expirySeconds }), LOST);
@@ -63,7 +73,7 @@ describe("with a Will Delay Interval of 2 s it is published (3.1.3.2.2)", () => 
     expect([due(2, 60), due(60, 2), due(3, 3)]).toEqual([2000, 2000, 3000]);
   });
 
-  it("waits across a restart", () => {
+  it("stays pending across a restart", () => {
     const driver = new Driver();
     driver.apply(open("a", { will: willOf("gone", { delaySeconds: 2 }) }), LOST);
     driver.checkpoint();
@@ -78,8 +88,8 @@ describe("with a Will Delay Interval of 2 s it is published (3.1.3.2.2)", () => 
   });
 });
 
-describe("what is published", () => {
-  it("is the will, from its session, at the time of its end", () => {
+describe("a will message", () => {
+  it("is published with all its fields, its session as publisher, and the time of the disconnect", () => {
     const driver = new Driver();
     const properties = Buffer.of(1, 1);
     const fields = { qos: 2, retain: true, contentType: "text/plain", properties } as const;
@@ -99,7 +109,7 @@ describe("what is published", () => {
     expect(driver.machine.retainedOf("gone", driver.timeMs)?.payload).toEqual(Buffer.from("will"));
   });
 
-  it("holds no view of the entry that it came with", () => {
+  it("is copied, and holds no reference to the log entry's buffer", () => {
     const driver = new Driver();
     const entry = Buffer.from("....will....");
     driver.apply(open("a", { will: willOf("gone", { payload: entry.subarray(4, 8) }) }));
@@ -109,7 +119,7 @@ describe("what is published", () => {
     expect(Buffer.from(kept!).toString()).toBe("will");
   });
 
-  it("comes in the order of the times, then of the sessions", () => {
+  it("is published in order of due time, then of session number", () => {
     const driver = new Driver();
     for (const [clientId, delaySeconds] of [
       ["a", 3],
@@ -127,9 +137,13 @@ describe("what is published", () => {
 
 describe("a will that cannot be published", () => {
   it.each([
-    ["the topic is none", { topic: "a/#" }, {}],
-    ["the topics are at their ceiling", { topic: "gone" }, { topicsMax: 0 }],
-    ["the retained messages are at theirs", { topic: "gone", retain: true }, { retainedMessagesMax: 0 }],
+    ["the topic name is invalid", { topic: "a/#" }, {}],
+    ["the topic limit is reached", { topic: "gone" }, { topicsMax: 0 }],
+    [
+      "the limit on retained messages is reached",
+      { topic: "gone", retain: true },
+      { retainedMessagesMax: 0 },
+    ],
   ])("is dropped and counted: %s", (_, will, ceilings) => {
     const driver = new Driver(ceilings);
     driver.apply(open("a", { will: willOf("gone", will) }), open("b", { will: willOf("b", will) }));

@@ -1,4 +1,4 @@
-/** Stored blocks are read for as long as there are any: the bytes of earlier versions, as they were written. */
+/** Blocks that earlier versions stored must stay readable. This constant holds their exact bytes. */
 import { describe, expect, it } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { decodeBlock, encodeBlock, isIntactBlock, scratch } from "../../../src/store/messages/block.js";
@@ -7,7 +7,7 @@ import { Stream, show, topicOf } from "../contracts/message-store.stream.js";
 const OF_0_1_BEFORE_PROPERTIES =
   "66000000ac27f93f07000000040000000b00000004000000000000000000f03f000000000000000000008056febc78420040a44affbc78420000056669727374013100010a746578742f706c61696e021d040280a0f1c2b1346f6cc3a1013202c1843d0000ff";
 
-/** Each kind of record that there was before messages had properties and publishers. */
+/** One message of each kind that existed before messages had properties and publishers. */
 function plainMessages(): StoredMessage[] {
   const stream = new Stream();
   stream.message(7, { payload: "first", qos: 0 });
@@ -42,21 +42,21 @@ function decoded(bytes: Buffer): string[] {
 }
 
 describe("messages without properties or publishers", () => {
-  it("are written as before there were any", () => {
+  it("are encoded to the same bytes as in the older format", () => {
     expect(encoded(plainMessages()).toString("hex")).toBe(OF_0_1_BEFORE_PROPERTIES);
   });
 
-  it("are read from what was written then", () => {
+  it("are decoded from the older format", () => {
     expect(decoded(Buffer.from(OF_0_1_BEFORE_PROPERTIES, "hex"))).toEqual(plainMessages().map(show));
   });
 });
 
-it("a publisher costs bytes only where it changes, properties where there are any", () => {
+it("a block spends bytes on a publisher only where it changes, and on properties only where there are any", () => {
   const properties = Buffer.from([0x01, 0x01]);
   const stream = new Stream();
   const add = (detail: Parameters<Stream["message"]>[1]): void => {
     stream.message(7, { payload: "x", ...detail });
-    // Of one time, so that only the rest makes a difference.
+    // All messages get the same timestamp, so that only the other fields affect the size.
     stream.timeMs -= 1;
   };
   const sizes: number[] = [];

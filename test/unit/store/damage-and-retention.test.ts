@@ -1,4 +1,4 @@
-/** Retention beside a damaged file, and after its repair. */
+/** Retention while a file is damaged, and after its repair. */
 import { describe, expect, it } from "vitest";
 import type { RetentionRule } from "../../../src/state-machine/command.js";
 import type { TopicLimits } from "../../../src/store/message-store.js";
@@ -12,7 +12,7 @@ const under = (limits: Partial<RetentionRule>): TopicLimits => ({
   rule: { filter: "#", whenFull: "drop", ...limits } as RetentionRule,
 });
 
-it("a member that has lost a packed file with its index keeps as much within a budget as its peer", async () => {
+it("after repairing a lost compressed file and its index, a member keeps as much within a budget as its peer", async () => {
   const { all } = fleet(6, 400);
   const packSizes = { groupBytesMax: 1 << 20, pieceBytes: 4_000 };
   const filled = async () =>
@@ -29,7 +29,7 @@ it("a member that has lost a packed file with its index keeps as much within a b
   await (await home.start()).expectToHave(all);
 });
 
-describe.each(["while it runs", "at a start"])("with damage that a store finds %s", (when) => {
+describe.each(["while it runs", "at a start"])("retention, with damage that the store finds %s", (when) => {
   const noticed = async (home: PackedStore) => (when === "at a start" ? home.start() : home);
 
   /** Two topics, in blocks of several messages. The floor of each lies within its oldest block. */
@@ -59,7 +59,7 @@ describe.each(["while it runs", "at a start"])("with damage that a store finds %
     return { home, stream, write, round, flipOldest };
   }
 
-  it("only the damaged block waits, and goes when all of it is due", async () => {
+  it("skips only the damaged block, and removes it once all its messages are due for removal", async () => {
     const { home, stream, write, round, flipOldest } = await trimmedTo(under({ last: 107 }));
     flipOldest();
     await noticed(home);
@@ -75,7 +75,7 @@ describe.each(["while it runs", "at a start"])("with damage that a store finds %
     await (await home.start()).expectToHave(stream.all.slice(-214));
   });
 
-  it("a budget goes on removing", async () => {
+  it("still enforces a budget", async () => {
     const { home, write, round, flipOldest } = await trimmedTo(under({ bytes: 3_000 }));
     const before = await round();
     flipOldest();
@@ -89,7 +89,7 @@ describe.each(["while it runs", "at a start"])("with damage that a store finds %
   });
 });
 
-it("a file that is lost with its index holds up only the topics that are in it", async () => {
+it("a file that is lost with its index blocks retention only for the topics in it", async () => {
   const stream = new Stream();
   const home = await new PackedStore({ segmentBytes: 2_000 }).start();
   for (const id of [1, 2])
@@ -107,7 +107,7 @@ it("a file that is lost with its index holds up only the topics that are in it",
   expect(home.store.bytes()).toBeLessThan(before);
 });
 
-it("what stands in for a lost file enters no snapshot, where it would replace a peer's messages", async () => {
+it("the placeholder for a lost file is kept out of snapshots, where it would overwrite a peer's messages", async () => {
   const { all } = fleet(6, 400);
   const filled = () => PackedStore.filled(all, { segmentBytes: 100_000 });
   const [home, peer] = [await filled(), await filled()];

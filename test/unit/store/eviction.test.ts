@@ -44,7 +44,7 @@ const POOLS: Record<string, (bytes: number) => RetentionPolicy> = {
 
 describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
   it.each([20_000, 10_000_000])(
-    "keep their readings beside a camera, in files of %i bytes",
+    "keep small sensor readings while a camera fills the capacity, with files of %i bytes",
     async (bytes) => {
       const { store, publish } = await started(bytes);
       const limits = limitedTo(1_000_000);
@@ -60,7 +60,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
     },
   );
 
-  it("keep their readings beside twenty cameras", async () => {
+  it("keep small sensor readings while twenty cameras fill the capacity", async () => {
     const { store, publish } = await started(100_000);
     await publish(THERMOMETER, 100, 5);
     for (let round = 0; round < 20; round += 1) {
@@ -71,7 +71,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
     expect(store.stats(10).messages).toBeLessThan(11);
   });
 
-  it("keep a fifth of the capacity beside one camera", async () => {
+  it("lose nothing while they use a fifth of the capacity and a camera fills the rest", async () => {
     const { store, publish } = await started(100_000);
     await publish(THERMOMETER, 200, 1_000);
     await publish(CAMERA, 200, 10_000);
@@ -79,7 +79,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
     expect(store.stats(THERMOMETER).messages).toBe(200);
   });
 
-  it("keep their readings beside a picture that is larger than the capacity", async () => {
+  it("keep small sensor readings when one picture is larger than the capacity", async () => {
     const { store, publish } = await started(20_000);
     await publish(THERMOMETER, 100, 5);
     await publish(CAMERA, 2, 150_000);
@@ -89,7 +89,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
 
   it.each([
     ["all readings once they are compressed", true, 1_500],
-    ["readings as long as pictures before they are compressed", false, 900],
+    ["uncompressed readings for as long as pictures", false, 900],
   ])("keep %s", async (_, mayCompress, readingsMin) => {
     const { store, stream } = await started(100_000);
     const cipher = createCipheriv("aes-128-ctr", Buffer.alloc(16), Buffer.alloc(16));
@@ -106,7 +106,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
     expect(store.stats(THERMOMETER).messages).toBeGreaterThanOrEqual(readingsMin);
   });
 
-  it("lose their oldest rooms, and nothing of a busy room", async () => {
+  it("lose the oldest of many small topics first, and nothing of a larger recent topic", async () => {
     const { store, publish } = await started(64_000);
     for (let id = 10; id < 210; id += 1) await publish(id, 2, 200);
     await publish(1, 40, 200);
@@ -117,13 +117,16 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
     expect(kept).toEqual(kept.toSorted());
   });
 
-  it.each([4_000, 10_000_000])("keep the newest eighth of a flood, in files of %i bytes", async (bytes) => {
-    const { store, publish } = await started(bytes);
-    for (let id = 10; id < 110; id += 1) await publish(id, 1, 1_000);
-    for (let i = 0; i < 50; i += 1) await publish(1 + (i % 2), 1, 1_000);
-    await store.retain(limitedTo(100_000));
-    expect(store.stats(1).messages + store.stats(2).messages).toBeOneOf([11, 12, 13]);
-  });
+  it.each([4_000, 10_000_000])(
+    "keep a burst's newest messages, up to an eighth of the capacity, with files of %i bytes",
+    async (bytes) => {
+      const { store, publish } = await started(bytes);
+      for (let id = 10; id < 110; id += 1) await publish(id, 1, 1_000);
+      for (let i = 0; i < 50; i += 1) await publish(1 + (i % 2), 1, 1_000);
+      await store.retain(limitedTo(100_000));
+      expect(store.stats(1).messages + store.stats(2).messages).toBeOneOf([11, 12, 13]);
+    },
+  );
 });
 
 it("evicts from a budget exactly the messages that the manual's rule selects", async () => {
@@ -159,7 +162,7 @@ it("evicts from a budget exactly the messages that the manual's rule selects", a
   await fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true });
 });
 
-it("rewrites no file when the topics' rates follow Zipf's law", async () => {
+it("eviction rewrites no file when the topics' rates follow Zipf's law", async () => {
   const { store, stream } = await started(64_000);
   const bytesMax = 272_000;
   let rewritten = 0;
@@ -175,7 +178,7 @@ it("rewrites no file when the topics' rates follow Zipf's law", async () => {
   expect(rewritten).toBe(0);
 });
 
-it("drops whole files of a uniform fleet, and rewrites none", async () => {
+it("eviction drops whole files and rewrites none when all topics have the same rate", async () => {
   const { store, stream } = await started(20_000);
   const bytesMax = 320_000;
   for (let round = 0; round < 100; round += 1) {

@@ -1,11 +1,11 @@
-/** Damage is found before a file of the store goes into a snapshot, and only what is new is read. */
+/** Damage is found before a store file goes into a snapshot, and only the new part of the file is read. */
 import { describe, expect, it } from "vitest";
 import { filled, opened, path } from "./store-on-disk.js";
 
 const CORRUPT = { code: "store_corrupt" };
 
 describe("a file that is about to go into a snapshot", () => {
-  it("checks when nothing changed, and does not with any bit of it flipped", async () => {
+  it("passes the check when intact, and fails it when a bit is flipped", async () => {
     const { disk, mark } = await filled();
     const store = await opened(disk, mark);
     for (const { name, path: at, bytes } of store.files(mark)) {
@@ -24,7 +24,7 @@ describe("a file that is about to go into a snapshot", () => {
     }
   });
 
-  it("is read from where the snapshot before it ended", async () => {
+  it("is checked only from where the previous snapshot ended", async () => {
     const { disk, mark, marks } = await filled();
     const store = await opened(disk, mark);
     const before = marks.findLast(({ segment, bytes }) => segment === mark.segment && bytes < mark.bytes)!;

@@ -1,4 +1,4 @@
-/** Which pages of an LMDB file have a use, and what its lists of free pages may say. */
+/** Tracking which pages of an LMDB file are in use, and validating its lists of free pages. */
 import { describe, expect, it } from "vitest";
 import { LmdbPages } from "../../../src/store/state/lmdb-file.js";
 
@@ -8,22 +8,22 @@ function listOf(...entries: readonly number[]): Buffer {
   return list;
 }
 
-describe("a page", () => {
+describe("marking LMDB pages as used", () => {
   it.each<[string, number, number, boolean]>([
-    ["the first of a tree", 2, 1, true],
-    ["the last", 9, 1, true],
-    ["several", 5, 5, true],
-    ["of the first two", 1, 1, false],
-    ["beyond the last", 10, 1, false],
-    ["and some beyond the last", 8, 3, false],
-    ["none", 5, 0, false],
-    ["that is no number", Number.NaN, 1, false],
-    ["too large a number to be one", 2 ** 60, 1, false],
-  ])("is taken: %s", (_what, first, count, expected) => {
+    ["accepts the first tree page", 2, 1, true],
+    ["accepts the last page", 9, 1, true],
+    ["accepts a range of pages", 5, 5, true],
+    ["rejects a meta page", 1, 1, false],
+    ["rejects a page beyond the last", 10, 1, false],
+    ["rejects a range that ends beyond the last page", 8, 3, false],
+    ["rejects an empty range", 5, 0, false],
+    ["rejects NaN", Number.NaN, 1, false],
+    ["rejects a huge page number", 2 ** 60, 1, false],
+  ])("%s", (_what, first, count, expected) => {
     expect(new LmdbPages(10, 10).take(first, count)).toBe(expected);
   });
 
-  it("has one use", () => {
+  it("rejects a page that is already used", () => {
     const pages = new LmdbPages(10, 10);
     expect([pages.take(4, 3), pages.take(7, 1), pages.take(3, 2), pages.take(5, 1)]).toEqual([
       true,
@@ -36,22 +36,22 @@ describe("a page", () => {
 
 describe("a list of free pages", () => {
   it.each<[string, Buffer, boolean]>([
-    ["nothing", listOf(0), true],
-    ["pages", listOf(3, 8, 2, 9), true],
-    ["places that are empty", listOf(4, 0, 8, 0, 0), true],
-    ["several in a row", listOf(3, -3, 6, 2), true],
-    ["less than there is room for", listOf(1, 8, 4, 4), true],
-    ["one that is in use", listOf(1, 4), false],
-    ["several, of which one is in use", listOf(2, -3, 3), false],
-    ["one twice", listOf(2, 8, 8), false],
-    ["one beyond the file", listOf(1, 10), false],
-    ["one of the first two", listOf(1, 1), false],
-    ["more than there is room for", listOf(3, 8, 9), false],
-    ["fewer than none", listOf(-1, 8), false],
-    ["a count without a page", listOf(2, 8, -2), false],
-    ["no length at all", Buffer.alloc(0), false],
-    ["half an entry", Buffer.alloc(12), false],
-  ])("names %s", (_what, list, expected) => {
+    ["valid when empty", listOf(0), true],
+    ["valid with single pages", listOf(3, 8, 2, 9), true],
+    ["valid with empty slots", listOf(4, 0, 8, 0, 0), true],
+    ["valid with a range of pages", listOf(3, -3, 6, 2), true],
+    ["valid with a count below its length", listOf(1, 8, 4, 4), true],
+    ["invalid with a used page", listOf(1, 4), false],
+    ["invalid with a range that has a used page", listOf(2, -3, 3), false],
+    ["invalid with a duplicate page", listOf(2, 8, 8), false],
+    ["invalid with a page beyond the file", listOf(1, 10), false],
+    ["invalid with a meta page", listOf(1, 1), false],
+    ["invalid with a count above its length", listOf(3, 8, 9), false],
+    ["invalid with a negative count", listOf(-1, 8), false],
+    ["invalid with a range that has no first page", listOf(2, 8, -2), false],
+    ["invalid without a count", Buffer.alloc(0), false],
+    ["invalid with half an entry", Buffer.alloc(12), false],
+  ])("is %s", (_what, list, expected) => {
     const pages = new LmdbPages(10, 10);
     pages.take(4, 1);
     expect(pages.takeFree(list)).toBe(expected);

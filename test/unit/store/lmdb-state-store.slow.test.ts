@@ -1,4 +1,4 @@
-/** What is LMDB's own in the state store: damaged files, growth, views across a close. */
+/** The LMDB-specific parts of the state store: damaged files, file growth, and views across a close. */
 
 import { mkdir, mkdtemp, open, readFile, rename, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -42,7 +42,7 @@ async function filled(): Promise<void> {
   await store.close();
 }
 
-it("names the way from a system of 32 bits, whose file has shorter page headers", async () => {
+it("a file from a 32-bit system fails with store_version, and the error suggests a backup", async () => {
   await filled();
   await writeFile(data, (await readFile(data)).subarray(8));
   await expect(opened()).rejects.toMatchObject({
@@ -73,7 +73,7 @@ describe("a damaged file", () => {
   const corrupt = { code: "store_corrupt" };
 
   it.each([1, 100, 8_192, 100_000])(
-    "of %i bytes that is no LMDB file is told, and does not bring the process down",
+    "of %i bytes that is not an LMDB file fails with store_corrupt, without crashing the process",
     async (bytes) => {
       await filled();
       await writeFile(data, Buffer.alloc(bytes, 7));
@@ -81,13 +81,13 @@ describe("a damaged file", () => {
     },
   );
 
-  it("that was cut short is told", async () => {
+  it("that is truncated fails with store_corrupt", async () => {
     await filled();
     await truncate(data, (await stat(data)).size - 40_000);
     await expect(opened()).rejects.toMatchObject(corrupt);
   });
 
-  it("with a flipped value is told when it is loaded or scrubbed", async () => {
+  it("with a changed value fails with store_corrupt when it is loaded or scrubbed", async () => {
     await filled();
     const at = (await readFile(data)).lastIndexOf("that can be found 1234.");
     const file = await open(data, "r+");
@@ -102,7 +102,7 @@ describe("a damaged file", () => {
     await expect(scrub().finally(view.release)).rejects.toMatchObject(corrupt);
   });
 
-  it("with pages in each other's places, or emptied, is told before LMDB meets them", async () => {
+  it("with misplaced or zeroed pages fails with store_corrupt before LMDB reads them", async () => {
     await filled();
     const sound = await readFile(data);
     const pages = sound.length / PAGE_BYTES;
@@ -121,7 +121,7 @@ describe("a damaged file", () => {
       told += Number(code !== null);
       await stores.pop()?.close();
     }
-    // The others are free.
+    // The other pages are free, so their damage is harmless.
     expect(told).toBeGreaterThan(pages / 3);
   });
 
@@ -133,7 +133,7 @@ describe("a damaged file", () => {
     ["flags of the entries", 100],
     ["flags of the entries", 101],
   ])(
-    "with another %s in one of its first pages (byte %i) is told before LMDB does as it says",
+    "with a flipped bit in a meta page's %s (byte %i) fails with store_corrupt before LMDB uses it",
     async (_what, at) => {
       await filled();
       const sound = await readFile(data);
@@ -148,7 +148,7 @@ describe("a damaged file", () => {
     },
   );
 
-  it("that says of a page that another transaction wrote it is told: LMDB would read the page of the one before", async () => {
+  it("with a wrong transaction id in a meta page fails with store_corrupt, because LMDB would read stale data", async () => {
     await filled();
     await (await opened()).commit([put("key-1", "newer")]);
     await stores.pop()?.close();
@@ -162,7 +162,7 @@ describe("a damaged file", () => {
     }
   });
 
-  it("with any other bit in the heads of its pages is told, or is as it was", async () => {
+  it("with a flipped bit in a page header either fails with store_corrupt or reads correctly", async () => {
     await filled();
     const entries = (store: LmdbStateStore): string =>
       [...store.load()].map(({ key, value }) => `${key}=${Buffer.from(value)}`).join();
@@ -171,7 +171,7 @@ describe("a damaged file", () => {
     const sound = await readFile(data);
     let told = 0;
     for (let page = 2; page < 6; page += 1) {
-      // Its number, its transaction, its kind, and where its free room begins and ends.
+      // The header holds the page's number, transaction, kind, and the bounds of its free space.
       for (let bit = 0; bit < 24 * 8; bit += sample(5, 1)) {
         const damaged = Buffer.from(sound);
         damaged[page * PAGE_BYTES + (bit >> 3)]! ^= 1 << (bit & 7);
@@ -192,14 +192,14 @@ describe("a damaged file", () => {
     expect(told).toBeGreaterThan(sample(20, 100));
   });
 
-  it("with nothing in it yet begins anew", async () => {
+  it("that is empty opens as an empty store", async () => {
     await mkdir(join(dir, "state"));
     await writeFile(data, "");
     expect([...(await opened()).load()]).toEqual([]);
   });
 });
 
-/** Where the newest lists of free pages are in a file, and how long they are. */
+/** The offsets and lengths of the newest lists of free pages in a file. */
 function freeLists(file: Buffer): readonly { readonly at: number; readonly bytes: number }[] {
   const newest = file.readBigUInt64LE(152) >= file.readBigUInt64LE(PAGE_BYTES + 152) ? 0 : PAGE_BYTES;
   const root = Number(file.readBigUInt64LE(newest + 88)) * PAGE_BYTES;
@@ -212,7 +212,7 @@ function freeLists(file: Buffer): readonly { readonly at: number; readonly bytes
 }
 
 describe("damage in a list of free pages", () => {
-  it("is told, or does no harm to what is written next", async () => {
+  it("either fails with store_corrupt or does not affect later writes", async () => {
     await filled();
     const half = await opened();
     for (let i = 0; i < 3; i += 1)
@@ -237,20 +237,20 @@ describe("damage in a list of free pages", () => {
       expect(entries.filter(({ value }) => `${Buffer.from(value)}` === `another ${bit}`)).toHaveLength(300);
       await stores.pop()?.close();
     }
-    // How long the key before it is.
+    // These bits hold the length of the key that precedes the list.
     for (let bit = -10 * 8; bit < -8 * 8; bit += 1) {
       const damaged = Buffer.from(sound);
       damaged[list!.at + (bit >> 3)]! ^= 1 << (bit & 7);
       await writeFile(data, damaged);
       await expect(opened(), `bit ${bit}`).rejects.toMatchObject({ code: "store_corrupt" });
     }
-    // A shorter list leaves pages out, which is room that nobody gets back.
+    // The undetected cases shorten the list, which only leaks free pages.
     expect(told).toBeGreaterThan(untold);
   });
 });
 
-describe("a sound file", () => {
-  it("is taken for one at every start, however it came about", async () => {
+describe("an intact file", () => {
+  it("passes the check at every start, after random writes and deletions", async () => {
     const { unit } = seededRandom(1);
     const below = (count: number): number => Math.floor(unit() * count);
     const kept = new Map<string, number>();
@@ -275,11 +275,11 @@ describe("a sound file", () => {
   });
 });
 
-describe("entries that change behind the store's back", () => {
+describe("entries that are changed directly in LMDB", () => {
   const corrupt = { code: "store_corrupt" };
   const SUM_KEY = Buffer.from([0xff, 0xff]);
 
-  /** With LMDB itself, as a page that is lost or an old one in its place does. */
+  /** Changes the file through LMDB itself, to simulate a lost or stale page. */
   async function tamper(change: (database: RootDatabase<Uint8Array, Uint8Array>) => unknown): Promise<void> {
     const database = openLmdb<Uint8Array, Uint8Array>({
       path: join(dir, "state"),
@@ -298,13 +298,13 @@ describe("entries that change behind the store's back", () => {
     await expect(read()).rejects.toMatchObject(corrupt);
   }
 
-  it("are missed when one is gone", async () => {
+  it("cause store_corrupt when one is removed", async () => {
     await filled();
     await tamper((database) => database.remove(Buffer.from("key-77")));
     await expectTold();
   });
 
-  it("are seen when an old value is back in its place, sound in itself", async () => {
+  it("cause store_corrupt when an old value with a valid checksum is put back", async () => {
     await filled();
     let old: Uint8Array | undefined;
     await tamper((database) => {
@@ -318,7 +318,7 @@ describe("entries that change behind the store's back", () => {
     await expectTold();
   });
 
-  it("are missed with the sum over them, which an earlier release alone did not write", async () => {
+  it("cause store_corrupt when the overall checksum is removed, unless the store is from an earlier release", async () => {
     await filled();
     await tamper((database) => database.remove(SUM_KEY));
     await expectTold();
@@ -333,7 +333,7 @@ describe("entries that change behind the store's back", () => {
     await expectTold();
   });
 
-  it("do not matter when all are replaced", async () => {
+  it("are still detected after the whole content was replaced", async () => {
     await filled();
     const store = await opened();
     const fresh = async function* () {
@@ -349,7 +349,7 @@ describe("entries that change behind the store's back", () => {
   });
 });
 
-it("grows by itself, also under a view that is held", async () => {
+it("the file grows automatically, even while a view is held", async () => {
   const store = await opened();
   await store.commit([put("first", "1")]);
   const view = store.view();
@@ -365,7 +365,7 @@ it("grows by itself, also under a view that is held", async () => {
   expect((await stat(data)).size).toBeGreaterThan(40_000_000);
 });
 
-it("gives space back: what is replaced over and over does not make the file grow", async () => {
+it("freed pages are reused, so repeated replacements do not grow the file", async () => {
   const store = await opened();
   const fill = (round: number) =>
     store.commit(Array.from({ length: 100 }, (_, i) => put(`k${i}`, Buffer.alloc(5_000, round))));
@@ -375,7 +375,7 @@ it("gives space back: what is replaced over and over does not make the file grow
   expect((await stat(data)).size).toBeLessThan(size * 1.5);
 });
 
-it("ends a view that is being read when it is closed, with an error", async () => {
+it("closing the store fails a view that is being read with shutting_down", async () => {
   await filled();
   const store = await opened();
   const view = store.view();
@@ -386,7 +386,7 @@ it("ends a view that is being read when it is closed, with an error", async () =
   view.release();
 });
 
-it("reports a disk that fails before a renewal as disk_failed", async () => {
+it("a disk error at the start of renew() is reported as disk_failed", async () => {
   const store = await opened();
   // With a file in place of the directory, the removal of an earlier copy fails.
   await rename(join(dir, "state"), join(dir, "moved"));
@@ -396,13 +396,13 @@ it("reports a disk that fails before a renewal as disk_failed", async () => {
   });
 });
 
-it("is readable by its owner alone", async () => {
+it("the state file and its directory are accessible only to their owner", async () => {
   await filled();
   expect((await stat(data)).mode & 0o077).toBe(0);
   expect((await stat(join(dir, "state"))).mode & 0o077).toBe(0);
 });
 
-it("refuses a second transaction while one is under way, and work when it is not open", async () => {
+it("a concurrent commit is rejected, and so is any use of a closed store", async () => {
   const store = await opened();
   const first = store.commit([put("a", "1")]);
   await expect(store.commit([put("b", "1")])).rejects.toMatchObject({ code: "invariant" });

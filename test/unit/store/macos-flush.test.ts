@@ -1,4 +1,4 @@
-/** On macOS a durable write waits for a flush of the drive, and fails with it. The platform's name is played; the calls are real. */
+/** On macOS, a durable write waits for a flush of the drive, and fails if that fails. Only the platform's name is faked. */
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -35,7 +35,7 @@ it.each([
   await file.close();
 });
 
-it("the state store commits on macOS, through a call that lmdb's types do not promise", async () => {
+it("the state store commits on macOS, through a call that lmdb's types do not declare", async () => {
   const store = new LmdbStateStore({ dir });
   await store.open();
   runOn("darwin");

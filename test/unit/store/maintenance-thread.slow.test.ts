@@ -13,7 +13,7 @@ import { fleet } from "./packed-store.js";
 const { all } = fleet(200, 160);
 const sparse = fleet(5_000, 8).all;
 
-/** `before` runs in each thread ahead of its program. Without it the jobs run in line. */
+/** `before` returns code that each thread runs first. Without it, the jobs run on the main thread. */
 async function filled(before?: (dir: string) => string) {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const deaths: string[] = [];
@@ -45,7 +45,7 @@ async function packedInLine(): Promise<string[]> {
   return files();
 }
 
-/** Ends the first thread that gets to this call of the file system. */
+/** Returns code that kills the first thread to reach its nth file system call. */
 const dyingAt = (call: number) => (dir: string) =>
   `{
   const fs = require("node:fs"), mark = ${JSON.stringify(join(dir, "died"))};
@@ -59,7 +59,7 @@ const dyingAt = (call: number) => (dir: string) =>
   }
 }`;
 
-it("packs the same bytes as in line, at whichever step its thread dies", async () => {
+it("compression writes the same bytes as on the main thread, at whichever step its thread dies", async () => {
   const expected = await packedInLine();
   let call = 1;
   for (let hasDied = true; hasDied; call += 1) {
@@ -71,13 +71,13 @@ it("packs the same bytes as in line, at whichever step its thread dies", async (
   expect(call).toBeGreaterThan(12);
 }, 120_000);
 
-/** Each message is a block of its own, so the first file's index is large enough to be a chore. */
+/** Each message is its own block, so the first file's index is large enough to be written by a background job. */
 async function indexed(before?: (dir: string) => string, harm?: (path: string) => void) {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const [deaths, kinds] = [[] as Error[], [] as string[]];
   const program = `${before?.(dir)};${threadProgram("maintenance")}`;
   const thread = new MaintenanceThread({ program, onDied: (error) => deaths.push(error) });
-  // Without a result the writer takes the index that it has in memory.
+  // Without a result, the writer uses the index that it has in memory.
   const chores: MaintenanceRunner = (kind, job) => {
     kinds.push(kind);
     return before ? thread.run(kind, job) : Promise.resolve(null as never);
@@ -96,7 +96,7 @@ async function indexed(before?: (dir: string) => string, harm?: (path: string) =
   return { files: { names, index }, deaths };
 }
 
-it("writes the index that the store has in memory, at whichever step its thread dies", async () => {
+it("the index job writes the same index as the one in memory, at whichever step its thread dies", async () => {
   const expected = await indexed();
   let call = 1;
   for (let hasDied = true; hasDied; call += 1) {
@@ -107,18 +107,18 @@ it("writes the index that the store has in memory, at whichever step its thread 
   expect(call).toBeGreaterThan(8);
 }, 120_000);
 
-it("indexes a damaged file by what was written to it", async () => {
+it("the index of a damaged file describes what was originally written to it", async () => {
   const harm = (path: string) => writeFileSync(path, readFileSync(path).fill(0, 500, 600));
   expect((await indexed(() => "", harm)).files).toEqual((await indexed()).files);
 });
 
-it("packs in line where no thread can run", async () => {
+it("compression falls back to the main thread when no thread can start", async () => {
   const { pack, files, deaths } = await filled(() => "throw new Error('no room')");
   await pack();
   expect([files(), deaths]).toEqual([await packedInLine(), Array(3).fill("no room")]);
 });
 
-it("gives a job up when it is no longer wanted, and leaves no file behind", async () => {
+it("a job that is no longer wanted is abandoned, and leaves no file behind", async () => {
   const { pack, files, store } = await filled(() => "");
   const before = files();
   await pack({ isWanted: () => false });
@@ -127,7 +127,7 @@ it("gives a job up when it is no longer wanted, and leaves no file behind", asyn
   expect((await readAll(store)).messages.map(show)).toEqual(all.map(show));
 });
 
-it.each(["packing", "a scrub", "a snapshot's check"])("reports the damage that %s meets", async (job) => {
+it.each(["packing", "a scrub", "a snapshot's check"])("damage is reported when %s finds it", async (job) => {
   const { store, pack, first, deaths } = await filled(() => "");
   const bytes = readFileSync(first);
   bytes[900_000]! ^= 1;
@@ -142,7 +142,7 @@ it.each(["packing", "a scrub", "a snapshot's check"])("reports the damage that %
   if (job === "a scrub") expect(paced[0]).toBeGreaterThan(500_000);
 });
 
-it("unpacks a large group for a reader of all topics, also if the first thread dies", async () => {
+it("a large group is decompressed for a reader of all topics, even if the first thread dies", async () => {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const mark = JSON.stringify(join(dir, "died"));
   const dying = `require("node:worker_threads").parentPort.on("message", ({ kind }) => {

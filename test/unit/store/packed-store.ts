@@ -1,4 +1,4 @@
-/** A store with tiny groups and pieces, so that a few hundred messages have every shape of a packed segment. */
+/** A store with tiny groups and pieces, so that a few hundred messages cover every layout of a compressed segment. */
 import { expect } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { RewritePolicy, StoreMark } from "../../../src/store/message-store.js";
@@ -64,7 +64,7 @@ export class PackedStore {
     this.mark = await this.store.sync();
   }
 
-  /** Packs and merges until nothing is left to do. */
+  /** Compresses and merges until nothing is left to do. */
   async pack(policy: Partial<RewritePolicy> = {}): Promise<this> {
     const commit = (mark: StoreMark) => Object.assign(this, { mark });
     for (
@@ -76,7 +76,7 @@ export class PackedStore {
     return this;
   }
 
-  /** The paths of the packed segments, oldest first. */
+  /** The paths of the compressed segments, oldest first. */
   packed(): string[] {
     return this.disk
       .paths()
@@ -122,7 +122,7 @@ export class PackedStore {
     expect(await this.damaged()).toEqual([]);
   }
 
-  /** Counts the bytes that are read from files of one kind from the next start on. */
+  /** Restarts the store, and counts the bytes that it then reads from files of one kind. */
   async counting(kind: "seg" | "idx"): Promise<{ bytes: number }> {
     const [disk, count] = [this.disk.copy(), { bytes: 0 }];
     const open = disk.open.bind(disk);

@@ -1,4 +1,4 @@
-/** Packing changes the files, and nothing that a reader can see. */
+/** Compression changes the files, but nothing that a reader can see. */
 import { describe, expect, it } from "vitest";
 import type { MessageStore, TopicSelection } from "../../../src/store/message-store.js";
 import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
@@ -25,7 +25,7 @@ function anyMessages(stream: Stream, chance: Chance, ids: readonly number[], cou
   });
 }
 
-/** The answers to the reads of every kind that a seed stands for. */
+/** Runs random reads of every kind, chosen by the seed, and returns their results. */
 async function answers(
   store: MessageStore,
   stream: Stream,
@@ -58,7 +58,7 @@ async function answers(
     const last = chance.pick([1, 20, Number.POSITIVE_INFINITY]);
     const start = await store.startOfHistory({ topics, through, last, sinceMs, nowMs: stream.timeMs });
     const past = await readAll(store, { topics, after: start, through });
-    // A time may lead to a dead message, whose position no rewritten file knows.
+    // A timestamp may resolve to a removed message, whose position a rewritten file no longer has.
     found.push(page, all.gaps, isWhole && start, store.trimmedThrough(topics, after));
     found.push(...[messages, all.messages, past.messages].map((it) => it.map(show).join("\n")));
   }
@@ -66,7 +66,7 @@ async function answers(
 }
 
 it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
-  "every kind of read is the same before, during and after packing, and after a start (seed %i)",
+  "every kind of read is the same before, during and after compression, and after a restart (seed %i)",
   async (seed) => {
     const chance = new Chance(seed);
     const step = chance.pick([1, 5_003]);
@@ -108,7 +108,7 @@ it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
   },
 );
 
-describe("a packed fleet", () => {
+describe("a compressed store of readings from 500 devices", () => {
   const stream = fleet(500, 60);
   const packSizes = { groupBytesMax: 300_000, pieceBytes: 4_000 };
   let packed: Promise<PackedStore> | undefined;
@@ -121,14 +121,14 @@ describe("a packed fleet", () => {
     return (await packed).twin();
   };
 
-  it("takes under 20 bytes for a reading, in one file", async () => {
+  it("uses under 20 bytes per reading, in one file", async () => {
     const home = await twin();
     expect(home.packed()).toHaveLength(1);
     expect(home.store.figures.compressedBytes / 26_000).toBeLessThan(20);
     await home.expectToHave(stream.all);
   });
 
-  it("gives one device's past, and the place of a time, from a small part of the file", async () => {
+  it("reads one device's history and finds a timestamp without loading most of the file", async () => {
     const home = await twin();
     const read = await home.counting("seg");
     read.bytes = 0;
@@ -147,7 +147,7 @@ describe("a packed fleet", () => {
     expect(home.store.figures.cacheBytes).toBeLessThan(packSizes.groupBytesMax / 2);
   });
 
-  it("serves readers of everything at many places within its cache, and not by a group for each page", async () => {
+  it("serves many readers of all topics within its cache limit, without loading a group for each page", async () => {
     const home = await twin();
     const read = await home.counting("seg");
     read.bytes = 0;
@@ -165,7 +165,7 @@ describe("a packed fleet", () => {
       }
       expect(home.store.figures.cacheBytes).toBeLessThan(4.2 * packSizes.groupBytesMax);
     }
-    // A group for each page would be 170 times the file.
+    // Loading a group for each page would read 170 times the file's size.
     expect(read.bytes).toBeLessThan(6 * home.store.figures.compressedBytes);
   });
 
@@ -184,7 +184,7 @@ describe("a packed fleet", () => {
     },
   );
 
-  it("holds no index after a start, nor after two quiet rounds", async () => {
+  it("caches no index after a start, and empties its cache after idle retention rounds", async () => {
     const { store } = await twin();
     expect(store.figures.cacheBytes).toBe(0);
     const { messages } = await store.read(query({ messagesMax: 1 }));
@@ -194,7 +194,7 @@ describe("a packed fleet", () => {
     expect(store.figures.cacheBytes).toBe(0);
   });
 
-  it("loses exactly the messages that are too old, also after a start, and frees their room", async () => {
+  it("removes exactly the messages that are too old, also across a restart, and frees their space", async () => {
     const home = await twin();
     const before = home.store.figures.compressedBytes;
     for (const gone of [1, 777, 800, 20_001]) {
@@ -210,7 +210,7 @@ describe("a packed fleet", () => {
   });
 });
 
-it("leaves a segment of pictures as it is, and keeps large messages of either kind among readings", async () => {
+it("a segment of incompressible pictures stays uncompressed, and large messages among readings survive compression", async () => {
   const [chance, stream] = [new Chance(1), new Stream()];
   for (let i = 0; i < 8; i += 1) stream.message(1, { payload: noise(chance, 90_000) });
   const home = await PackedStore.filled(
@@ -228,10 +228,10 @@ it("leaves a segment of pictures as it is, and keeps large messages of either ki
 });
 
 it.each([
-  ["before all members can read that", { mayCompress: false }],
-  ["for a node that stops", { isWanted: () => false }],
-  ["without room", { freeSpaceBytes: 1_000 }],
-])("packs nothing %s, and leaves no file behind", async (_, limits) => {
+  ["before all members can read the format", { mayCompress: false }],
+  ["while the node is stopping", { isWanted: () => false }],
+  ["without enough free space", { freeSpaceBytes: 1_000 }],
+])("nothing is compressed %s, and no file is left behind", async (_, limits) => {
   const home = await PackedStore.filled(fleet(20, 100).all, { segmentBytes: 100_000 });
   const before = home.disk.paths();
   await home.pack(limits);

@@ -1,4 +1,4 @@
-/** `startOfHistory` on real segments: its answers against a naive model, and its reads as the store grows. */
+/** `startOfHistory` on real segments: its results compared with a naive model, and its disk reads as the store grows. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { HistoryStartQuery, TopicSelection } from "../../../src/store/message-store.js";
@@ -49,12 +49,12 @@ const question = fc.record({
   ),
   isPredicate: fc.boolean(),
   last: fc.constantFrom(0, 1, 2, 10, 100, Infinity),
-  /** Shares of the stream. */
+  /** `since` and `through` are fractions of the stream's length. */
   since: fc.option(fc.double({ min: 0, max: 1.1, noNaN: true })),
   through: fc.constantFrom(1, 1, 0.9, 0.4),
 });
 
-test("the messages from the start on are those that a look at every message finds", async () => {
+test("reading from startOfHistory returns the same messages as a full scan", async () => {
   const property = fc.asyncProperty(
     fc.array(step, { minLength: 4, maxLength: 25, size: "max" }),
     fc.array(question, { minLength: 12, maxLength: 12 }),
@@ -118,9 +118,9 @@ test("the messages from the start on are those that a look at every message find
   await fc.assert(property, { numRuns: sample(25, 1_500) });
 }, 600_000);
 
-describe("as the store grows tenfold", () => {
+describe("startOfHistory in a store that is ten times larger", () => {
   const [OLD, RARE] = [(id: number) => id > 1_000 && id <= 1_040, 2_000];
-  /** A scan would take seven calls for each. */
+  /** A scan would need seven disk calls for each segment. */
   const LARGE_SEGMENTS_MIN = 60;
   /** Forty old topics, then 64 busy ones, among which a rare one has twelve messages. */
   async function grown(count: number) {
@@ -135,7 +135,7 @@ describe("as the store grows tenfold", () => {
   }
   const stores = Promise.resolve().then(async () => [await grown(12_000), await grown(120_000)]);
 
-  /** The calls of the disk for the search and for the page. */
+  /** The number of disk calls for the search and the first page, in the small and in the large store. */
   async function callsFor(topics: TopicSelection, last: number, agoMs?: number): Promise<number[]> {
     const calls: number[] = [];
     expect((await stores)[1]?.mark.segment).toBeGreaterThan(LARGE_SEGMENTS_MIN);
@@ -163,18 +163,18 @@ describe("as the store grows tenfold", () => {
     ["one topic", { ids: [7] }, 10],
     ["a few topics", { ids: [7, 8, 9] }, 10],
     ["all topics", { accepts: () => true }, 10],
-    ["a topic far back", { ids: [1_001] }, 10],
-    ["a predicate for topics far back", { accepts: OLD }, 10],
-    ["a predicate that nothing meets", { accepts: () => false }, 10],
-    ["a time", { ids: [7] }, Infinity, 1_000],
-    ["a time and a number", { accepts: () => true }, 10, 1_000],
-  ])("%s takes about as many calls of the disk", async (_name, topics, last, agoMs) => {
+    ["a topic with only old messages", { ids: [1_001] }, 10],
+    ["a predicate that matches only old topics", { accepts: OLD }, 10],
+    ["a predicate that matches nothing", { accepts: () => false }, 10],
+    ["a start time", { ids: [7] }, Infinity, 1_000],
+    ["a start time and a message count", { accepts: () => true }, 10, 1_000],
+  ])("needs about as many disk calls for %s", async (_name, topics, last, agoMs) => {
     const [small = 0, large] = await callsFor(topics, last, agoMs);
     // A binary search takes three or four more steps.
     expect(large).toBeLessThanOrEqual(small + 8);
   });
 
-  test("a topic that is spread over all of it takes about as many too", async () => {
+  test("needs at most twice as many disk calls for a topic that is spread over the whole store", async () => {
     const [small = 0, large] = await callsFor({ ids: [RARE] }, 10);
     expect(large).toBeLessThanOrEqual(2 * small);
   });
@@ -184,14 +184,14 @@ async function lastOf(store: SegmentStore, last: number, sinceMs = 0): Promise<n
   return store.startOfHistory({ ...query(), last, sinceMs, nowMs: 0 });
 }
 
-test("a message that fills a page by itself is passed like any other", async () => {
+test("startOfHistory counts a message that fills a whole page like any other", async () => {
   const [store, stream] = [await opened(new SimulatedDisk()), new Stream()];
   for (let i = 0; i < 5; i += 1) store.append([stream.message(1, { payload: new Uint8Array(1_100_000) })]);
   await store.sync();
   expect(await lastOf(store, 3)).toBe(2);
 });
 
-test("a crowd of searches all end, while retention and a rewrite go on", async () => {
+test("100 concurrent searches all finish correctly while retention and a rewrite run", async () => {
   const [store, stream] = [await opened(new SimulatedDisk()), new Stream()];
   for (let i = 0; i < 200; i += 1) store.append(stream.batch(1, 2));
   await store.sync();
@@ -207,7 +207,7 @@ test("a crowd of searches all end, while retention and a rewrite go on", async (
   expect(new Set(await Promise.all(searches))).toEqual(new Set([300]));
 });
 
-test("a damaged time in a block's header is reported, and gives no wrong start", async () => {
+test("a damaged timestamp in a block header fails with store_corrupt instead of giving a wrong start", async () => {
   const [disk, stream] = [new SimulatedDisk(), new Stream()];
   const store = await opened(disk);
   for (let i = 0; i < 200; i += 1) store.append(stream.batch(1));

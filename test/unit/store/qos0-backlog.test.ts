@@ -50,32 +50,35 @@ describe.each([
   ["another topic", PICTURES],
   ["the same topic", EVENTS],
 ])("QoS 0 pictures in %s", (_, pictureTopic) => {
-  it.each([false, true])("evict no event, and free their space (after a restart: %s)", async (restarts) => {
-    const disk = new SimulatedDisk();
-    const stream = camera(pictureTopic);
-    let store = await opened(disk, EMPTY_MARK, SMALL_FILES);
-    store.append(stream.all);
-    if (restarts) {
+  it.each([false, true])(
+    "evict no QoS 1 event, and have their space freed (after a restart: %s)",
+    async (restarts) => {
+      const disk = new SimulatedDisk();
+      const stream = camera(pictureTopic);
+      let store = await opened(disk, EMPTY_MARK, SMALL_FILES);
+      store.append(stream.all);
+      if (restarts) {
+        const mark = await store.sync();
+        await store.close();
+        store = await opened(disk, mark, SMALL_FILES);
+      }
+      for (let round = 0; round < 2; round += 1) {
+        expect((await store.retain(limits())).lostMessages).toBe(0);
+        await rewriteAll(store);
+        await expectEvents(store, stream);
+        expect(store.bytes()).toBeLessThan(10_000);
+      }
+      expect((await readAll(store, { isBacklog: true })).gaps).toEqual([]);
+      expect(disk.paths().filter((path) => path.endsWith(".tmp"))).toEqual([]);
       const mark = await store.sync();
-      await store.close();
-      store = await opened(disk, mark, SMALL_FILES);
-    }
-    for (let round = 0; round < 2; round += 1) {
-      expect((await store.retain(limits())).lostMessages).toBe(0);
-      await rewriteAll(store);
+      store = await opened(disk.copy(), mark, SMALL_FILES);
       await expectEvents(store, stream);
-      expect(store.bytes()).toBeLessThan(10_000);
-    }
-    expect((await readAll(store, { isBacklog: true })).gaps).toEqual([]);
-    expect(disk.paths().filter((path) => path.endsWith(".tmp"))).toEqual([]);
-    const mark = await store.sync();
-    store = await opened(disk.copy(), mark, SMALL_FILES);
-    await expectEvents(store, stream);
-    expect((await readAll(store)).gaps).toEqual([100]);
-    expect((await readAll(store, { isBacklog: true })).gaps).toEqual([]);
-  });
+      expect((await readAll(store)).gaps).toEqual([100]);
+      expect((await readAll(store, { isBacklog: true })).gaps).toEqual([]);
+    },
+  );
 
-  it("stay as far as a consumer needs them", async () => {
+  it("are kept as far back as a consumer needs them", async () => {
     const store = await opened(new SimulatedDisk(), EMPTY_MARK, SMALL_FILES);
     const stream = camera(pictureTopic);
     store.append(stream.all);
@@ -86,7 +89,7 @@ describe.each([
     expect([messages.length, gaps]).toEqual([5, []]);
   });
 
-  it("do not lift the limit on the events", async () => {
+  it("do not exempt QoS 1 events from the limit on held bytes", async () => {
     const store = await opened(new SimulatedDisk(), EMPTY_MARK, SMALL_FILES);
     store.append(camera(pictureTopic).all);
     expect((await store.retain(limits(undefined, 0))).lostMessages).toBeGreaterThanOrEqual(20);
@@ -94,7 +97,7 @@ describe.each([
   });
 });
 
-it("reports an event that is lost after QoS 0 pictures, also after a restart", async () => {
+it("a backlog read reports a gap for a lost QoS 1 event but not for QoS 0 pictures, also after a restart", async () => {
   const disk = new SimulatedDisk();
   const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
   const stream = new Stream();
@@ -132,7 +135,7 @@ it.each([
   ["one camera", 1, { ids: [1, 2] }],
   ["many cameras", 20, { ids: Array.from({ length: 40 }, (_, i) => i + 1) }],
   ["a wide filter", 20, { accepts: () => true }],
-])("reads no picture for the backlog of %s", async (_, cameras, topics) => {
+])("a backlog read for %s loads no QoS 0 picture from disk", async (_, cameras, topics) => {
   const disk = new SimulatedDisk();
   const reads = countReads(disk);
   const store = await opened(disk, EMPTY_MARK, { segmentBytes: 20_000_000 });

@@ -1,4 +1,4 @@
-/** What a read of a few topics costs follows from what there is of them, not from what else is stored. */
+/** The cost of reading a few topics depends on their own messages, and not on the rest of the store. */
 import { describe, expect, test } from "vitest";
 import { TopicBitmap } from "../../../src/store/messages/segment-catalog.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
@@ -8,7 +8,7 @@ import { opened, segmentsOf } from "./store-on-disk.js";
 const QUIET = 99;
 const quiet = { topics: { ids: [QUIET] } };
 
-/** One message of a quiet topic, `rounds` times those of others, and one of the quiet topic again. */
+/** Writes one message to a quiet topic, `rounds` batches to other topics, and one more to the quiet topic. */
 async function withOthers(rounds: number, recentBytesMax: number) {
   const disk = new SimulatedDisk();
   const store = await opened(disk, EMPTY_MARK, { recentBytesMax });
@@ -23,8 +23,8 @@ async function withOthers(rounds: number, recentBytesMax: number) {
   return { disk, store, last: stream.all.length - 1 };
 }
 
-describe("a quiet topic among many messages of others", () => {
-  test("is read from memory when its newest messages are there, however long ago its reader left", async () => {
+describe("a quiet topic among busy ones", () => {
+  test("is read from memory if its newest messages are there, however old the reader's cursor is", async () => {
     const { disk, store, last } = await withOthers(60, 2_000);
     expect(segmentsOf(disk).length).toBeGreaterThan(10);
     const page = store.readRecent(query({ ...quiet, after: 1 }));
@@ -37,7 +37,7 @@ describe("a quiet topic among many messages of others", () => {
     expect(positions(await store.read(query(quiet)))).toEqual([1, last]);
   });
 
-  test("costs as many calls of the disk with four times as many segments", async () => {
+  test("needs the same number of disk calls with four times as many segments", async () => {
     const calls: number[] = [];
     for (const rounds of [30, 120]) {
       const { disk, store, last } = await withOthers(rounds, 0);
@@ -50,13 +50,13 @@ describe("a quiet topic among many messages of others", () => {
   });
 });
 
-describe("marks of the topics of a segment", () => {
+describe("a segment's topic bitmap", () => {
   test.each([
     [1, 0],
     [3, 4_000_000_000],
     [1_000, 17],
     [100_000, 4_294_000_000],
-  ])("%i topics from id %i: all are there, and of as many others none", (count, first) => {
+  ])("with %i topics from id %i contains all of them, and none of the following ids", (count, first) => {
     const marks = new TopicBitmap(
       Array.from({ length: count }, (_, at) => first + at),
       count,

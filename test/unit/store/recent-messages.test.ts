@@ -24,7 +24,7 @@ function messageAt(position: number, payloadBytes: number): StoredMessage {
 const asText = ({ payload, properties, ...rest }: StoredMessage) =>
   JSON.stringify([rest, ...[payload, properties].map((bytes) => Buffer.from(bytes).toString("base64"))]);
 
-it("gives each message as it came, and what a reader has got outlives its eviction", () => {
+it("the cache of recent messages returns each one unchanged, and a returned message stays valid after eviction", () => {
   const run = fc.record({ count: fc.integer({ min: 1, max: 1_200 }), bytes: fc.constantFrom(...SIZES) });
   fc.assert(
     fc.property(fc.array(run, { maxLength: 12 }), fc.constantFrom(0, 50_000, 400_000), (runs, bytesMax) => {
@@ -50,13 +50,13 @@ it("gives each message as it came, and what a reader has got outlives its evicti
   );
 });
 
-it("does not size a whole page by its first message", () => {
+it("a large first message does not inflate the size of a cache page", () => {
   const recent = new RecentMessages(10_000, 0);
   recent.append([messageAt(1, 2_000)]);
   expect(recent.peek(1).payload.buffer.byteLength).toBe(72 * 1024);
 });
 
-it("keeps a small message apart from the buffer in which it came", () => {
+it("a small message is copied out of the buffer in which it arrived", () => {
   const recent = new RecentMessages(1_000, 0);
   const message = messageAt(1, 64);
   recent.append([message]);

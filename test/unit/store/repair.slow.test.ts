@@ -119,7 +119,7 @@ const without = (...positions: number[]) => ALL.filter(({ position }) => !positi
 describe.each(["while it runs", "at a start"])("damage that a store finds %s", (when) => {
   const noticed = async (member: Member) => (when === "at a start" ? member.start() : member);
 
-  it("is repaired wherever a bit is flipped or a file is cut", async () => {
+  it("is repaired wherever a bit is flipped or a file is truncated", async () => {
     const [sound, peer] = [await Member.filled(6), await Member.filled(7)];
     expect(sound.mark.segment).toBeGreaterThan(2);
     for (const name of [path(1, "seg"), path(1, "idx"), path(sound.mark.segment, "seg")]) {
@@ -173,7 +173,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
     for (const member of [one, other]) await member.expectToHave(ALL);
   });
 
-  it("is never passed by a reader, nor dropped by retention or a rewrite", async () => {
+  it("fails the reads that reach it, and is not dropped by retention or a rewrite", async () => {
     const [member, peer] = [await Member.filled(6), await Member.filled(7)];
     member.flip(LONE);
     const topics = { ids: [4] };
@@ -213,7 +213,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
   });
 });
 
-it("keeps the file as it is without a verified copy, and says why", async () => {
+it("without a verified copy, a repair leaves the file unchanged and reports why", async () => {
   const [member, same, peer] = [await Member.filled(6), await Member.filled(6), await Member.filled(7)];
   member.flip(8);
   same.flip(8);
@@ -233,7 +233,7 @@ it("keeps the file as it is without a verified copy, and says why", async () => 
   expect(member.disk.content(path(1, "seg"))).toEqual(before);
 });
 
-it("takes messages out of a peer's rewritten files, and tells those that the peer has removed", async () => {
+it("a repair reads from a peer's rewritten files, and reports the messages that the peer has removed", async () => {
   const [member, peer] = [await Member.filled(6), await Member.filled(7)];
   await peer.store.retain(
     policy({ nowMs: 2e12, topic: (id) => ({ ageMs: id === 1 ? 1e13 : 0, bytes: 1e9 }) }),
@@ -247,7 +247,7 @@ it("takes messages out of a peer's rewritten files, and tells those that the pee
   await member.expectToHave(without(8, 11));
 });
 
-it("gives up one block, whose topic alone gets a gap, also after a restart", async () => {
+it("discarding a damaged block leaves a gap only in its topic, also after a restart", async () => {
   const member = await Member.filled(6);
   member.flip(8);
   expect(await member.find()).toMatchObject([
@@ -267,7 +267,7 @@ it("gives up one block, whose topic alone gets a gap, also after a restart", asy
   }
 });
 
-it("gives up one block without an index, and a whole file", async () => {
+it("a damaged block without an index and a whole lost file can be discarded", async () => {
   const member = await Member.filled(6);
   member.flip(LONE);
   await member.disk.unlink(path(1, "seg"));
@@ -280,7 +280,7 @@ it("gives up one block without an index, and a whole file", async () => {
   expect((await readAll(member.store)).gaps).toEqual([end, LONE]);
 });
 
-it("gives up nothing that was damaged after the listing", async () => {
+it("damage that appeared after the last listing is not discarded", async () => {
   const member = await Member.filled(6);
   member.flip(8);
   await member.find();
@@ -289,7 +289,7 @@ it("gives up nothing that was damaged after the listing", async () => {
   expect(member.repairs.damaged[0]?.holes).toHaveLength(2);
 });
 
-it("needs no peer for an index, the trims file or removed messages, and retention waits meanwhile", async () => {
+it("an index, the trims file and removed messages are repaired without a peer, and retention waits meanwhile", async () => {
   const member = await Member.filled(6);
   const trim = () =>
     member.store.retain(policy({ nowMs: 2e12, topic: (id) => ({ ageMs: id === 3 ? 0 : 1e13, bytes: 1e9 }) }));
@@ -304,7 +304,7 @@ it("needs no peer for an index, the trims file or removed messages, and retentio
   await (await member.start()).expectToHave(ALL.filter(({ topic }) => topic.id !== 3));
 });
 
-it("keeps the part of a block that a peer has", async () => {
+it("discarding a damaged block keeps the part of it that a peer has", async () => {
   const [member, peer] = [await Member.filled(6), await Member.filled(3)];
   for (const store of [member, peer]) store.flip(8);
   await member.repair([peer.source], ["damaged"]);
@@ -312,7 +312,7 @@ it("keeps the part of a block that a peer has", async () => {
   expect((await readAll(member.store)).gaps).toEqual([10]);
 });
 
-it("does not take a peer whose files are being replaced for one that has removed the messages", async () => {
+it("a peer whose files are being replaced counts as unresponsive, not as having removed the messages", async () => {
   const [member, peer] = [await Member.filled(6), await Member.filled(7)];
   member.flip(8);
   const before = peer.repairs;

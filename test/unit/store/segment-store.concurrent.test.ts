@@ -1,4 +1,4 @@
-/** Readers beside a writer that appends, syncs, seals and lets go: none misses a message that it was not told of, none sees one twice. */
+/** Readers during appends, syncs, sealing and retention: none misses a message without a reported gap, or sees one twice. */
 import { describe, expect, it } from "vitest";
 import type { DiskFile, DiskMode } from "../../../common/disk.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
@@ -30,7 +30,7 @@ class Reader {
     this.cursor = page.next;
   }
 
-  /** What it saw, against what was written. */
+  /** Compares the messages that it read with those that were written. */
   check(stream: Stream): void {
     const told = (position: number): boolean =>
       this.gaps.some(([after, through]) => after < position && position <= through);
@@ -44,11 +44,11 @@ class Reader {
   }
 }
 
-describe("readers beside a writer", () => {
+describe("concurrent readers", () => {
   it.each([
-    ["that lets go of nothing", false],
-    ["that lets go of the oldest", true],
-  ])("%s", async (_, retains) => {
+    ["only appends", false],
+    ["also removes the oldest", true],
+  ])("get each message once or a reported gap, while a writer %s", async (_, retains) => {
     const { unit } = seededRandom(7);
     const store = await opened(new SimulatedDisk(), EMPTY_MARK, {
       segmentBytes: 3_000,
@@ -86,7 +86,7 @@ describe("readers beside a writer", () => {
 });
 
 describe("a read that retention overtakes", () => {
-  /** A disk whose reads wait while somebody holds them. */
+  /** A disk whose reads wait until `gate` resolves. */
   class SlowDisk extends SimulatedDisk {
     gate: Promise<void> = Promise.resolve();
 
@@ -100,7 +100,7 @@ describe("a read that retention overtakes", () => {
     }
   }
 
-  it("tells of what went meanwhile", async () => {
+  it("reports the messages that were removed meanwhile", async () => {
     const disk = new SlowDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 500 });
     const stream = new Stream();
@@ -109,7 +109,7 @@ describe("a read that retention overtakes", () => {
       await store.sync();
     }
     const ofTopic = query({ topics: { ids: [1] }, messagesMax: 1_000 });
-    // With the indexes in memory the reader waits at the messages, while retention gets by without a read.
+    // With the indexes cached, the reader blocks on the messages, while retention needs no read.
     await store.read(ofTopic);
     let open = (): void => undefined;
     disk.gate = new Promise((resume) => {
@@ -133,7 +133,7 @@ describe("a read that retention overtakes", () => {
 });
 
 describe("a topic with very many blocks in a segment", () => {
-  it("is read from any position", async () => {
+  it("can be read from any position", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 250_000 });
     const stream = new Stream();
@@ -152,8 +152,8 @@ describe("a topic with very many blocks in a segment", () => {
   });
 });
 
-describe("a sync that is asked for while much is being written", () => {
-  it("gives a mark that ends where the store ended when it was asked for, whatever came after", async () => {
+describe("a sync that is requested during heavy writing", () => {
+  it("returns a mark at the position of the request, regardless of later appends", async () => {
     const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes: 1 << 22 });
     const stream = new Stream();
     const topics = Array.from({ length: 3_000 }, (_unused, i) => 1 + (i % TOPICS));

@@ -1,6 +1,6 @@
 /**
- * Power losses and disk errors at every disk call: whatever happens, a store that is opened at the last mark has everything up to it,
- * nothing beyond, and goes on. Runs on a disk in memory that forgets what was not synced.
+ * Power losses and disk errors at every disk call: a store that is opened at the last mark has everything up to it,
+ * nothing beyond it, and keeps working. Runs on an in-memory disk that loses unsynced writes.
  */
 import { describe, expect, it } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
@@ -11,7 +11,7 @@ import { EMPTY_MARK, readAll, Stream, show, topicOf } from "../contracts/message
 
 const FOREVER = { ageMs: 1e12, bytes: 1e12 };
 
-/** What one life of the store is to do, and what it is known to have done. */
+/** One run of the store between two crashes: its random steps, and what it is known to have stored. */
 class Life {
   readonly stream: Stream;
   readonly store: SegmentStore;
@@ -33,7 +33,7 @@ class Life {
     expect(this.store.lastPosition).toBe(this.mark.position);
   }
 
-  /** Applies again what was applied after the mark. */
+  /** Appends again the messages that came after the mark. */
   catchUp(): void {
     this.store.append(this.stream.from(this.store.lastPosition));
   }
@@ -68,7 +68,7 @@ class Life {
     });
   }
 
-  /** Every topic has a suffix of what was written to it, and everything that cannot have been trimmed. */
+  /** Checks that every topic has a suffix of its messages, including all that cannot have been trimmed. */
   async check(): Promise<void> {
     for (const id of [1, 2, 3, 4]) {
       const written = this.stream.all.filter(
@@ -91,7 +91,7 @@ class Life {
 
 describe("a power loss", () => {
   it.each(Array.from({ length: 60 }, (_, seed) => seed))(
-    "between any two calls, life after life (seed %i)",
+    "at a random disk call in each of twelve runs loses nothing that was synced (seed %i)",
     async (seed) => {
       const { unit } = seededRandom(seed);
       let disk = new SimulatedDisk(unit);
@@ -122,7 +122,7 @@ describe("a power loss", () => {
     },
   );
 
-  it("takes nothing that was synced, at whichever call of a restart it comes", async () => {
+  it("at any disk call of a restart loses nothing that was synced", async () => {
     for (let failAt = 1; ; failAt += 1) {
       const { unit } = seededRandom(failAt);
       const disk = new SimulatedDisk(unit);
@@ -153,35 +153,38 @@ describe("a disk error", () => {
     ["torn", "disk_failed"],
     ["lost", "disk_failed"],
     ["ENOSPC", "disk_full"],
-  ])("%s at any call is told as %s, for good, and loses nothing that was synced", async (kind, code) => {
-    for (let failAt = 1; ; failAt += 1) {
-      const { unit } = seededRandom(failAt);
-      const disk = new SimulatedDisk(unit);
-      const life = new Life(disk, null, unit);
-      await life.open();
-      disk.fault = { call: disk.calls + failAt, kind };
-      let failed: unknown = null;
-      try {
-        for (let i = 0; i < 12; i += 1) {
-          life.store.append(life.stream.batch(1, 2, 3, 1));
-          life.mark = await life.store.sync();
+  ])(
+    "%s at any call is reported as %s, also by later syncs, and loses nothing that was synced",
+    async (kind, code) => {
+      for (let failAt = 1; ; failAt += 1) {
+        const { unit } = seededRandom(failAt);
+        const disk = new SimulatedDisk(unit);
+        const life = new Life(disk, null, unit);
+        await life.open();
+        disk.fault = { call: disk.calls + failAt, kind };
+        let failed: unknown = null;
+        try {
+          for (let i = 0; i < 12; i += 1) {
+            life.store.append(life.stream.batch(1, 2, 3, 1));
+            life.mark = await life.store.sync();
+          }
+        } catch (error) {
+          failed = error;
         }
-      } catch (error) {
-        failed = error;
+        if (failed === null) return;
+        expect(failed).toMatchObject({ code });
+        life.store.append(life.stream.batch(1));
+        await expect(life.store.sync()).rejects.toMatchObject({ code });
+        await life.store.close();
+        const next = new Life(disk.afterPowerLoss(), life, unit);
+        await next.open();
+        await next.check();
       }
-      if (failed === null) return;
-      expect(failed).toMatchObject({ code });
-      life.store.append(life.stream.batch(1));
-      await expect(life.store.sync()).rejects.toMatchObject({ code });
-      await life.store.close();
-      const next = new Life(disk.afterPowerLoss(), life, unit);
-      await next.open();
-      await next.check();
-    }
-  });
+    },
+  );
 });
 
-describe("a snapshot that is taken over", () => {
+describe("an installed snapshot", () => {
   const take = async (disk: SimulatedDisk, name: string, topics: number[]): Promise<Life> => {
     const life = new Life(disk, null, seededRandom(1).unit);
     await life.open();
@@ -191,7 +194,7 @@ describe("a snapshot that is taken over", () => {
     return life;
   };
 
-  it("counts once the state has its mark, and not before, wherever the power goes", async () => {
+  it("takes effect exactly when the state has its mark, wherever the power fails", async () => {
     const source = await take(new SimulatedDisk(), "source", [1, 2, 3]);
     const files = source.store.files(source.mark);
     const sourceDisk = new SimulatedDisk();
@@ -206,7 +209,7 @@ describe("a snapshot that is taken over", () => {
       const disk = new SimulatedDisk(unit);
       const target = await take(disk, "target", [4, 4, 1]);
       disk.fault = { call: disk.calls + failAt, kind: "freeze" };
-      // The state's mark is what decides: it changes between the two calls.
+      // The state's mark decides which files are current. It changes between the two calls.
       let current = target;
       let isDone = false;
       try {

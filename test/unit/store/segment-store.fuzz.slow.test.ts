@@ -1,6 +1,7 @@
 /**
- * Random lives of the segment store beside its memory twin, with 200 topics: every read gives the same. Retention is checked apart, as
- * the disk takes whole blocks where the twin takes messages.
+ * Random runs of the segment store beside the in-memory store, with 200 topics: every read gives the same result.
+ * Retention is checked separately, because the segment store removes whole blocks and the in-memory store single
+ * messages.
  */
 
 import { describe, expect, it } from "vitest";
@@ -56,7 +57,7 @@ class Chance {
   }
 }
 
-/** As the machine does: nothing is published to a deleted topic. */
+/** Appends a random batch. As in the state machine, nothing is published to a deleted topic. */
 function append(
   stores: readonly (SegmentStore | MemoryMessageStore)[],
   stream: Stream,
@@ -80,7 +81,7 @@ function append(
   for (const store of stores) store.append(batch);
 }
 
-describe("segments read as the memory twin does", () => {
+describe("the segment store returns the same reads as the in-memory store", () => {
   it.each(Array.from({ length: sample(2, 7) }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
     const disk = new SimulatedDisk();
@@ -108,7 +109,7 @@ describe("segments read as the memory twin does", () => {
       else if (kind < 10) marks = [await segments.sync(), await twin.sync()];
       else if (kind === 10 && chance.below(4) === 0) {
         const topic = chance.topic();
-        // Its deletion is in the state at the mark.
+        // The state at the mark must include the topic's deletion.
         marks = [await segments.sync(), await twin.sync()];
         forgotten.add(topic);
         segments.forget(topic);
@@ -141,7 +142,7 @@ describe("segments read as the memory twin does", () => {
   });
 });
 
-describe("retention leaves of every topic a suffix that keeps its limits", () => {
+describe("retention keeps each topic's newest messages, and removes only those beyond its limits", () => {
   it.each(Array.from({ length: sample(1, 4) }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
     const disk = new SimulatedDisk();
@@ -201,7 +202,7 @@ describe("retention leaves of every topic a suffix that keeps its limits", () =>
   });
 });
 
-describe("what is held stays of every topic, unless it was said to be lost", () => {
+describe("retention keeps the messages that a reader holds, or reports them as lost", () => {
   it.each(Array.from({ length: sample(2, 6) }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
     const disk = new SimulatedDisk();
@@ -210,7 +211,7 @@ describe("what is held stays of every topic, unless it was said to be lost", () 
     let mark = EMPTY_MARK;
     await store.open(mark, topicOf);
     const stream = new Stream();
-    /** By topic: above this somebody needs its messages. He gets on now and then. */
+    /** By topic: a reader needs the messages above this position. It advances now and then. */
     const above = new Map<number, number>();
     for (let round = 0; round < 12; round += 1) {
       for (let i = 0; i < 8; i += 1) append([store], stream, chance);

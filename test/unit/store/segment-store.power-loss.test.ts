@@ -1,4 +1,4 @@
-/** The store over a file system that keeps of names and bytes only what was synced, as POSIX allows it to. */
+/** The store on a file system that keeps only the synced names and bytes after a power loss, as POSIX allows. */
 import { expect, test } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { Chance } from "../../sim/chance.js";
@@ -17,7 +17,7 @@ function storeOn(files: SimFiles, chance: Chance): SegmentStore {
 }
 
 test.each(Array.from({ length: 20 }, (_, seed) => seed + 1))(
-  "what was synced is there after a power loss, also in a directory that the store made itself (seed %i)",
+  "synced messages survive a power loss, also in a directory that the store created (seed %i)",
   async (seed) => {
     const chance = new Chance(seed);
     const files = new SimFiles();

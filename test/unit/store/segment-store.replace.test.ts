@@ -1,4 +1,4 @@
-/** A snapshot takes the place of messages that others still read, write and let go of. */
+/** A snapshot replaces the store's messages while reads, writes and retention are in progress. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
@@ -15,7 +15,7 @@ import { filled, opened } from "./store-on-disk.js";
 
 interface Snapshot {
   readonly stream: Stream;
-  /** Puts its files aside for the store; the function given back opens them. */
+  /** Stages the snapshot's files in the store. The returned function opens them. */
   stage(store: SegmentStore): Promise<() => Promise<void>>;
 }
 
@@ -34,7 +34,7 @@ async function snapshot(): Promise<Snapshot> {
   };
 }
 
-/** A store that has the first messages of the stream, in segments that end elsewhere than the snapshot's. */
+/** A store with the first messages of the stream, whose segment boundaries differ from the snapshot's. */
 async function behind(disk: SimulatedDisk, stream: Stream, messages: number): Promise<SegmentStore> {
   const store = await opened(disk, EMPTY_MARK, { segmentBytes: 700 });
   for (let at = 0; at < messages; at += 4) {
@@ -48,8 +48,8 @@ async function behind(disk: SimulatedDisk, stream: Stream, messages: number): Pr
 const contents = (disk: SimulatedDisk): Map<string, number> =>
   new Map(disk.paths().map((path) => [path, crc32(disk.file(path).bytes)]));
 
-describe("a store whose messages were replaced", () => {
-  it("is left as it is by a round of retention that began before, whatever that had still to write", async () => {
+describe("a store whose messages are replaced by a snapshot", () => {
+  it("is not modified by a retention round that began before the replacement", async () => {
     const { stream, stage } = await snapshot();
     const disk = new SimulatedDisk();
     const store = await behind(disk, stream, 8);
@@ -66,7 +66,7 @@ describe("a store whose messages were replaced", () => {
     expect((await readAll(store)).messages.map(show)).toEqual(stream.all.map(show));
   });
 
-  it("takes no write of the old messages from the moment that it is opened", async () => {
+  it("writes none of the old messages once it starts to reopen", async () => {
     const { stream, stage } = await snapshot();
     const store = await behind(new SimulatedDisk(), stream, 8);
     const open = await stage(store);
@@ -78,7 +78,7 @@ describe("a store whose messages were replaced", () => {
     expect((await readAll(store)).messages.map(show)).toEqual(stream.all.map(show));
   });
 
-  it("gives every message to whoever reads while it is opened", async () => {
+  it("returns every message to reads that run while it reopens", async () => {
     const { stream, stage } = await snapshot();
     const store = await behind(new SimulatedDisk(), stream, 100);
     const open = await stage(store);

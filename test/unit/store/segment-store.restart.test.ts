@@ -1,4 +1,4 @@
-/** What a restart finds of the segments, and what it says of damage. */
+/** Reopening the segment store: what it recovers, and how it reports damage. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
@@ -8,7 +8,7 @@ import { EMPTY_MARK, policy, readAll, show, topicOf } from "../contracts/message
 import { filled, keepOnly, opened, path, segmentsOf } from "./store-on-disk.js";
 
 describe("a restart", () => {
-  it("at every mark there ever was has exactly what the mark covers", async () => {
+  it("at any earlier mark has exactly the messages up to that mark", async () => {
     const { disk, stream, marks } = await filled();
     for (const mark of [EMPTY_MARK, ...marks]) {
       const again = disk.copy();
@@ -26,7 +26,7 @@ describe("a restart", () => {
     }
   });
 
-  it("makes an index again that is missing, cut short, damaged or of another segment", async () => {
+  it("rebuilds an index that is missing, truncated, damaged or from another segment", async () => {
     const { disk, stream, mark } = await filled();
     const index = disk.file(path(2, "idx"));
     const damages: ((again: SimulatedDisk) => Promise<void> | void)[] = [
@@ -48,7 +48,7 @@ describe("a restart", () => {
     }
   });
 
-  it("without any index goes by the segments alone", async () => {
+  it("without any index file recovers from the segments alone", async () => {
     const { disk, stream, mark } = await filled();
     const again = disk.copy();
     for (const name of again.paths()) if (name.endsWith(".idx")) await again.unlink(name);
@@ -57,7 +57,7 @@ describe("a restart", () => {
     expect(store.stats(4).messages).toBe(6);
   });
 
-  it("clears away what an interrupted write left aside", async () => {
+  it("removes the temporary files of an interrupted write", async () => {
     const { disk, mark } = await filled();
     const again = disk.copy();
     await (await again.open("/d/messages/000000000009.idx.tmp", "create")).write([Buffer.from("half")], 0);
@@ -117,9 +117,9 @@ describe("damage", () => {
     ],
     ["a segment's header is flipped", "store_corrupt", /header does not check/, flip(1, 20)],
     ["a segment's format is flipped", "store_corrupt", /header does not check/, flip(1, 8)],
-    ["a file is no segment", "store_corrupt", /not a message segment/, flip(1, 0)],
+    ["a file is not a segment", "store_corrupt", /not a message segment/, flip(1, 0)],
     [
-      "a newer program wrote it",
+      "a segment has a newer format",
       "store_version",
       /newer version/,
       (disk) => {
@@ -128,7 +128,7 @@ describe("damage", () => {
         bytes.writeUInt32LE(crc32(bytes.subarray(8, 40)), 4);
       },
     ],
-  ])("%s: the store does not open (%s)", async (_, code, text, damage) => {
+  ])("keeps the store from opening when %s (%s)", async (_, code, text, damage) => {
     const { disk, mark } = await filled();
     await damage(disk, mark);
     const store = new SegmentStore({ dir: "/d", disk, segmentBytes: 1_000 });
@@ -138,7 +138,7 @@ describe("damage", () => {
     });
   });
 
-  it("of a block is told when it is read, by topic and by all, and hurts nobody else", async () => {
+  it("to a block fails reads of its topic and of all topics, but not reads of another topic", async () => {
     const { disk, stream, mark } = await filled();
     const segment = disk.file(path(2, "seg"));
     const victim = stream.all.find(({ payload }) => segment.bytes.includes(Buffer.from(payload)))!;
@@ -156,7 +156,7 @@ describe("damage", () => {
     );
   });
 
-  it("of an index while it is in use is told when it is read", async () => {
+  it("to an index that is in use fails the next read with store_corrupt", async () => {
     const { disk, mark } = await filled();
     const index = disk.file(path(2, "idx"));
     const store = await opened(disk, mark);
@@ -167,7 +167,7 @@ describe("damage", () => {
     });
   });
 
-  it("of the list of trims keeps the store shut: it cannot tell dropped from lost", async () => {
+  it("to the trims file keeps the store from opening, because removed and lost segments would look alike", async () => {
     const { disk, mark } = await filled();
     const store = await opened(disk, mark);
     await store.retain(policy({ bytesMax: 2_000 }));

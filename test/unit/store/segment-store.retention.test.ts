@@ -1,4 +1,4 @@
-/** What retention leaves of the segments, and what memory keeps of them. */
+/** Which segments retention keeps, and which messages stay in the in-memory cache. */
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/store/message-store.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
@@ -16,7 +16,7 @@ import {
 import { filled, opened, segmentsOf } from "./store-on-disk.js";
 
 describe("retention", () => {
-  it("drops whole segments, the oldest first, and nothing while they are held", async () => {
+  it("drops whole segments, oldest first, but deletes no file while the files are held", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
@@ -40,7 +40,7 @@ describe("retention", () => {
     expect(gaps).toEqual([first - 1]);
   });
 
-  it("drops a segment from the middle when only there nothing is left to see", async () => {
+  it("drops a segment from the middle when all of its messages are removed", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
@@ -63,7 +63,7 @@ describe("retention", () => {
     expect(again.trimmedThrough({ ids: [2] })).toBe(48);
   });
 
-  it("goes on under new numbers after everything was dropped, the segment of the mark included", async () => {
+  it("may drop every segment, including the mark's, and writing continues with a new segment number", async () => {
     const { disk, stream, mark } = await filled();
     const store = await opened(disk, mark);
     await store.retain(policy({ bytesMax: 0 }));
@@ -80,13 +80,13 @@ describe("retention", () => {
     expect((await readAll(again)).messages.map(show)).toEqual(stream.from(mark.position).map(show));
   });
 
-  it("beyond the mark is undone by a restart as far as segments go: their numbers are written again", async () => {
+  it("may drop segments beyond the mark, whose numbers are reused after a restart", async () => {
     const { disk, stream, marks } = await filled();
     const store = await opened(disk, marks.at(-1)!);
     await store.retain(policy({ bytesMax: 0 }));
     await store.close();
     const old = marks[3]!;
-    // Larger ones this time: the numbers that are reached are fewer than were dropped.
+    // Segments are larger this time, so the store reuses fewer numbers than were dropped.
     const again = await opened(disk, old, { segmentBytes: 100_000 });
     again.append(stream.from(old.position));
     await again.sync();
@@ -99,7 +99,7 @@ describe("retention", () => {
     expect((await readAll(third)).messages.map(show)).toEqual(stream.all.slice(-3).map(show));
   });
 
-  it("of a topic that was made after the mark is remembered until the topic is made again", async () => {
+  it("on a topic created after the mark applies again when a replay recreates the topic", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
@@ -122,7 +122,7 @@ describe("retention", () => {
     });
   });
 
-  it("counts right when a floor lies inside a block, because messages came into other blocks when applied again", async () => {
+  it("keeps correct statistics when a replay regroups messages, so that a trim position lies inside a block", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
@@ -155,9 +155,9 @@ describe("retention", () => {
   });
 
   it.each([
-    ["again", true],
-    ["in the midst of it", false],
-  ])("ends without a word when the store was opened anew while it asked: %s", async (_, awaits) => {
+    ["reopening finished", true],
+    ["reopening still in progress", false],
+  ])("removes nothing if the store is reopened while it waits for the holds: %s", async (_, awaits) => {
     const { disk, stream, mark } = await filled();
     const store = await opened(disk, mark);
     let opening: Promise<void> = Promise.resolve();
@@ -172,7 +172,7 @@ describe("retention", () => {
     expect((await readAll(store)).messages.map(show)).toEqual(stream.all.map(show));
   });
 
-  it("keeps one list of what it took, however often it takes something, and those that are held", async () => {
+  it("keeps only one trims file after many rounds, plus those that are held", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 1 << 20 });
     const stream = new Stream();
@@ -192,7 +192,7 @@ describe("retention", () => {
     expect(await trim()).toHaveLength(1);
   });
 
-  it("leaves what is appended while it is under way", async () => {
+  it("keeps the messages that are appended during a round", async () => {
     const { disk, stream, mark } = await filled();
     const store = await opened(disk, mark);
     const retaining = store.retain(policy({ bytesMax: 0 }));
@@ -205,8 +205,8 @@ describe("retention", () => {
   });
 });
 
-describe("memory", () => {
-  it("has what is not written, however much that is, and lets go of the rest", async () => {
+describe("the in-memory cache", () => {
+  it("keeps all unwritten messages even beyond its limit, and evicts written ones", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 1 << 20, recentBytesMax: 20_000 });
     const stream = new Stream();
@@ -221,7 +221,7 @@ describe("memory", () => {
     expect((await readAll(store, { bytesMax: 5_000 })).messages.map(show)).toEqual(stream.all.map(show));
   });
 
-  it("answers for a topic whose messages are all in it, wherever the reader comes from", async () => {
+  it("serves a read from any position if it has all of the topic's messages", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { recentBytesMax: 2_000 });
     const stream = new Stream();
@@ -236,7 +236,7 @@ describe("memory", () => {
     expect(store.readRecent(query({ topics: { ids: [3] } }))).toMatchObject({ messages: [], next: 101 });
   });
 
-  it("writes by itself once there is enough", async () => {
+  it("is written to disk without a sync once enough bytes have accumulated", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 1 << 22 });
     const stream = new Stream();

@@ -1,4 +1,4 @@
-/** A rewrite that seals, packs, merges and drops segments meets a fault at each of its disk calls. */
+/** A rewrite that seals, compresses, merges and drops segments meets a fault at each of its disk calls. */
 import { expect, it } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { Chance } from "../../sim/chance.js";
@@ -74,7 +74,7 @@ class Home {
     );
   }
 
-  /** The next start has every message, and its round leaves one segment with them and an empty one. */
+  /** Checks that a restart has every message, and that a rewrite then leaves one segment with them and one empty segment. */
   async check(): Promise<void> {
     this.callsLeft = Number.POSITIVE_INFINITY;
     const store = await this.open();
@@ -103,7 +103,7 @@ it.each(
         [fault, "packs"],
       ] as const,
   ),
-)("loses nothing to %s while it %s", async (fault, work) => {
+)("a rewrite loses nothing to %s while it %s segments", async (fault, work) => {
   let [calls, survived] = [0, 0];
   for (let isMet = true; isMet; calls += 1) {
     const home = new Home(calls, work === "packs");
@@ -123,6 +123,6 @@ it.each(
     await home.check();
   }
   expect(calls).toBeGreaterThan(40);
-  // A copy that finds no room is given up without an error.
+  // A copy that runs out of disk space is abandoned without an error.
   if (fault === "a full disk") expect(survived).toBeGreaterThan(12);
 });

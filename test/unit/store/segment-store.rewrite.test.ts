@@ -1,4 +1,4 @@
-/** Rewriting segments without their dead messages, and the limit on bytes beside protected topics. */
+/** Rewriting segments without their removed messages, and the byte limit with protected topics. */
 import { describe, expect, it } from "vitest";
 import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/message-store.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
@@ -43,7 +43,7 @@ const protecting =
   (id) => ({ ...FOREVER, isProtected: ids.includes(id) });
 
 describe("a rewrite", () => {
-  it("reports a damaged segment once, leaves it as it is and frees the others", async () => {
+  it("reports a damaged segment once, leaves it unchanged, and frees the space in the others", async () => {
     const { disk, store } = await mixed(20);
     const path =
       disk
@@ -65,7 +65,7 @@ describe("a rewrite", () => {
   it.each([
     ["sealed segments", 8_000],
     ["the active segment", 100_000],
-  ])("frees a deleted topic's room in %s", async (_, segmentBytes) => {
+  ])("frees a deleted topic's space in %s", async (_, segmentBytes) => {
     const { disk, store, stream } = await mixed(20, segmentBytes);
     expect(await rewriteAll(store)).toBe(0);
     expect(store.wantsRound).toBe(false);
@@ -78,7 +78,7 @@ describe("a rewrite", () => {
     await expectWhole(await opened(disk.copy(), await store.sync()), stream);
   });
 
-  it("keeps within its room, and reports the rest as dead", async () => {
+  it("writes no more than the free space allows, and reports the rest as dead bytes", async () => {
     const { store } = await mixed(20);
     store.forget(FLOOD);
     const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => work(await store.sync());
@@ -92,7 +92,7 @@ describe("a rewrite", () => {
     expect(store.held.dead).toBeGreaterThan(20_000);
   });
 
-  it("leaves the files as they are under a hold that began during the copy, and goes on after it", async () => {
+  it("leaves the files unchanged if they become held during the copy, and is due again after the release", async () => {
     const { disk, store } = await mixed(20);
     store.forget(FLOOD);
     const holds: (() => void)[] = [];
@@ -104,7 +104,7 @@ describe("a rewrite", () => {
     expect(store.wantsRound).toBe(true);
   });
 
-  it("is not seen by a reader that opens a segment between the renames of its two files", async () => {
+  it("does not disturb a reader that opens a segment between the renames of its two files", async () => {
     // More segments than the store keeps open.
     const { disk, store, stream } = await mixed(70, 2_600);
     store.forget(FLOOD);
@@ -123,7 +123,7 @@ describe("a rewrite", () => {
     expect(await Promise.all(reads)).toHaveLength(2);
   });
 
-  it("that fails between its renames leaves no files for a snapshot to hold", async () => {
+  it("that fails between its renames prevents a snapshot from holding the files", async () => {
     const { disk, store } = await mixed(20);
     store.forget(FLOOD);
     const rename = disk.rename.bind(disk);
@@ -137,7 +137,7 @@ describe("a rewrite", () => {
     expect(() => store.hold()).toThrow("the disk failed");
   });
 
-  it("ends without a trace when the store is opened anew before its checkpoint", async () => {
+  it("is abandoned cleanly if the store is reopened before its checkpoint", async () => {
     const { disk, store, stream } = await mixed(20);
     store.forget(FLOOD);
     const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => {
@@ -150,7 +150,7 @@ describe("a rewrite", () => {
     expect(disk.paths().filter((path) => path.endsWith(".tmp"))).toEqual([]);
   });
 
-  it("brings nothing back that retention drops while it waits for its checkpoint", async () => {
+  it("does not restore segments that retention drops while it waits for its checkpoint", async () => {
     const { disk, store } = await mixed(20);
     store.forget(FLOOD);
     const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => {
@@ -161,7 +161,7 @@ describe("a rewrite", () => {
     expect(bytesOn(disk)).toBeLessThan(200);
   });
 
-  it("keeps the order of many topics in a group that is stretched over many positions", async () => {
+  it("keeps the order of many topics in a sparse group that spans many positions", async () => {
     const { store, stream } = await mixed(0, 100_000);
     const kept = Array.from({ length: 60 }, (_, i) => stream.message(10 + (i % 20)));
     for (let i = 0; i < 10_000; i += 1) stream.message(FLOOD, { payload: "" });
@@ -172,7 +172,7 @@ describe("a rewrite", () => {
     expect((await readAll(store, { messagesMax: 7 })).messages.map(show)).toEqual(kept.map(show));
   });
 
-  it("leaves few files of a small topic among heavy traffic, and copies its bytes a few times only", async () => {
+  it("merges a small topic among heavy traffic into few files, and copies its bytes only a few times", async () => {
     const { disk, store, stream } = await mixed(0, 40_000);
     const payload = Buffer.alloc(39_000);
     let written = 0;
@@ -187,31 +187,34 @@ describe("a rewrite", () => {
   });
 });
 
-describe("the limit on bytes", () => {
+describe("the store's byte limit", () => {
   it.each([
     ["an ordinary", false],
     ["a protected", true],
-  ])("takes from %s flood, says so, and leaves a small protected topic whole", async (_, isProtected) => {
-    const { store, stream } = await mixed(40);
-    store.append(stream.batch(OTHER));
-    await rewriteAll(store);
-    const early: EarlyRemoval[] = [];
-    const topic = isProtected ? protecting(AUDIT, FLOOD) : protecting(AUDIT);
-    await store.retain(policy({ bytesMax: 30_000, topic, onEarly: (removals) => early.push(...removals) }));
-    await rewriteAll(store);
-    await expectWhole(store, stream);
-    await expectWhole(store, stream, OTHER);
-    const { messages, gaps } = await readAll(store, { topics: { ids: [FLOOD] } });
-    const lost = stream.all.filter(({ topic }) => topic.id === FLOOD).slice(0, -messages.length);
-    expect(gaps).toEqual([lost.at(-1)?.position]);
-    expect(early).toEqual([
-      { topic: "topic/2", isProtected, messages: lost.length, bytes: lost.length * 1_000 },
-    ]);
-    expect(store.bytes()).toBeGreaterThan(20_000);
-    expect(store.bytes()).toBeLessThan(33_000);
-  });
+  ])(
+    "evicts from %s high-volume topic, reports that, and keeps a small protected topic intact",
+    async (_, isProtected) => {
+      const { store, stream } = await mixed(40);
+      store.append(stream.batch(OTHER));
+      await rewriteAll(store);
+      const early: EarlyRemoval[] = [];
+      const topic = isProtected ? protecting(AUDIT, FLOOD) : protecting(AUDIT);
+      await store.retain(policy({ bytesMax: 30_000, topic, onEarly: (removals) => early.push(...removals) }));
+      await rewriteAll(store);
+      await expectWhole(store, stream);
+      await expectWhole(store, stream, OTHER);
+      const { messages, gaps } = await readAll(store, { topics: { ids: [FLOOD] } });
+      const lost = stream.all.filter(({ topic }) => topic.id === FLOOD).slice(0, -messages.length);
+      expect(gaps).toEqual([lost.at(-1)?.position]);
+      expect(early).toEqual([
+        { topic: "topic/2", isProtected, messages: lost.length, bytes: lost.length * 1_000 },
+      ]);
+      expect(store.bytes()).toBeGreaterThan(20_000);
+      expect(store.bytes()).toBeLessThan(33_000);
+    },
+  );
 
-  it("takes nothing early while messages past their age make the room", async () => {
+  it("evicts nothing early if removing messages past their maximum age frees enough space", async () => {
     const { store, stream } = await mixed(20);
     const topic = (id: number) => (id === FLOOD ? { ...FOREVER, ageMs: 0 } : FOREVER);
     await store.retain(
@@ -231,7 +234,7 @@ describe("the limit on bytes", () => {
   });
 });
 
-it("dropped segments behind one that stays are written as a range, once all members can read that", async () => {
+it("dropped segments after a kept one are stored as a range, once all members can read that format", async () => {
   const disk = new SimulatedDisk();
   const store = await opened(disk);
   const stream = new Stream();

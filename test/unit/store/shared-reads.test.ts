@@ -1,4 +1,4 @@
-/** Reads that come together are fetched together, and each gets its own bytes. */
+/** Concurrent reads are merged into fewer disk calls, and each gets its own bytes. */
 import { describe, expect, test } from "vitest";
 import type { DiskFile } from "../../../common/disk.js";
 import { SharedReads } from "../../../src/store/messages/shared-reads.js";
@@ -6,7 +6,7 @@ import { seededRandom } from "../../support/seeded-random.js";
 
 const KIB = 1024;
 
-/** A file whose calls are counted; those that reach over `badAt` fail. */
+/** A file that counts its read calls. Reads that cover `badAt` fail. */
 class CountedFile implements Pick<DiskFile, "read"> {
   readonly bytes: Buffer;
   calls = 0;
@@ -30,8 +30,8 @@ class CountedFile implements Pick<DiskFile, "read"> {
   }
 }
 
-describe("reads of one file by many", () => {
-  test("a thousand at once: each its own bytes, by as many calls as the file is long", async () => {
+describe("concurrent reads of one file", () => {
+  test("each get the right bytes, and 1,000 of them need fewer than 40 disk calls", async () => {
     const file = new CountedFile(2 * KIB * KIB);
     const reads = new SharedReads(file);
     const { unit } = seededRandom(9);
@@ -47,7 +47,7 @@ describe("reads of one file by many", () => {
     expect(file.mostUnderWay).toBe(2);
   });
 
-  test("far from each other: a call for each, and a small part does not hold what was fetched with it", async () => {
+  test("use separate disk calls when far apart, and a small result does not hold the merged buffer", async () => {
     const file = new CountedFile(KIB * KIB);
     const reads = new SharedReads(file);
     const places = [0, 100 * KIB, 200 * KIB, 210 * KIB];
@@ -56,7 +56,7 @@ describe("reads of one file by many", () => {
     expect(Math.max(...got.map(({ buffer }) => buffer.byteLength))).toBeLessThanOrEqual(8 * KIB);
   });
 
-  test("one that fails takes those with it that were fetched in the same call, and no others", async () => {
+  test("fail together only if they were merged into the disk call that failed", async () => {
     const file = new CountedFile(KIB * KIB);
     file.badAt = 500;
     const reads = new SharedReads(file);

@@ -1,4 +1,4 @@
-/** A segment store on a disk in memory, filled or not, for the tests beside this. */
+/** Helpers that open an empty or filled segment store on an in-memory disk. */
 import { afterEach, expect } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore, type SegmentStoreOptions } from "../../../src/store/segment-store.js";

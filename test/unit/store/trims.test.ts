@@ -1,4 +1,4 @@
-/** The list of what retention took away, as bytes. */
+/** The stored format of the trims file, which records what retention has removed. */
 import { crc32 } from "node:zlib";
 import { expect, test } from "vitest";
 import { decodeTrims, encodeTrims, type Trims } from "../../../src/store/messages/trims.js";
@@ -15,7 +15,7 @@ const TRIMS: Trims = {
   version: 1,
 };
 
-/** The same with another number at `at`, and a checksum that fits. */
+/** Encodes `TRIMS` with another number at offset `at`, and a matching checksum. */
 function with32(at: number, value: number): Buffer {
   const bytes = encodeTrims(TRIMS);
   bytes.writeUInt32LE(value, at);
@@ -30,20 +30,20 @@ test.each<Trims>([
   { ...TRIMS, version: 2 },
   { ...TRIMS, version: 3, lost },
   { ...TRIMS, version: 4, lost, backlogFloors: [[7, 250]] },
-])("version $version is written and read as in its golden file", (trims) => {
+])("a trims file of version $version is encoded and decoded as in the golden file", (trims) => {
   const golden = readGolden("trims.txt").get(`v${trims.version}`)!;
   expect(encodeTrims(trims)).toEqual(golden);
   expect(decodeTrims(golden, PATH)).toEqual(trims);
 });
 
 test.each([
-  ["nothing", Buffer.alloc(0)],
-  ["something else", Buffer.alloc(64, 7)],
-  ["one bit is another", Buffer.from(encodeTrims(TRIMS).map((byte, at) => (at === 40 ? byte ^ 1 : byte)))],
+  ["it is empty", Buffer.alloc(0)],
+  ["it has unrelated content", Buffer.alloc(64, 7)],
+  ["one bit is flipped", Buffer.from(encodeTrims(TRIMS).map((byte, at) => (at === 40 ? byte ^ 1 : byte)))],
   ["its end is missing", encodeTrims(TRIMS).subarray(0, -8)],
-  ["more topics than there is room for, checksum and all", with32(12, 0xffff_ffff)],
-  ["fewer topics than there are", with32(12, 1)],
-  ["more dropped segments than there are", with32(16, 0x7fff_ffff)],
-])("%s: store_corrupt", (_what, bytes) => {
+  ["its topic count is too high, despite a valid checksum", with32(12, 0xffff_ffff)],
+  ["its topic count is too low", with32(12, 1)],
+  ["its count of dropped segments is too high", with32(16, 0x7fff_ffff)],
+])("a trims file fails with store_corrupt if %s", (_what, bytes) => {
   expect(() => decodeTrims(bytes, PATH)).toThrow(expect.objectContaining({ code: "store_corrupt" }));
 });

@@ -1,6 +1,7 @@
 /**
- * The process dies, and the start after it is cut short by a power loss: that start has removed nothing on the strength of a name that was
- * not on the disk yet. Every call of the first life with a part of the calls of the second.
+ * The process crashes, and the next start is interrupted by a power loss. That start must not have removed a file
+ * because of a directory entry that was not synced yet. Tries every disk call of the first run with a sample of the
+ * second's.
  */
 
 import { describe, expect, it } from "vitest";
@@ -17,7 +18,7 @@ const DIR = "/d";
 
 class Died extends Error {}
 
-/** One life's disk, which takes so many calls and then no more. */
+/** One run of the store, on a disk that fails after a given number of calls. */
 class Life {
   readonly store: SegmentStore;
   #callsLeft: number;
@@ -39,7 +40,7 @@ class Life {
     });
   }
 
-  /** Whether the task came to its end before the calls did. */
+  /** Whether the task finished before the disk calls ran out. */
   async survives(task: () => Promise<unknown>): Promise<boolean> {
     try {
       await task();
@@ -51,7 +52,7 @@ class Life {
   }
 }
 
-/** What one life found and did, as far as the state's mark says. */
+/** The mark that the state has after a run, and the messages written so far. */
 interface Known {
   readonly mark: StoreMark;
   readonly stream: Stream;
@@ -72,7 +73,7 @@ async function disk(chance: Chance): Promise<{ readonly files: SimFiles; readonl
   return { files, known: { mark, stream } };
 }
 
-/** Everything up to the mark, but for a first part that retention may have taken. */
+/** Checks that the store has everything up to the mark, except a prefix that retention may have removed. */
 async function check(
   files: SimFiles,
   chance: Chance,
@@ -90,8 +91,9 @@ async function check(
 }
 
 /**
- * Every number of calls of a life that does `task`, which gives what is known then, with every `stride`th of the start after it, others each
- * time. A start that comes to its end takes a message more, and its mark counts.
+ * Crashes `task` at every disk call, and cuts the power at every `stride`th call of the next start, with a varying
+ * offset. `task` reports each new mark through `tell`. A start that finishes appends more messages, and its mark
+ * becomes current.
  */
 async function everyPair(
   seed: number,
@@ -128,11 +130,11 @@ async function everyPair(
   return pairs;
 }
 
-/** Hundreds of lives each: a busy machine takes a minute. */
+/** Each test has hundreds of runs, which take a minute on a busy machine. */
 const PATIENCE = { timeout: 240_000 };
 
-describe("the process dies and then the power goes", PATIENCE, () => {
-  it("while a snapshot is taken over", async () => {
+describe("a crash followed by a power loss during the next start", PATIENCE, () => {
+  it("loses nothing while a snapshot is being installed", async () => {
     const chance = new Chance(1);
     const source = await disk(chance);
     const reader = new Life(source.files, chance);
@@ -161,7 +163,7 @@ describe("the process dies and then the power goes", PATIENCE, () => {
     expect(pairs).toBeGreaterThan(sample(75, 300));
   });
 
-  it("while retention takes what is old", async () => {
+  it("leaves the store consistent while retention removes old messages", async () => {
     const pairs = await everyPair(
       1_000_000,
       async (life, { mark, stream }, tell) => {

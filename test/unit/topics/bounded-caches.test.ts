@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { BoundedCaches } from "../../../src/topics/bounded-caches.js";
 
-it("when the caches together exceed the limit, discards them and starts again", () => {
+it("caches that together exceed their limit are all discarded, and then fill again", () => {
   const caches = new BoundedCaches<object, string>(100);
   const [first, second] = [{}, {}];
   caches.set(first, "a", 60);

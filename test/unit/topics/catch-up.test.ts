@@ -1,9 +1,9 @@
-/** How subscribers that are behind come to the present, told one case at a time; no-gap-no-repeat.test.ts tries all of it at once. */
+/** How lagging subscribers catch up, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
 import { describe, expect, test, vi } from "vitest";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
 
 describe("catching up", () => {
-  test("replays from its position, then live, in pages of the store", async () => {
+  test("replays pages from the store after the given position, and then continues live", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 2 });
     bench.publish(["a", "b", "a", "a", "a"]);
     const { sink, subscription } = subscribe(bench, "a", 1);
@@ -17,7 +17,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual([[3, 4], [5], [6]]);
   });
 
-  test("pages stay in memory only for a broker with several subscribers", async () => {
+  test("caches pages only for a topic broker with several subscribers", async () => {
     const bench = new Bench();
     bench.publish(["a", "a"]);
     const read = vi.spyOn(bench.store, "readRecent");
@@ -29,7 +29,7 @@ describe("catching up", () => {
     }
   });
 
-  test("what is published while a late read is under way comes after it, once", async () => {
+  test("delivers a message that is published during a slow read once, after the page", async () => {
     const bench = new Bench();
     bench.publish(["a", "a"]);
     bench.store.recentAbove = Number.POSITIVE_INFINITY;
@@ -42,7 +42,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual([[1, 2], [3]]);
   });
 
-  test("a full sink waits for `resume`, and goes on from what it took", async () => {
+  test("pauses for a full sink until `resume`, and continues after the last accepted message", async () => {
     const bench = new Bench();
     const { sink, subscription } = subscribe(bench, "a");
     sink.room = 2;
@@ -60,7 +60,7 @@ describe("catching up", () => {
     expect(subscription.behind).toBe(false);
   });
 
-  test("`resume` from within `deliver` counts, too", async () => {
+  test("honours a `resume` that is called from within `deliver`", async () => {
     const bench = new Bench();
     const { sink, subscription } = subscribe(bench, "a");
     sink.room = 1;
@@ -73,7 +73,7 @@ describe("catching up", () => {
     expect(sink.positions).toEqual([1, 2, 3]);
   });
 
-  test("trimmed by retention: a gap, then what is left", async () => {
+  test("reports a gap for messages that retention removed, and then delivers the rest", async () => {
     const bench = new Bench();
     bench.publish(["a", "b", "a", "a"]);
     bench.store.trim(bench.topics.get("a")!.id, 3);
@@ -84,7 +84,7 @@ describe("catching up", () => {
     expect(other.sink.log).toEqual([[2]]);
   });
 
-  test("what other topics still keep below a trim comes all the same, after one notice", async () => {
+  test("reports one gap for a trimmed topic, and still delivers older messages of other topics", async () => {
     const bench = new Bench();
     bench.publish(["a", "b", "a", "b", "a", "b"]);
     bench.store.trim(bench.topics.get("a")!.id, 5);
@@ -93,7 +93,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual(["gap 0-5", [2, 4, 6]]);
   });
 
-  test("a gap is told once, also when the sink takes nothing after it", async () => {
+  test("reports a gap only once, even if the sink accepts nothing after it", async () => {
     const bench = new Bench();
     bench.publish(["a", "a"]);
     bench.store.trim(bench.topics.get("a")!.id, 1);
@@ -110,7 +110,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual(["gap 0-1", [], [2]]);
   });
 
-  test("a gap ends where other filters begin, also when the page is shared with one that goes on", async () => {
+  test("ends a gap at a filter change, even if the page is shared with a subscriber that keeps the filter", async () => {
     const bench = new Bench({ recentBatchBytesMax: 8_000 });
     bench.publish(["a", "a"]);
     const changing = subscribe(bench, "a", 0);
@@ -118,7 +118,7 @@ describe("catching up", () => {
     changing.subscription.change(filterSet("b"));
     bench.publish(["b", "a", "a", "a"]);
     await bench.settle();
-    // Drives the batch that was flushed out of memory.
+    // Evicts the flushed batch from the cache.
     subscribe(bench, "large").sink.room = 0;
     bench.publish(["large"], 7_000);
     await bench.settle();
@@ -132,7 +132,7 @@ describe("catching up", () => {
     expect(changing.sink.log).toEqual(["gap 0-2", [3]]);
   });
 
-  test("a topic that does not exist has nothing to read, and all that comes", async () => {
+  test("reads nothing for a topic that does not exist yet, and delivers its later messages", async () => {
     const bench = new Bench();
     bench.publish(["b", "b"]);
     const { sink } = subscribe(bench, "a", 0);
@@ -143,7 +143,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual([[3]]);
   });
 
-  test("a topic created during the replay belongs to a wildcard's stream", async () => {
+  test("delivers a topic that is created during the replay to a wildcard subscriber", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 2 });
     bench.publish(["a/1", "a/1", "a/1"]);
     const { sink, subscription } = subscribe(bench, "a/#", 0);
@@ -158,26 +158,29 @@ describe("catching up", () => {
 
   test.each([
     ["few topics", 5, 5, ["ids"]],
-    ["few that match among many", 300, 9_000, ["ids"]],
-    ["very many that match", 5_000, 5_000, ["accepts", "filters"]],
-  ])("%s", async (_, matching, count, keys) => {
-    const bench = new Bench();
-    const asked: string[] = [];
-    const { readRecent } = bench.store;
-    bench.store.readRecent = (query) => {
-      asked.push(...Object.keys(query.topics));
-      return readRecent.call(bench.store, query);
-    };
-    bench.publish(
-      Array.from({ length: count }, (_, index) => (index < matching ? `a/${index}` : `b/${index}`)),
-    );
-    const { sink } = subscribe(bench, "a/+", 0);
-    await bench.settle();
-    expect(sink.positions).toHaveLength(matching);
-    expect(new Set(asked)).toEqual(new Set(keys));
-  });
+    ["few matching topics among many", 300, 9_000, ["ids"]],
+    ["very many matching topics", 5_000, 5_000, ["accepts", "filters"]],
+  ])(
+    "chooses between topic ids and a predicate for its store reads when there are %s",
+    async (_, matching, count, keys) => {
+      const bench = new Bench();
+      const asked: string[] = [];
+      const { readRecent } = bench.store;
+      bench.store.readRecent = (query) => {
+        asked.push(...Object.keys(query.topics));
+        return readRecent.call(bench.store, query);
+      };
+      bench.publish(
+        Array.from({ length: count }, (_, index) => (index < matching ? `a/${index}` : `b/${index}`)),
+      );
+      const { sink } = subscribe(bench, "a/+", 0);
+      await bench.settle();
+      expect(sink.positions).toHaveLength(matching);
+      expect(new Set(asked)).toEqual(new Set(keys));
+    },
+  );
 
-  test("a question to the store names the topics that filters match, or tests each", () => {
+  test("selects topics by id for narrow filters, and by predicate for wide ones", () => {
     const bench = new Bench();
     const topics = Array.from({ length: 5_000 }, (_, index) => bench.create(`a/${index}/${index % 2}`));
     const ids = (...filters: string[]) => bench.brokers.selection(filterSet(...filters));
@@ -191,7 +194,7 @@ describe("catching up", () => {
     expect("accepts" in most && topics.filter(({ id }) => most.accepts(id))).toHaveLength(2_500);
   });
 
-  test("a read that fails ends those who waited for it, and nobody else", async () => {
+  test("fails only the subscribers that waited for a failed read", async () => {
     const bench = new Bench();
     bench.publish(["a", "b"]);
     bench.store.recentAbove = Number.POSITIVE_INFINITY;
@@ -205,7 +208,7 @@ describe("catching up", () => {
     expect(bench.brokers.stats()).toMatchObject({ brokers: 1, subscriptions: 1 });
   });
 
-  test("goes through a bounded time a turn", async () => {
+  test("spends a bounded time per event loop turn", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 1 });
     bench.publish(Array<string>(100).fill("a"));
     const sinks = Array.from({ length: 20 }, () => {
@@ -220,8 +223,8 @@ describe("catching up", () => {
   });
 });
 
-describe("messages that came by another way than publishing", () => {
-  test("a node starts with a store: the present head is the store's", async () => {
+describe("messages and topics that change without a publish", () => {
+  test("messages stored before the start are replayed on request, but not delivered live", async () => {
     const bench = new Bench();
     bench.append(["a", "a"]);
     const live = subscribe(bench, "a");
@@ -232,7 +235,7 @@ describe("messages that came by another way than publishing", () => {
     expect(replay.sink.positions).toEqual([2, 3]);
   });
 
-  test("what was read already and is published after all is not repeated", async () => {
+  test("a message that was already read from the store is not repeated when it is published", async () => {
     const bench = new Bench();
     const first = bench.append(["a", "a"]);
     const { sink } = subscribe(bench, "a", 0);
@@ -243,7 +246,7 @@ describe("messages that came by another way than publishing", () => {
   });
 
   test.each(["restored", "the next publish", "a turn"])(
-    "a snapshot is installed: noticed by %s",
+    "a snapshot's messages are delivered when the trigger is: %s",
     async (how) => {
       const bench = new Bench();
       const { sink } = subscribe(bench, "a");
@@ -258,7 +261,7 @@ describe("messages that came by another way than publishing", () => {
   );
 
   test.each(["a", "#"])(
-    "a topic came within a snapshot, and no message: whoever is behind with %s reads it",
+    "after a snapshot that recreates topics, a lagging subscriber of %s reads nothing of the deleted one",
     async (filter) => {
       const bench = new Bench();
       bench.publish(["a", "a"]);
@@ -274,12 +277,12 @@ describe("messages that came by another way than publishing", () => {
       sink.room = Number.POSITIVE_INFINITY;
       subscription.resume();
       await bench.settle();
-      // What it had not read of the topic that went is gone, also from memory.
+      // The unread messages of the deleted topic are gone, also from the cache.
       expect(sink.log.flat()).toEqual(filter === "#" ? [1, 3, 4] : [1, "deleted"]);
     },
   );
 
-  test("a topic went within a snapshot: who has subscribed to it alone is told, and others are not", async () => {
+  test("a topic deletion within a snapshot ends only the subscriptions to exactly that topic", async () => {
     const bench = new Bench();
     bench.publish(["a", "b"]);
     const ended = subscribe(bench, "a");

@@ -1,8 +1,8 @@
-/** A subscriber that wants other filters while it is served: each stretch of the stream by those that were asked for it. */
+/** A subscriber that changes its filters gets each range of the stream by the filters that applied to that range. */
 import { describe, expect, test } from "vitest";
 import { Bench, filterSet, subscribe } from "./fan-out-bench.js";
 
-test("live: what is before the present head comes by the old ones", () => {
+test("a live subscriber's filter change applies only to messages after the current head", () => {
   const bench = new Bench();
   const { sink, subscription } = subscribe(bench, "a");
   bench.publish(["a", "b"]);
@@ -14,7 +14,7 @@ test("live: what is before the present head comes by the old ones", () => {
   expect(bench.brokers.stats().brokers).toBe(1);
 });
 
-test("behind: each stretch by the filters that were asked for it", async () => {
+test("a lagging subscriber gets each range of messages by the filters that applied to it", async () => {
   const bench = new Bench();
   const { sink, subscription } = subscribe(bench, "a");
   sink.room = 0;
@@ -31,7 +31,7 @@ test("behind: each stretch by the filters that were asked for it", async () => {
   expect(subscription).toMatchObject({ cursor: 12, behind: false });
 });
 
-test("behind, hundreds of times: what comes after a change is never missed, and what comes too early is from just before", async () => {
+test("a lagging subscriber with hundreds of filter changes misses nothing, and gets extras only from just before a change", async () => {
   const bench = new Bench();
   const { sink, subscription } = subscribe(bench, "a");
   sink.room = 0;
@@ -50,14 +50,14 @@ test("behind, hundreds of times: what comes after a change is never missed, and 
   expect(subscription).toMatchObject({ cursor: 601, behind: false });
 });
 
-describe("following another way", () => {
+describe("follow() with a list of filter changes", () => {
   const way = (after: number, first: string, ...changes: (readonly [number, string])[]) => ({
     after,
     filters: filterSet(first),
     changes: changes.map(([at, filter]) => ({ at, filters: filterSet(filter) })),
   });
 
-  test("behind: in place of everything that was still to come", async () => {
+  test("replaces all pending changes of a lagging subscriber", async () => {
     const bench = new Bench();
     const { sink, subscription } = subscribe(bench, "a");
     sink.room = 1;
@@ -75,7 +75,7 @@ describe("following another way", () => {
     expect(subscription).toMatchObject({ cursor: 9, behind: false });
   });
 
-  test("live: with what waits for a flush, or once more from further back", async () => {
+  test("applies to a live subscriber's unflushed messages, and can rewind it", async () => {
     const bench = new Bench();
     const { sink, subscription } = subscribe(bench, "a");
     bench.publish(["a", "b"]);
@@ -88,7 +88,7 @@ describe("following another way", () => {
     expect(sink.positions).toEqual([1, 2, 2, 4]);
   });
 
-  test("as many changes as there are, none of them made before it is come to", async () => {
+  test("accepts 300 changes, and builds each filter set only when it is reached", async () => {
     const bench = new Bench();
     const { sink, subscription } = subscribe(bench, []);
     let made = 0;
@@ -111,7 +111,7 @@ describe("following another way", () => {
   });
 });
 
-test("a change beyond the head, as a snapshot brings it, waits for the messages before it", async () => {
+test("a filter change beyond the head, as from a snapshot, waits for the messages before it", async () => {
   const bench = new Bench();
   const { sink, subscription } = subscribe(bench, "a");
   bench.publish(["a"]);

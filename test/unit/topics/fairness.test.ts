@@ -1,8 +1,8 @@
-/** Many subscribers behind take their time in short pieces, and those who are not behind get their messages meanwhile. */
+/** Lagging subscribers catch up in short time slices, so that live subscribers get their messages meanwhile. */
 import { expect, test } from "vitest";
 import { Bench, RecordingSink, subscribe } from "./fan-out-bench.js";
 
-/** Handing a batch to this many, a millisecond each, takes longer than any turn may. */
+/** Delivering a batch to this many subscribers, at a millisecond each, exceeds the time limit of a turn. */
 const RETURNING = 500;
 
 test("live messages do not wait for subscribers that catch up", () => {
@@ -29,6 +29,6 @@ test("live messages do not wait for subscribers that catch up", () => {
   }
   expect(waitsMs.length).toBeGreaterThan(RETURNING / 4);
   expect(Math.max(...waitsMs)).toBeLessThanOrEqual(5);
-  // A quarter of the time is theirs.
+  // Catching up gets a quarter of the time.
   expect(servedAtMs).toBeLessThan(5 * RETURNING);
 });

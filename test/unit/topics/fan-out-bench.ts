@@ -1,4 +1,4 @@
-/** A node's fan-out for tests: topics, messages, a store and a clock in hand, and the brokers under test on top. */
+/** A node's fan-out for tests: the real topic brokers on top of fake topics, a fake store and a manual clock. */
 
 import type { StoredMessage, TopicRef } from "../../../src/state-machine/effects.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
@@ -79,7 +79,7 @@ export class Bench {
     return messages;
   }
 
-  /** The same as far as the store goes: the brokers are not told. */
+  /** Stores the messages like `publish`, but does not notify the topic brokers. */
   append(names: readonly string[], payloadBytes = 1, propertyBytes = 0): readonly StoredMessage[] {
     const messages = names.map((name, index) => ({
       ...this.#message(name, this.head + 1 + index, payloadBytes),
@@ -109,7 +109,7 @@ export class Bench {
     if (!this.#isInstalling) this.brokers.topicDeleted(topic);
   }
 
-  /** A snapshot brings what `change` does: the brokers hear only that there is one. */
+  /** Applies `change` as a snapshot would: the topic brokers learn only that a snapshot was installed. */
   install(change: () => void): void {
     const before = new Map(this.topics);
     this.#isInstalling = true;
@@ -118,7 +118,7 @@ export class Bench {
     this.brokers.restored({ byName: (name) => before.get(name) });
   }
 
-  /** Until nothing is left to do: turns, timers and late reads. */
+  /** Runs turns, timers and pending reads until nothing is left to do. */
   async settle(): Promise<void> {
     while (this.clock.hasSoon || this.clock.nextTimerMs !== null || this.store.lateReads > 0) {
       while (this.store.lateReads > 0) await this.store.land();
@@ -147,11 +147,11 @@ export class Bench {
   }
 }
 
-/** A sink that writes down what happens to it: positions, `gap a-b`, `deleted`, `failed`, one array a batch. */
+/** A sink that logs its calls: an array of positions for each batch, `gap a-b`, `deleted` and `failed`. */
 export class RecordingSink implements SubscriberSink {
   readonly log: (readonly number[] | string)[] = [];
   readonly batches: DeliveryBatch[] = [];
-  /** Messages it takes before it has to be resumed. */
+  /** How many messages it accepts before it has to be resumed. */
   room = Number.POSITIVE_INFINITY;
   /** Runs within `deliver`, before it returns. */
   within: () => void = () => undefined;
@@ -182,13 +182,13 @@ export class RecordingSink implements SubscriberSink {
     this.log.push(`failed ${error instanceof Error ? error.message : String(error)}`);
   }
 
-  /** Positions that were taken. */
+  /** The positions that it accepted. */
   get positions(): number[] {
     return this.log.flatMap((entry) => (typeof entry === "string" ? [] : entry));
   }
 }
 
-/** Counts its work. */
+/** An encoder that counts its calls and the messages that it encoded. */
 export class CountingEncoder implements BatchEncoder<readonly number[]> {
   calls = 0;
   messages = 0;
@@ -200,7 +200,7 @@ export class CountingEncoder implements BatchEncoder<readonly number[]> {
   }
 }
 
-/** A subscription to one filter or several, live unless told otherwise. */
+/** Subscribes to one or several filters, live unless `after` is given. */
 export function subscribe(
   bench: Bench,
   filters: string | readonly string[],

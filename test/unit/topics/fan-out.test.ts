@@ -1,4 +1,4 @@
-/** What live subscribers may rely on, told one case at a time; no-gap-no-repeat.test.ts tries all of it at once. */
+/** The guarantees for live subscribers, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
 import { describe, expect, test } from "vitest";
 import { FEW_READERS } from "../../../src/topics/topic-broker.js";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
@@ -9,7 +9,7 @@ function crowd(bench: Bench, filter: string): RecordingSink {
   return subscribe(bench, filter).sink;
 }
 
-/** Two slow flushes in a row, after which the scheduler rests. */
+/** Runs two slow flushes in a row, after which the scheduler delays the next one. */
 function keepBusy(bench: Bench, topics: string[], sinks: RecordingSink[]): void {
   sinks[0]!.within = () => bench.clock.spend(10);
   for (let flush = 0; flush < 2; flush += 1) {
@@ -20,8 +20,8 @@ function keepBusy(bench: Bench, topics: string[], sinks: RecordingSink[]): void 
   for (const sink of sinks) sink.log.length = 0;
 }
 
-describe("live", () => {
-  test("gets what is published after it came, a batch a flush", () => {
+describe("live delivery", () => {
+  test("sends the messages published after subscribing, in one batch per flush", () => {
     const bench = new Bench();
     bench.publish(["a"]);
     const { sink, subscription } = subscribe(bench, "a");
@@ -33,7 +33,7 @@ describe("live", () => {
     expect(subscription).toMatchObject({ cursor: 4, behind: false });
   });
 
-  test("joins between publish and flush: what was applied before it came is not for it", () => {
+  test("does not send unflushed earlier messages to a subscriber that joins before the flush", () => {
     const bench = new Bench();
     const first = subscribe(bench, "a");
     bench.publish(["a"]);
@@ -44,7 +44,7 @@ describe("live", () => {
     expect(second.sink.log).toEqual([[2]]);
   });
 
-  test("with nothing of its own published its cursor is the head, and before what waits otherwise", () => {
+  test("keeps the cursor at the head, or just before the first matching message that is not flushed yet", () => {
     const bench = new Bench();
     const { subscription } = subscribe(bench, "a");
     bench.publish(["b", "b"]);
@@ -55,7 +55,7 @@ describe("live", () => {
     expect(subscription.cursor).toBe(5);
   });
 
-  test("ranges of successive batches of a broker touch", () => {
+  test("gives successive batches of a topic broker adjacent position ranges", () => {
     const bench = new Bench();
     const { sink } = subscribe(bench, "a/+");
     for (const names of [["a/1"], ["b", "b"], ["a/2", "b"], ["a/1"]]) {
@@ -73,7 +73,7 @@ describe("live", () => {
     ["one filter", () => "a"],
     ["a filter each", (nth: number) => `t/${nth}`],
   ])(
-    "a crowd with %s is served over several turns, in order and without holding up others",
+    "serves many subscribers with %s over several turns, in order and without blocking others",
     (_, filterOf) => {
       const bench = new Bench({ flushReadersMax: 4 });
       const all = Array.from({ length: 20 }, (_, nth) => subscribe(bench, filterOf(nth)));
@@ -97,7 +97,7 @@ describe("live", () => {
     },
   );
 
-  test("a crowd's flushes in pieces leave publishers the same rests as whole ones", () => {
+  test("leaves publishers about as much time when a flush is split over turns as when it is not", () => {
     const flushesOf = (flushReadersMax: number): number => {
       const bench = new Bench({ flushReadersMax });
       const all = Array.from({ length: 20 }, () => subscribe(bench, "a"));
@@ -112,7 +112,7 @@ describe("live", () => {
     expect(flushesOf(8)).toBeLessThan(1.5 * flushesOf(100));
   });
 
-  test("a paused flush tells its readers how far other topics have moved their cursors", () => {
+  test("notifies the subscribers of a paused flush when other topics have advanced their cursors", () => {
     const bench = new Bench({ flushReadersMax: 1 });
     const told: number[] = [];
     for (let nth = 0; nth < 3; nth += 1) {
@@ -129,7 +129,7 @@ describe("live", () => {
     expect(told).toEqual([2, 2, 2]);
   });
 
-  test("an entry larger than a batch comes in several", () => {
+  test("splits a log entry that exceeds the batch limit into several batches", () => {
     const bench = new Bench({ flushMessagesMax: 4 });
     const { sink, subscription } = subscribe(bench, "a");
     bench.publish(Array<string>(10).fill("a"));
@@ -145,19 +145,22 @@ describe("live", () => {
   test.each([
     ["payloads", 60, 0],
     ["properties", 1, 59],
-  ])("a queue that is full of %s does not wait for its turn, and flushes alone", (_, payload, properties) => {
-    const bench = new Bench({ flushBytesMax: 100 });
-    const [a, b] = [crowd(bench, "a"), crowd(bench, "b")];
-    keepBusy(bench, ["a", "b"], [a, b]);
-    bench.publish(["a", "b"], payload, properties);
-    bench.publish(["a"], payload, properties);
-    bench.clock.turn();
-    expect([a.log, b.log]).toEqual([[[5, 7]], []]);
-    bench.clock.advance(50);
-    expect([a.log, b.log]).toEqual([[[5, 7]], [[6]]]);
-  });
+  ])(
+    "flushes a queue that is full of %s at once, without flushing the other queues",
+    (_, payload, properties) => {
+      const bench = new Bench({ flushBytesMax: 100 });
+      const [a, b] = [crowd(bench, "a"), crowd(bench, "b")];
+      keepBusy(bench, ["a", "b"], [a, b]);
+      bench.publish(["a", "b"], payload, properties);
+      bench.publish(["a"], payload, properties);
+      bench.clock.turn();
+      expect([a.log, b.log]).toEqual([[[5, 7]], []]);
+      bench.clock.advance(50);
+      expect([a.log, b.log]).toEqual([[[5, 7]], [[6]]]);
+    },
+  );
 
-  test("while messages for many readers wait, one for few readers leaves at once, and so does the first in a long time", () => {
+  test("under load, delays a topic with many subscribers, but not one with few or one that was idle", () => {
     const bench = new Bench();
     const [busy, quiet] = [crowd(bench, "busy"), crowd(bench, "quiet")];
     const { sink: lone } = subscribe(bench, "lone");
@@ -171,7 +174,7 @@ describe("live", () => {
     expect(busy.log).toEqual([[5, 8]]);
   });
 
-  test("the readers of a message count together, whatever else they follow", () => {
+  test("counts all subscribers of a message together when it delays a flush, even across filter sets", () => {
     const bench = new Bench();
     const sinks = Array.from(
       { length: FEW_READERS + 1 },
@@ -186,7 +189,7 @@ describe("live", () => {
     expect(sinks[1]!.log).toEqual([[3]]);
   });
 
-  test("says how long messages waited", () => {
+  test("records how long messages waited for their flush", () => {
     const bench = new Bench();
     subscribe(bench, "a");
     bench.publish(["a"]);
@@ -196,8 +199,8 @@ describe("live", () => {
   });
 });
 
-describe("deleted topics", () => {
-  test("exact: the last messages, then the end; the same name is a new topic", async () => {
+describe("deleting a topic", () => {
+  test("ends an exact subscription after its last messages, and a new topic of that name is separate", async () => {
     const bench = new Bench();
     const old = subscribe(bench, "a");
     const wild = subscribe(bench, "#");
@@ -212,7 +215,7 @@ describe("deleted topics", () => {
     expect(wild.sink.positions).toEqual([1, 2]);
   });
 
-  test("a sink may come again from within", async () => {
+  test("lets a sink subscribe again from within topicDeleted", async () => {
     const bench = new Bench();
     const sink = new RecordingSink();
     const again = new RecordingSink();
@@ -225,7 +228,7 @@ describe("deleted topics", () => {
     expect([sink.log, again.log]).toEqual([[[1]], [[2]]]);
   });
 
-  test("behind: told at once; with another filter set in store it goes on with that", async () => {
+  test("ends a lagging subscription at once, unless it has a pending filter change", async () => {
     const bench = new Bench();
     const ends = subscribe(bench, "a");
     const goesOn = subscribe(bench, "a");
@@ -243,11 +246,11 @@ describe("deleted topics", () => {
   });
 });
 
-describe("who comes after a topic was deleted gets nothing of it", () => {
+describe("a subscriber that arrives after a topic's deletion gets none of its messages", () => {
   test.each([
-    ["flushed and kept", (bench: Bench) => bench.clock.turn()],
+    ["flushed and cached", (bench: Bench) => bench.clock.turn()],
     ["still waiting to be flushed", () => undefined],
-  ])("%s", async (_, pass) => {
+  ])("when they are %s", async (_, pass) => {
     const bench = new Bench();
     const [live, exact] = [subscribe(bench, "w/#"), subscribe(bench, "w/a")];
     bench.publish(["w/a", "w/b", "w/a"]);
@@ -262,12 +265,12 @@ describe("who comes after a topic was deleted gets nothing of it", () => {
     ]);
   });
 
-  test("with a page that was being read meanwhile, which is kept without it", async () => {
+  test("when they are in a page that was being read, which is then cached without them", async () => {
     const bench = new Bench();
     bench.publish(["w/a", "w/b"]);
     bench.store.recentAbove = Number.POSITIVE_INFINITY;
     const { read } = bench.store;
-    // As a read of the disk that had found the message before the topic went.
+    // Simulates a disk read that found the message before the topic was deleted.
     bench.store.read = async (query) => {
       const page = { messages: [...bench.store.messages], next: query.through, trimmedThrough: 0 };
       await read.call(bench.store, query);
@@ -284,7 +287,7 @@ describe("who comes after a topic was deleted gets nothing of it", () => {
     expect(bench.store.reads).toBe(1);
   });
 
-  test("of the same name: a subscriber that came again at once keeps nothing alive", async () => {
+  test("when the name is reused and another subscriber resubscribed at once", async () => {
     const bench = new Bench();
     const sink = new RecordingSink();
     sink.topicDeleted = () => void subscribe(bench, "a");
@@ -299,9 +302,9 @@ describe("who comes after a topic was deleted gets nothing of it", () => {
   });
 
   test.each([
-    ["kept", (bench: Bench) => bench.clock.turn()],
-    ["waiting", () => undefined],
-  ])("also when it went within a snapshot: %s", async (_, pass) => {
+    ["cached", (bench: Bench) => bench.clock.turn()],
+    ["not flushed yet", () => undefined],
+  ])("when the deletion came in a snapshot and they are %s", async (_, pass) => {
     const bench = new Bench();
     subscribe(bench, "#");
     bench.publish(["a", "b"]);
@@ -313,9 +316,9 @@ describe("who comes after a topic was deleted gets nothing of it", () => {
   });
 });
 
-describe("sinks that misbehave", () => {
+describe("a misbehaving sink", () => {
   test.each(["deliver", "isWritable"] as const)(
-    "%s throws: closed with an error, nobody else harmed",
+    "whose %s throws is closed with the error, and other sinks are unaffected",
     (method) => {
       const bench = new Bench();
       const bad = new RecordingSink();
@@ -333,7 +336,7 @@ describe("sinks that misbehave", () => {
     },
   );
 
-  test("failing at being told of the failure is told to the node", () => {
+  test("whose failed() also throws has both errors reported to the node", () => {
     const bench = new Bench();
     const bad = new RecordingSink();
     bad.deliver = bad.failed = () => {
@@ -345,7 +348,7 @@ describe("sinks that misbehave", () => {
     expect(bench.errors).toHaveLength(2);
   });
 
-  test("closing itself and others from within a batch", () => {
+  test("can close itself and another subscription from within deliver", () => {
     const bench = new Bench();
     const [one, two] = [subscribe(bench, "a"), subscribe(bench, "a")];
     one.sink.within = () => {
@@ -361,7 +364,7 @@ describe("sinks that misbehave", () => {
   });
 });
 
-test("an empty set of filters gets nothing and is never behind for long", async () => {
+test("a subscriber with no filters gets nothing, and catches up to the head", async () => {
   const bench = new Bench();
   bench.publish(["a"]);
   const { sink, subscription } = subscribe(bench, [], 0);
@@ -370,7 +373,7 @@ test("an empty set of filters gets nothing and is never behind for long", async 
   expect(subscription).toMatchObject({ cursor: 1, behind: false });
 });
 
-test("stopped: no timer, no call, no subscription is left", () => {
+test("stop() ends all subscriptions, and nothing is delivered afterwards", () => {
   const bench = new Bench();
   const { sink } = subscribe(bench, "a");
   bench.publish(["a"]);
@@ -380,7 +383,7 @@ test("stopped: no timer, no call, no subscription is left", () => {
   expect(bench.brokers.stats()).toMatchObject({ brokers: 0, subscriptions: 0 });
 });
 
-test("flushNow hands over what waits", () => {
+test("flushNow() delivers the queued messages immediately", () => {
   const bench = new Bench();
   const { sink } = subscribe(bench, "a");
   bench.publish(["a"]);

@@ -1,4 +1,4 @@
-/** What grows with filter sets times topics stays within the node's total, and every subscriber is served. */
+/** Memory that grows with filter sets times topics stays within the node's limit, and every subscriber is still served. */
 import { expect, it } from "vitest";
 import { Bench, filterSet, RecordingSink } from "./fan-out-bench.js";
 
@@ -19,7 +19,7 @@ function pass({ clock }: Bench, ms: number): void {
   for (let left = ms; left > 0; left -= 10) clock.advance(10);
 }
 
-it("with many latest-value filter sets, stays within the total and serves all in one interval", () => {
+it("many latest-value filter sets stay within the memory limit, and are all served in one interval", () => {
   const bench = new Bench({ fanoutBytesMax: TOTAL_BYTES });
   const readers = maps(bench, 40, { latestMs: 60_000 });
   const used: number[] = [];
@@ -33,7 +33,7 @@ it("with many latest-value filter sets, stays within the total and serves all in
 });
 
 it.each([500, 5_000])(
-  "when stalled clients hold lists of %i topics, serves the others, and them later",
+  "stalled subscribers with lists of %i topics do not block others, and are served when they resume",
   async (count) => {
     const bench = new Bench({ fanoutBytesMax: TOTAL_BYTES });
     const names = Array.from({ length: count }, (_, index) => `cars/${index}`);
@@ -53,7 +53,7 @@ it.each([500, 5_000])(
   },
 );
 
-it("when a burst exceeds the total for live queues, delivers it from the store and goes live again", async () => {
+it("a burst beyond the memory limit of live queues is delivered from the store, and then delivery is live again", async () => {
   const bench = new Bench({ fanoutBytesMax: TOTAL_BYTES });
   const readers = maps(bench, 40);
   bench.publish(CARS.slice(0, 490));
@@ -65,7 +65,7 @@ it("when a burst exceeds the total for live queues, delivers it from the store a
   expect(bench.brokers.stats()).toMatchObject({ behind: 0, queuedMessages: 1_000 });
 });
 
-it("when many subscribers replay from disk, reads only a few pages ahead of their delivery", async () => {
+it("when many subscribers replay from disk, reads stay only a few pages ahead of delivery", async () => {
   const bench = new Bench();
   bench.publish(CARS.slice(0, 10), 9_000);
   bench.store.recentAbove = Number.POSITIVE_INFINITY;

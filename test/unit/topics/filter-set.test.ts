@@ -1,4 +1,4 @@
-/** Filter sets as values, by table. */
+/** Table tests for `FilterSet`: its key, its matching and its combined options. */
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -18,42 +18,67 @@ function set(...pairs: readonly Pair[]): FilterSet {
 const NO_LOCAL = { noLocal: true };
 const AS_PUBLISHED = { retainAsPublished: true };
 
-describe("keys", () => {
+describe("the key of a filter set", () => {
   const local = filters(["a", 0]);
   const noLocal = filters(["a", 0, NO_LOCAL]);
   test.each([
-    ["order does not count", set(["a", 0], ["b", 1]), set(["b", 1], ["a", 0]), true],
-    ["of a repeated filter the last counts (MQTT-3.8.4-3)", set(["a", 0], ["a", 2]), set(["a", 2]), true],
-    ["QoS counts", set(["a", 0]), set(["a", 1]), false],
-    ["QoS 2 is a QoS of its own", set(["a", 1]), set(["a", 2]), false],
-    ["filters count", set(["a", 0]), set(["a/#", 0]), false],
-    ["two filters are not one with a longer name", set(["a", 0], ["b", 0]), set(["a0b", 0]), false],
-    ["empty sets are equal", set(), set(), true],
-    ["Retain As Published counts", set(["a", 0]), set(["a", 0, AS_PUBLISHED]), false],
-    ["identifiers count", set(["a", 0, { subscriptionId: 1 }]), set(["a", 0, { subscriptionId: 2 }]), false],
-    ["identifier 0 is none", set(["a", 0]), set(["a", 0, { subscriptionId: 0 }]), true],
-    ["an identifier is no filter", set(["a", 0, { subscriptionId: 1 }]), set(["000001a", 0]), false],
-    ["No Local counts", new FilterSet(local, 7), new FilterSet(noLocal, 7), false],
-    ["who is excluded counts with No Local", new FilterSet(noLocal, 7), new FilterSet(noLocal, 8), false],
-    ["and without it does not", new FilterSet(local, 7), new FilterSet(local, 8), true],
+    ["ignores the order of filters", set(["a", 0], ["b", 1]), set(["b", 1], ["a", 0]), true],
+    [
+      "uses the last options of a repeated filter (MQTT-3.8.4-3)",
+      set(["a", 0], ["a", 2]),
+      set(["a", 2]),
+      true,
+    ],
+    ["depends on the QoS", set(["a", 0]), set(["a", 1]), false],
+    ["distinguishes QoS 2 from QoS 1", set(["a", 1]), set(["a", 2]), false],
+    ["depends on the filters", set(["a", 0]), set(["a/#", 0]), false],
+    ["distinguishes two filters from their concatenation", set(["a", 0], ["b", 0]), set(["a0b", 0]), false],
+    ["is equal for two empty sets", set(), set(), true],
+    ["depends on Retain As Published", set(["a", 0]), set(["a", 0, AS_PUBLISHED]), false],
+    [
+      "depends on subscription identifiers",
+      set(["a", 0, { subscriptionId: 1 }]),
+      set(["a", 0, { subscriptionId: 2 }]),
+      false,
+    ],
+    ["treats identifier 0 as no identifier", set(["a", 0]), set(["a", 0, { subscriptionId: 0 }]), true],
+    [
+      "does not confuse an identifier with a filter's prefix",
+      set(["a", 0, { subscriptionId: 1 }]),
+      set(["000001a", 0]),
+      false,
+    ],
+    ["depends on No Local", new FilterSet(local, 7), new FilterSet(noLocal, 7), false],
+    [
+      "depends on the excluded publisher with No Local",
+      new FilterSet(noLocal, 7),
+      new FilterSet(noLocal, 8),
+      false,
+    ],
+    [
+      "ignores the excluded publisher without No Local",
+      new FilterSet(local, 7),
+      new FilterSet(local, 8),
+      true,
+    ],
   ])("%s", (_, one, other, equal) => {
     expect(one.key === other.key).toBe(equal);
   });
 });
 
-describe("the one topic it is about", () => {
+describe("exactTopic is set only for a single filter without wildcards", () => {
   test.each([
     ["a plain filter", set(["a/b", 1]), "a/b"],
     ["a wildcard", set(["a/+", 1]), null],
-    ["everything", set(["#", 1]), null],
+    ["the filter #", set(["#", 1]), null],
     ["two filters", set(["a", 1], ["b", 1]), null],
-    ["none", set(), null],
-  ])("%s", (_, filterSet, expected) => {
+    ["no filter", set(), null],
+  ])("with %s", (_, filterSet, expected) => {
     expect(filterSet.exactTopic).toBe(expected);
   });
 });
 
-describe("matching, and the highest QoS of what matches (MQTT 3.1.1, 3.3.5)", () => {
+describe("a topic matches with the highest QoS of its matching filters (MQTT 3.1.1, 3.3.5)", () => {
   const several = set(["a/+", 1], ["a/b", 0], ["#", 0], ["c/#", 2]);
   test.each([
     [several, "a/b", 1],
@@ -63,7 +88,7 @@ describe("matching, and the highest QoS of what matches (MQTT 3.1.1, 3.3.5)", ()
     [set(["a", 2]), "a", 2],
     [set(["a", 2]), "b", -1],
     [set(), "a", -1],
-  ])("%#", (filterSet, topic, qos) => {
+  ])("case %#", (filterSet, topic, qos) => {
     expect(filterSet.matchFor(topic)?.qos ?? -1).toBe(qos);
     expect(filterSet.matches(topic)).toBe(qos >= 0);
   });
@@ -71,7 +96,7 @@ describe("matching, and the highest QoS of what matches (MQTT 3.1.1, 3.3.5)", ()
 
 const PUBLISHER = 7;
 
-describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to messages of others and to one's own", () => {
+describe("the combined options of matching filters (MQTT 5.0, 3.3.4)", () => {
   const several = new FilterSet(
     filters(
       ["a/+", 1, { subscriptionId: 5 }],
@@ -92,15 +117,18 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to message
     [new FilterSet(filters(["n", 1, NO_LOCAL]), PUBLISHER), "n", PUBLISHER, null],
     [new FilterSet(filters(["n", 1, NO_LOCAL]), PUBLISHER), "n", 0, { qos: 1 }],
     [new FilterSet(filters(["n", 1]), PUBLISHER), "n", PUBLISHER, { qos: 1 }],
-  ])("%#", (filterSet, topic, publisher, match) => {
-    const expected = match === null ? null : expect.objectContaining(match);
-    expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
-    // The second answer comes from memory.
-    expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
-    if (topic !== "other") expect(filterSet.knownMatchOf(topic, publisher)).toEqual(expected);
-  });
+  ])(
+    "depend on the topic and, with No Local, on the publisher (case %#)",
+    (filterSet, topic, publisher, match) => {
+      const expected = match === null ? null : expect.objectContaining(match);
+      expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
+      // The second result comes from the cache.
+      expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
+      if (topic !== "other") expect(filterSet.knownMatchOf(topic, publisher)).toEqual(expected);
+    },
+  );
 
-  test("each subscription with an identifier has a copy", () => {
+  test("list one copy for each subscription with an identifier", () => {
     const copies = several.matchFor("a/b")?.copies?.map(({ qos, subscriptionIds }) => [qos, subscriptionIds]);
     expect(copies).toEqual([
       [0, [5]],
@@ -109,7 +137,7 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to message
     ]);
   });
 
-  test("above 64 subscriptions, those with equal identifiers share a copy", () => {
+  test("share a copy among equal identifiers above 64 subscriptions", () => {
     const many = Array.from({ length: 65 }, (_, levels) => ({
       filter: `${"+/".repeat(levels)}#`,
       qos: 0 as const,
@@ -120,7 +148,7 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to message
     expect(copiesOf(65)?.map(({ subscriptionIds }) => subscriptionIds)).toEqual([[1], [2]]);
   });
 
-  test("the parts of one narrowed subscription are one subscription", () => {
+  test("treat the parts of a narrowed subscription as one subscription", () => {
     const one = new FilterSet([{ filter: "#", qos: 1, subscriptionId: 5, within: ["+/b", "a/+"] }]);
     const two = new FilterSet([
       { filter: "+/b", qos: 1, subscriptionId: 5 },
@@ -131,13 +159,13 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to message
     expect(one.key).not.toBe(two.key);
   });
 
-  test("filters with equal options need not be looked at", () => {
+  test("are known without matching the topic if all filters have the same options", () => {
     const uniform = set(["a/+", 1], ["b/+", 1]);
     expect(uniform.knownMatchOf("neither", 0)).toEqual(uniform.matchFor("a/x"));
   });
 });
 
-test("a large set finds the same filters as trying each does, in their order", () => {
+test("a large filter set finds the same filters as testing each one, in the same order", () => {
   const joined = (levels: string[]) =>
     fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((it) => it.join("/"));
   const filter = fc

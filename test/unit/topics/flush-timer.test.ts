@@ -1,4 +1,4 @@
-/** The flush policy by script: what waits how long. */
+/** The flush policy on a manual clock: how long each flush waits. */
 import { describe, expect, test } from "vitest";
 import { FlushTimer } from "../../../src/topics/flush-timer.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -26,8 +26,8 @@ function script(costMs: number) {
   return { clock, timer, turns, urgent, publish };
 }
 
-describe("when turns come", () => {
-  test("idle: at the end of the present turn, one for however many asked", () => {
+describe("the flush timer", () => {
+  test("when idle, runs one turn at once for any number of requests", () => {
     const { clock, publish, turns } = script(0);
     publish();
     publish();
@@ -43,7 +43,7 @@ describe("when turns come", () => {
     [1, 7],
     [4, 28],
     [30, 50],
-  ])("publishers busy: after a turn of %f ms the next waits %f ms", (costMs, waitMs) => {
+  ])("with busy publishers, follows a turn of %f ms with a wait of %f ms", (costMs, waitMs) => {
     const { clock, publish } = script(costMs);
     publish();
     clock.turn();
@@ -52,7 +52,7 @@ describe("when turns come", () => {
     expect(clock.nextTimerMs ?? 0).toBeCloseTo(waitMs);
   });
 
-  test("the wait is counted from the turn's end, and what has passed of it counts", () => {
+  test("measures the wait from the end of the last turn", () => {
     const { clock, publish, turns } = script(4);
     publish();
     clock.turn();
@@ -63,7 +63,7 @@ describe("when turns come", () => {
     expect(turns).toEqual([4, 36]);
   });
 
-  test("under steady load fan-out has an eighth of the time", () => {
+  test("gives fan-out an eighth of the time under steady load", () => {
     const { clock, publish, turns } = script(2);
     while (clock.monotonicMs() < 1_000) {
       publish();
@@ -74,7 +74,7 @@ describe("when turns come", () => {
     expect(share).toBeLessThanOrEqual(0.13);
   });
 
-  test("without publishers there is nobody to wait for", () => {
+  test("does not wait when nothing was published", () => {
     const { clock, timer, turns } = script(9);
     timer.request();
     clock.turn();
@@ -84,7 +84,7 @@ describe("when turns come", () => {
     expect(turns).toEqual([9, 18]);
   });
 
-  test("urgent: at the end of the present turn whatever the load, and its time is counted", () => {
+  test("runs an urgent turn at once under any load, and adds its cost to a later wait", () => {
     const { clock, publish, timer, turns, urgent } = script(2);
     publish();
     clock.turn();
@@ -93,23 +93,23 @@ describe("when turns come", () => {
     timer.requestUrgent();
     clock.turn();
     expect(urgent).toEqual([4]);
-    // The turn that was set for 16 ms stays there: urgent ones must not put off everybody else for ever.
+    // The turn scheduled for 16 ms does not move, because urgent turns must not delay the others indefinitely.
     expect(clock.nextTimerMs).toBe(12);
     clock.advance(12);
     expect(turns).toEqual([2, 18]);
-    // But the one after it rests for all three: until 2 + 7 * (2 + 2 + 2) ms.
+    // The next turn waits for the cost of all three: until 2 + 7 * (2 + 2 + 2) ms.
     publish();
     expect(clock.nextTimerMs).toBe(26);
   });
 
-  test("debts never add up to more than the longest wait", () => {
+  test("never waits longer than the maximum delay, whatever cost has accumulated", () => {
     const { clock, timer } = script(0);
     for (let i = 0; i < 10; i += 1) timer.measured(() => clock.spend(20));
     timer.request();
     expect(clock.nextTimerMs).toBe(50);
   });
 
-  test("stopped: nothing comes any more", () => {
+  test("runs no turn after stop()", () => {
     const { clock, publish, timer, turns, urgent } = script(1);
     publish();
     timer.requestUrgent();
@@ -144,7 +144,7 @@ describe("writes that Node sends after the turn", () => {
     // Ten writes cannot have taken 30 ms.
     [10, 30, 7],
   ])(
-    "%i of them and %i ms until the loop comes back: the next turn waits %i ms",
+    "delay the next turn: %i writes that block the event loop for %i ms cause a wait of %i ms",
     (writes, spentMs, waitMs) => {
       const { clock, publish, turns } = later(writes);
       publish();
@@ -156,7 +156,7 @@ describe("writes that Node sends after the turn", () => {
     },
   );
 
-  test("those of urgent turns do not put off a turn that waits", () => {
+  test("do not postpone a scheduled turn if they come from urgent turns", () => {
     const { clock, timer, publish, turns } = later(1_000);
     publish();
     clock.turn();

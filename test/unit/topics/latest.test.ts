@@ -60,7 +60,7 @@ it("searches 100,000 topics only if many of them have changed", async () => {
 });
 
 it.each(["publish", "snapshot", "stall", "close"])(
-  "searches many topics in steps, across a %s",
+  "searches many topics in steps, and stays correct if a %s happens in between",
   async (kind) => {
     const bench = new Bench();
     bench.publish(cars(10_000), 0);
@@ -111,7 +111,7 @@ it("shares encodings among subscribers that arrived at different times", async (
   expect(encoder.calls).toBeLessThanOrEqual(11);
 });
 
-it("starves no topic of a subscriber that is slower than every topic", async () => {
+it("delivers every topic in turn to a subscriber that is slower than the publishers", async () => {
   const bench = new Bench({ catchUpPageMessagesMax: 2 });
   const { sink, subscription } = latest(bench, { latestMs: 10 });
   for (let step = 0; step < 30; step += 1) {
@@ -125,7 +125,7 @@ it("starves no topic of a subscriber that is slower than every topic", async () 
   expect(sink.positions.at(-1)).toBeGreaterThan(200);
 });
 
-it("chooses no messages until the link has drained", async () => {
+it("picks no messages until the connection has drained", async () => {
   const bench = new Bench();
   let isDrained = false;
   const { sink } = latest(bench, {}, Object.assign(new RecordingSink(), { isDrained: () => isDrained }));
@@ -190,7 +190,7 @@ const STEP = fc.record({
   count: fc.nat(4),
 });
 
-it("ends with the state of a full reader, across reconnects, snapshots, retention and deletions", async () => {
+it("reaches the same final state as a full subscriber, across reconnects, snapshots, retention and deletions", async () => {
   const property = fc.asyncProperty(fc.array(STEP, { maxLength: 60, size: "max" }), async (steps) => {
     const bench = new Bench({
       catchUpPageMessagesMax: 3,

@@ -1,7 +1,8 @@
 /**
- * Thousands of short lives from seeds: publishes, flushes, stalls, resumes, closes, filter changes, reads that land late,
- * retention, deleted topics, sinks that act from within or throw. An outside checker, which knows only what was published and what
- * the sinks saw, verifies that each had every match in order, once, or was told of the gap, and nothing of topics deleted before.
+ * Many short seeded runs with publishes, flushes, stalls, resumes, closes, filter changes, slow reads, retention,
+ * deleted topics, and sinks that re-enter or throw. A checker that knows only what was published and what the sinks saw
+ * verifies that each sink got every match once and in order, or a gap notice, and nothing from topics deleted before it
+ * subscribed.
  */
 
 import { expect, test } from "vitest";
@@ -30,7 +31,7 @@ class World {
   readonly clients: Client[] = [];
   readonly encoder = new CountingEncoder();
   readonly unit: () => number;
-  /** No surprises any more: sinks take what comes. */
+  /** When set, no more random faults happen, and sinks accept everything. */
   isCalm = false;
 
   constructor(seed: number) {
@@ -47,7 +48,7 @@ class World {
     return filterSet(...SETS[this.below(SETS.length)]!);
   }
 
-  /** Other filters above some positions between the start and the head: a session that comes back. */
+  /** Random filter changes between `start` and the head, as for a session that reconnects. */
   changes(start: number): { at: number; filters: FilterSet }[] {
     const { head } = this.bench;
     const places = Array.from({ length: this.below(4) }, () => start + 1 + this.below(head - start));
@@ -61,14 +62,14 @@ class World {
   }
 }
 
-/** A sink with its own whims, which remembers everything. */
+/** A sink that acts at random, and records everything that it receives. */
 class Client implements SubscriberSink {
   readonly world: World;
   readonly subscription: Subscription;
   readonly start: number;
-  /** Topics that were deleted before it came. */
+  /** Topics that were deleted before it subscribed. */
   readonly gone: ReadonlySet<number>;
-  /** Which filters count from which position on. */
+  /** The filters that apply after each position. */
   wanted: { after: number; filters: FilterSet }[];
   readonly seen: number[] = [];
   readonly gaps: { after: number; resumedAt: number }[] = [];
@@ -155,7 +156,7 @@ class Client implements SubscriberSink {
     this.subscription.change(filters);
   }
 
-  /** As for a session whose filters are known along the stream: from its cursor on. */
+  /** Replaces the filter changes from the cursor on, as for a session whose subscription history is known. */
   follow(): void {
     if (this.end !== "open") return;
     const { world, subscription } = this;
@@ -174,7 +175,7 @@ class Client implements SubscriberSink {
     this.subscription.close();
   }
 
-  /** Everything up to the cursor that was wanted and is not excused was seen; nothing else was. */
+  /** Checks that it saw every matching message up to the cursor, except deleted ones and reported gaps, and nothing else. */
   check(): void {
     const { cursor } = this.subscription;
     expect(cursor).toBeGreaterThanOrEqual(this.#lastCursor);
@@ -199,7 +200,7 @@ class Client implements SubscriberSink {
     this.seen.push(position);
   }
 
-  /** No call comes after the end, none from within another of the same sink. */
+  /** Checks that no call comes after the subscription's end, or from within another call to the same sink. */
   #call<Result>(call: () => Result): Result {
     expect(this.end).toBe("open");
     expect(this.#isCalled).toBe(false);
@@ -215,7 +216,7 @@ class Client implements SubscriberSink {
     if (this.world.chance(0.01)) throw new Error("broken socket");
   }
 
-  /** What a sink may do to itself and to others from within a call. */
+  /** Random re-entrant actions on this sink and on others, from within a call. */
   #act(): void {
     const { world } = this;
     if (world.chance(0.06)) this.change();
@@ -229,7 +230,7 @@ class Client implements SubscriberSink {
   }
 }
 
-/** What can happen, with how often. */
+/** The possible steps, each with its weight. */
 const STEPS_BY_WEIGHT: readonly (readonly [number, (world: World) => void | Promise<void>])[] = [
   [30, (world) => void world.bench.publish(names(world, 1 + world.below(4)), 1 + world.below(9))],
   [2, (world) => void world.bench.publish(names(world, 30), 1 + world.below(9))],
@@ -281,7 +282,7 @@ function trim(world: World): void {
   if (topic !== undefined) world.bench.store.trim(topic.id, world.below(world.bench.head + 1));
 }
 
-/** A snapshot brings messages that nobody published here. */
+/** Adds messages as a snapshot does, without publishing them on this node. */
 function jump(world: World): void {
   const bring = (): unknown => world.bench.append(names(world, 5));
   if (world.below(2) === 0) world.bench.install(bring);
@@ -303,7 +304,7 @@ async function live(seed: number): Promise<World> {
   for (let step = 0; step < STEPS; step += 1) {
     await chosen(world.unit() * total)(world);
   }
-  // Calm: everybody takes everything, and each must come to the head.
+  // The faults stop and every sink accepts everything, so each must reach the head.
   world.isCalm = true;
   world.bench.install(() => undefined);
   for (const client of world.clients) resumeWith(client, Number.POSITIVE_INFINITY);
@@ -311,7 +312,7 @@ async function live(seed: number): Promise<World> {
   return world;
 }
 
-test(`${SEEDS} lives: each subscriber sees every match in order, once, or an explicit gap`, async () => {
+test(`in ${SEEDS} random runs, each subscriber sees every match once and in order, or an explicit gap`, async () => {
   const ends = new Map<string, number>();
   let gaps = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
@@ -333,7 +334,7 @@ test(`${SEEDS} lives: each subscriber sees every match in order, once, or an exp
       throw new Error(`seed ${seed}`, { cause: error });
     }
   }
-  // The lives were worth living: all that can happen did happen.
+  // Checks the coverage: every kind of ending occurred, and so did gaps.
   for (const end of ["open", "closed", "deleted", "failed"])
     expect(ends.get(end)).toBeGreaterThan(SEEDS / 20);
   expect(gaps).toBeGreaterThan(SEEDS / 20);

@@ -27,7 +27,7 @@ function batch(after: number, through: number, payload?: Uint8Array): DeliveryBa
   return new DeliveryBatch(ALL, messages, after, through);
 }
 
-describe("finding the batch that goes on after a cursor", () => {
+describe("the batch cache", () => {
   const kept = new BatchCache();
   const roomy = new RecentBatches(1_000_000);
   for (const [after, through] of [
@@ -48,10 +48,13 @@ describe("finding the batch that goes on after a cursor", () => {
     [45, null, 50],
     [59, 50, Number.POSITIVE_INFINITY],
     [60, null, Number.POSITIVE_INFINITY],
-  ])("after %d", (cursor, after, nextStart) => {
-    expect(kept.find(cursor)?.batch.after ?? null).toBe(after);
-    expect(kept.nextStart(cursor)).toBe(nextStart);
-  });
+  ])(
+    "finds the batch that continues after cursor %d, and the start of the next one",
+    (cursor, after, nextStart) => {
+      expect(kept.find(cursor)?.batch.after ?? null).toBe(after);
+      expect(kept.nextStart(cursor)).toBe(nextStart);
+    },
+  );
 
   test.each([
     [15, 25],
@@ -59,15 +62,15 @@ describe("finding the batch that goes on after a cursor", () => {
     [29, 31],
     [46, 51],
     [0, 100],
-  ])("a range (%d, %d] that overlaps is not kept", (after, through) => {
+  ])("does not store an overlapping range (%d, %d]", (after, through) => {
     const { bytes } = roomy;
     kept.add(batch(after, through), 0, roomy);
     expect(roomy.bytes).toBe(bytes);
   });
 });
 
-describe("the ceiling", () => {
-  test("the oldest of all brokers goes first", () => {
+describe("the memory limit of cached batches", () => {
+  test("evicts the oldest batch across all topic brokers", () => {
     const recent = new RecentBatches(6_000);
     const [one, two] = [new BatchCache(), new BatchCache()];
     one.add(batch(0, 5), 0, recent);
@@ -79,7 +82,7 @@ describe("the ceiling", () => {
     expect(recent.bytes).toBeLessThanOrEqual(6_000);
   });
 
-  test("encodings count, also those that come later", () => {
+  test("counts encodings, including those added later", () => {
     const recent = new RecentBatches(1_000_000);
     const kept = new BatchCache();
     const held = batch(0, 10);
@@ -94,7 +97,7 @@ describe("the ceiling", () => {
     expect(recent.bytes - plain).toBe(2 * one);
   });
 
-  test("a small view of a large buffer counts as the buffer, once however many hold it", () => {
+  test("counts a small view as its whole buffer, once for all batches that share it", () => {
     const recent = new RecentBatches(10_000_000);
     const entry = new ArrayBuffer(1_000_000);
     const homes = [new BatchCache(), new BatchCache()];
@@ -108,7 +111,7 @@ describe("the ceiling", () => {
     expect(recent.bytes).toBe(0);
   });
 
-  test("what is larger than the ceiling is not kept, and everything given up is not counted", () => {
+  test("rejects a batch that exceeds it, and counts nothing for that batch", () => {
     const recent = new RecentBatches(1_500);
     const kept = new BatchCache();
     kept.add(batch(0, 100), 0, recent);
@@ -116,7 +119,7 @@ describe("the ceiling", () => {
     expect(recent.bytes).toBe(0);
   });
 
-  test("a broker that has gone keeps nothing, a page that lands late included", () => {
+  test("counts nothing for a closed cache, even for a page that arrives after the close", () => {
     const recent = new RecentBatches(1_000_000);
     const kept = new BatchCache();
     kept.add(batch(0, 5), 0, recent);
@@ -127,7 +130,7 @@ describe("the ceiling", () => {
 });
 
 describe("a part of a batch", () => {
-  test("cut out of the whole one's bytes when the format can be cut", () => {
+  test("is sliced from the whole batch's encoding if the format supports slicing", () => {
     const whole = batch(10, 20);
     class Cutting extends CountingEncoder {
       slice(encoded: readonly number[], from: number, to: number): readonly number[] {
@@ -144,14 +147,14 @@ describe("a part of a batch", () => {
     expect([cutting.calls, plain.calls]).toEqual([1, 2]);
   });
 
-  test("is encoded by itself when the whole was not", () => {
+  test("is encoded on its own if the whole batch was not encoded", () => {
     const encoder = new CountingEncoder();
     expect(batch(0, 1_000).part(998, 1_000).encodedBy(encoder)).toEqual([999, 1_000]);
     expect(encoder.messages).toBe(2);
   });
 });
 
-describe("bytes that are right only for a time", () => {
+describe("encodings that become stale", () => {
   class Perishable extends CountingEncoder {
     isFresh = true;
 
@@ -169,7 +172,7 @@ describe("bytes that are right only for a time", () => {
     }
   }
 
-  test("are made anew when they are stale, once for all", () => {
+  test("are encoded again once, and then shared", () => {
     const [whole, encoder] = [batch(0, 3), new Perishable()];
     const first = whole.encodedBy(encoder);
     expect(whole.encodedBy(encoder)).toBe(first);
@@ -180,7 +183,7 @@ describe("bytes that are right only for a time", () => {
     expect([encoder.calls, whole.encodings]).toEqual([2, 1]);
   });
 
-  test("are not cut for a part once they are stale", () => {
+  test("are not sliced for a part of the batch", () => {
     const [whole, encoder] = [batch(0, 3), new Perishable()];
     whole.encodedBy(encoder);
     encoder.isFresh = false;
@@ -189,7 +192,7 @@ describe("bytes that are right only for a time", () => {
   });
 });
 
-test("stalled subscribers hold nothing alive but what the recent batches may hold", async () => {
+test("stalled subscribers keep no payloads alive beyond the batch cache's limit", async () => {
   const bench = new Bench({ recentBatchBytesMax: 50_000 });
   const stalled = Array.from({ length: 20 }, () => {
     const sink = new RecordingSink();
@@ -201,10 +204,10 @@ test("stalled subscribers hold nothing alive but what the recent batches may hol
   for (let i = 0; i < 200; i += 1) {
     for (const { payload } of bench.publish(["a"], 5_000)) payloads.push(new WeakRef(payload));
     bench.clock.advance(100);
-    // The store of the test gives up what it holds, place by place, as retention would.
+    // The test's store drops each payload, as retention would.
     bench.store.messages[i] = { ...bench.store.messages[i]!, payload: new Uint8Array(0) };
   }
-  // A WeakRef holds on to its target until the present job of the event loop is over.
+  // A WeakRef keeps its target alive until the end of the current event loop turn.
   await new Promise((resolve) => setImmediate(resolve));
   collect();
   const alive = payloads.filter((payload) => payload.deref() !== undefined).length;

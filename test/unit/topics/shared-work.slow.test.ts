@@ -1,8 +1,8 @@
-/** However many subscribers there are and however slow: each batch is encoded once a format, each page read once. */
+/** However many and however slow the subscribers are, each batch is encoded once per format, and each page is read once. */
 import { describe, expect, test } from "vitest";
 import { Bench, CountingEncoder, RecordingSink, subscribe } from "./fan-out-bench.js";
 
-describe("work is shared", () => {
+describe("subscribers share work", () => {
   /** A sink that uses the batch's bytes. */
   class EncodingSink extends RecordingSink {
     readonly encoder: CountingEncoder;
@@ -18,7 +18,7 @@ describe("work is shared", () => {
     }
   }
 
-  test("live: one encoding a format and batch", () => {
+  test("live subscribers need one encoding per format and batch", () => {
     const bench = new Bench();
     const [mqtt, sse] = [new CountingEncoder(), new CountingEncoder()];
     for (let i = 0; i < 100; i += 1) {
@@ -31,7 +31,7 @@ describe("work is shared", () => {
     expect([mqtt.calls, sse.calls, mqtt.messages]).toEqual([5, 5, 10]);
   });
 
-  test("2,000 that are all a bit slow: still one a batch, and no read of the store", async () => {
+  test("2,000 slightly slow subscribers need one encoding per batch, and no store read", async () => {
     const bench = new Bench();
     const encoder = new CountingEncoder();
     const everybody = Array.from({ length: 2_000 }, () =>
@@ -59,7 +59,7 @@ describe("work is shared", () => {
     expect(bench.store.reads).toBe(0);
   });
 
-  test("1,000 that replay the same: one read and one encoding a page", async () => {
+  test("1,000 subscribers that replay the same range need one read and one encoding per page", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 50 });
     bench.publish(Array<string>(500).fill("a"));
     bench.store.recentAbove = Number.POSITIVE_INFINITY;
@@ -73,7 +73,7 @@ describe("work is shared", () => {
     expect(encoder.calls).toBe(10);
   });
 
-  test("300 that replay from places of their own meet at the next page", async () => {
+  test("300 subscribers that replay from different positions share all pages after the first", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 400 });
     bench.publish(Array<string>(1_000).fill("a"));
     const encoder = new CountingEncoder();
@@ -83,11 +83,11 @@ describe("work is shared", () => {
     await bench.settle();
     for (const [index, { sink }] of everybody.entries()) expect(sink.positions).toHaveLength(1_000 - index);
     expect(bench.store.reads).toBe(3);
-    // Each its own part of the first page, and two that all share.
+    // Each encodes its own part of the first page, and all share the other two pages.
     expect(encoder.calls).toBe(300 + 2);
   });
 
-  test("late reads in flight are bounded, and everybody gets his turn", async () => {
+  test("at most 16 disk reads are in flight, and every subscriber is served", async () => {
     const bench = new Bench();
     const names = Array.from({ length: 100 }, (_, index) => `t/${index}`);
     bench.publish(names);

@@ -1,10 +1,10 @@
-/** Names in their order find what asking about each of them finds, with few looks. */
+/** The sorted index of topic names finds the same matches as testing each name, with few comparisons. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches, isWildcard } from "../../../src/base/topic-names/topic-name.js";
 import { TopicOrder } from "../../../src/topics/topic-order.js";
 
-/** Levels that sort around the separator, and one that is a part of another. */
+/** Levels that sort just before and after the separator, and one that is a prefix of another. */
 const level = fc.constantFrom("a", "b", "ab", "a!", "a0", "", "ø", "$a");
 const name = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/"));
 const filter = fc
@@ -14,8 +14,8 @@ const filter = fc
 
 const inOrder = (names: Iterable<string>): string[] => [...names].sort();
 
-describe("names of topics in their order", () => {
-  test("give what a filter matches, whatever came and went", () => {
+describe("the sorted index of topic names", () => {
+  test("finds a filter's matches after any additions and removals", () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(name, fc.boolean()), { maxLength: 60 }),
@@ -42,7 +42,7 @@ describe("names of topics in their order", () => {
     );
   });
 
-  test("are looked at where a match can be: the number of the others costs nothing", () => {
+  test("examines only names that could match, however many others there are", () => {
     const order = new TopicOrder();
     for (let device = 0; device < 20_000; device += 1) {
       for (const topic of ["command", "settings"]) order.add(`dev/${(device * 7_919) % 20_000}/${topic}`);

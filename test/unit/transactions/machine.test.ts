@@ -54,7 +54,7 @@ function setUp(options: MachineOptions = {}, behaviour = 7) {
   return { driver, outcomes };
 }
 
-it("waits for behaviour 7", () => {
+it("a transaction is rejected before cluster version 7", () => {
   const { driver, outcomes } = setUp({}, 6);
   expect([driver.machine.supports(when([])), outcomes(when([], set("a", "1")))]).toEqual([
     false,
@@ -62,7 +62,7 @@ it("waits for behaviour 7", () => {
   ]);
 });
 
-it("a value is absent from the moment of its expiry, which a patch keeps", () => {
+it("a retained value counts as absent once it expires, and a patch keeps its expiry", () => {
   const { driver, outcomes } = setUp();
   driver.apply(when([], set("lock", "{}", 5)));
   driver.timeMs += 4_999;
@@ -76,7 +76,7 @@ it("a value is absent from the moment of its expiry, which a patch keeps", () =>
   ]);
 });
 
-it("a version does not come again after a deletion or a restore, and one that was restored still holds", () => {
+it("a version is not reused after a deletion or a restore, and a restored version still matches", () => {
   const { driver, outcomes } = setUp();
   driver.apply(
     when([], set("a", "1"), set("b", "1")),
@@ -95,7 +95,7 @@ it("a version does not come again after a deletion or a restore, and one that wa
 
 const SEVERAL = keyed(when([absent("a")], set("a", "1", 9), later("b", "k"), set("a", "2")));
 
-it("a repeated key gets the first answer before its conditions are looked at, also after a restart", () => {
+it("a repeated idempotency key returns the first result without checking conditions, also after a restart", () => {
   const { driver, outcomes } = setUp();
   expect(outcomes(keyed(when([at("a", 1)]), "refused"))).toBe("precondition_failed");
   const first = driver.result(SEVERAL);
@@ -106,7 +106,7 @@ it("a repeated key gets the first answer before its conditions are looked at, al
   expect(outcomes(keyed(SEVERAL, "other"))).toBe("idempotency_conflict");
 });
 
-it("does all or nothing at every ceiling", () => {
+it("a transaction applies all of its writes or none at every limit", () => {
   const topic = fc.constantFrom(..."aabbccdde#");
   const write = fc.oneof(
     {
@@ -144,12 +144,12 @@ it("does all or nothing at every ceiling", () => {
   ]);
 });
 
-it("a renewed delay takes no further place", () => {
+it("replacing a delayed message in a transaction uses no additional quota", () => {
   const { outcomes } = setUp({ delayedMessagesMax: 2 });
   expect(outcomes(later("a", "k"), when([], later("a", "k"), later("a", "l")))).toBe("delayed published");
 });
 
-it("a patch does not lengthen the expiry while the log's time lags", () => {
+it("a patch does not extend the expiry while log time lags", () => {
   const { driver } = setUp();
   const commands = [when([], set("lock", "{}", 30)), when([], patch("lock", "{}"))];
   const [taken, patched] = appended(
@@ -159,7 +159,7 @@ it("a patch does not lengthen the expiry while the log's time lags", () => {
   expect(patched!.expiresAtMs).toBe(taken!.expiresAtMs);
 });
 
-it("a full budget refuses the whole", () => {
+it("a full retention budget rejects the whole transaction", () => {
   const { driver, outcomes } = setUp();
   driver.apply(
     { kind: "set-retention", rule: { filter: "audit", bytes: 10, whenFull: "refuse" } },
@@ -171,7 +171,7 @@ it("a full budget refuses the whole", () => {
   ]);
 });
 
-it("one envelope patches a bounded number of bytes", () => {
+it("patches beyond an envelope's byte limit are rejected as overloaded", () => {
   const { driver, outcomes } = setUp();
   driver.apply(when([], set("a", `{"a":"${"x".repeat(2 ** 20)}"}`)));
   const one = when([], patch("a", "{}"));
@@ -179,7 +179,7 @@ it("one envelope patches a bounded number of bytes", () => {
   expect(outcomes(one)).toBe("published");
 });
 
-it("keeps its bytes", () => {
+it("transaction commands and their idempotency record match the golden bytes", () => {
   const job = { tag: "aaaa", consumer: 1, job: 300, lease: 2 };
   const commands = [SEVERAL, { ...when([at("é", 300), job], patch("é", "{}")), done: [job], clientId: "c" }];
   const { driver } = setUp();
@@ -192,7 +192,7 @@ it("keeps its bytes", () => {
   expect(Buffer.from(value)).toEqual(golden.get("key"));
 });
 
-it("a reply goes out only with its transaction, and takes no topic and no position", () => {
+it("a reply is sent only if its transaction commits, and uses no topic or position", () => {
   const { driver, outcomes } = setUp({ topicsMax: 1 });
   const writes = [set("$reply/k1", "done"), set("a", "1")];
   expect(story(driver.apply(when([at("a", 1)], ...writes)))).toBe("");
@@ -202,11 +202,11 @@ it("a reply goes out only with its transaction, and takes no topic and no positi
   expect([story(driver.apply(command)), outcomes(command)]).toEqual(["", "published"]);
 });
 
-it("a write that has passed the checks is not refused after another was applied", () => {
+it("a write that passed the checks is not rejected after an earlier write of its transaction is applied", () => {
   const { driver } = setUp();
   driver.apply(when([], set("a", "1"), set("b", "2")));
   driver.checkpoint();
-  // No node lowers this ceiling, so the checks take it for granted that it holds.
+  // No real node lowers this limit, so the checks assume that the state is within it.
   driver.restart({ retainedMessagesMax: 1 });
   expect(driver.result(when([], set("a", ""), set("a", "3")))).toMatchObject({
     kind: "published",

@@ -8,7 +8,7 @@ const merge = (document: string | undefined, patch: string): string =>
 const isObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** On parsed values, by RFC 7396, 2. */
+/** A reference merge on parsed values, following RFC 7396, section 2. */
 function naive(target: unknown, patch: unknown): unknown {
   if (!isObject(patch)) return patch;
   const fields = new Map(isObject(target) ? Object.entries(target) : []);
@@ -32,7 +32,7 @@ const json = fc
   .tuple(value, fc.constantFrom("", " ", "\r\t"))
   .map(([it, space]) => JSON.stringify(it, null, space));
 
-it("agrees with the RFC on parsed values", () => {
+it("a merge patch gives the same result as the algorithm of RFC 7396", () => {
   fc.assert(
     fc.property(json, json, (document, patch) => {
       expect(JSON.parse(merge(document, patch))).toEqual(naive(JSON.parse(document), JSON.parse(patch)));
@@ -41,7 +41,7 @@ it("agrees with the RFC on parsed values", () => {
   );
 });
 
-it("takes exactly the texts that JSON.parse takes", () => {
+it("a merge patch accepts exactly the texts that JSON.parse accepts", () => {
   const faultOf = (read: () => unknown): unknown => {
     try {
       return void read();
@@ -76,7 +76,7 @@ it.each([
   ["{}", '{"__proto__":{"a":1}}', '{"__proto__":{"a":1}}'],
   ['\ufeff{"a":null}\r\n', '\ufeff{"b":[null]}\n', '{"a":null,"b":[null]}'],
   [undefined, '{"a":{"b":null},"c":null}', '{"a":{}}'],
-])("keeps the text of %j with %j", (document, patch, result) => {
+])("patching %j with %j preserves the original spelling and order", (document, patch, result) => {
   expect(merge(document, patch)).toBe(result);
 });
 
@@ -86,11 +86,14 @@ it.each([
   ["{}", `{${'"a":1,'.repeat(20_000)}"a":1}`, "more than 20000 fields"],
   ['{"a":1,"a":2}', '{"a":3}', "repeats the name"],
   ['{"a":NaN}', "{}", "character 6 is unexpected"],
-])("refuses case %#", (document, patch, text) => {
-  expect(() => merge(document, patch)).toThrow(text);
-});
+])(
+  "input that is too deep, too large or malformed is rejected with the cause (case %#)",
+  (document, patch, text) => {
+    expect(() => merge(document, patch)).toThrow(text);
+  },
+);
 
-it("passes over the longest strings and numbers", () => {
+it("very long strings and numbers are preserved unchanged", () => {
   const long = `"a":"${"\\n".repeat(500_000)}","b":${"1".repeat(8_000_000)}`;
   expect(merge(`{${long}}`, '{"c":1}') === `{${long},"c":1}`).toBe(true);
 });

@@ -1,4 +1,4 @@
-/** The types that a schema gives the client's calls. Judged by the compiler (`npm run check`). */
+/** The types that a schema gives the client's calls. The compiler checks them (`npm run check`). */
 import { expectTypeOf, it } from "vitest";
 import * as z from "zod";
 import {
@@ -23,9 +23,9 @@ const replySchema = z.object({ ok: z.boolean() });
 type Item<Source> = Source extends AsyncIterable<infer Of> ? Of : never;
 const itemOf = <Source>(_: () => Source) => ({}) as Item<Source>;
 
-it("zod's schemas are ours", () => {
+it("a zod schema satisfies the client's Schema type", () => {
   expectTypeOf(schema).toExtend<Schema<z.input<typeof schema>, Output>>();
-  // @ts-expect-error A function is no schema.
+  // @ts-expect-error A function is not a schema.
   void (() => client.subscribe("a", { schema: schema.parse }));
 });
 
@@ -37,13 +37,13 @@ it("a publish takes the schema's input", () => {
   const options = { schema, retain: true };
   void (() => client.publishBatch("a", [{ n: "1", unit: "F" }], options));
   void (() => job.publish("a", { n: "1" }, options));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => client.publish("a", { n: 1 }, options));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => client.publishBatch("a", [{ n: 1 }], options));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => job.publish("a", { n: 1 }, options));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => client.reply(job, { n: 1 }, { schema }));
 });
 
@@ -52,9 +52,9 @@ it("each message of a transaction has its own schema, or none", () => {
   void (() => client.transaction({ publish: [{ topic: "a", payload: { n: "1" }, schema }, plain] }));
   void (() => client.transaction({ publish: ["1"].map((n) => ({ topic: "a", payload: { n }, schema })) }));
   void (() => job.done({ publish: [plain, { topic: "a", payload: { ok: true }, schema: replySchema }] }));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => client.transaction({ publish: [plain, { topic: "a", payload: { n: 1 }, schema }] }));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => job.done({ publish: [{ topic: "a", payload: { n: 1 }, schema }] }));
   // @ts-expect-error No such option.
   void (() => client.transaction({ publish: [{ topic: "a", payload: 1, retian: true }] }));
@@ -71,7 +71,7 @@ it("readers get the schema's output", () => {
   expectTypeOf(itemOf(() => client.subscribe("a"))).not.toHaveProperty("value");
 });
 
-it("an update turns the output into an input", () => {
+it("an update's callback takes the schema's output and returns its input", () => {
   expectTypeOf(
     async () => (await client.update("a", (old) => ({ n: `${(old?.n ?? 0) + 1}` }), { schema })).value,
   ).returns.resolves.toEqualTypeOf<Output | undefined>();
@@ -82,7 +82,7 @@ it("an update turns the output into an input", () => {
   void (() => client.update("a", (old) => old && { items: [...old.items, "b"] }, { schema: list }));
   void (() => client.update("a", () => ({ items: [] }), { schema: list }));
   void (() => client.update("a", () => null, { schema: list }));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => client.update("a", (old) => old, { schema }));
 });
 
@@ -98,9 +98,9 @@ it("a caller and a responder share their schemas", () => {
   void (() =>
     client.respond("a", () => ({ state: "on" }), { replySchema: z.object({ state: z.literal("on") }) }));
   void (() => client.respond("a", (request) => expectTypeOf(request).toEqualTypeOf<TopicMessage>()));
-  // @ts-expect-error That is the output.
+  // @ts-expect-error This is the schema's output type, not its input.
   void (() => client.request("a", { n: 1 }, call));
-  // @ts-expect-error The reply does not fit.
+  // @ts-expect-error The reply does not match the reply schema.
   void (() => client.respond("a", () => ({ ok: 1 }), call));
 });
 

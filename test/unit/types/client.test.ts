@@ -1,4 +1,4 @@
-/** What the client's types promise. Judged by the compiler (`npm run check`); running it shows that the calls are there. */
+/** The client's public types. The compiler checks them (`npm run check`); running the file shows that the methods exist. */
 import { expectTypeOf, it } from "vitest";
 import {
   type ConnectionState,
@@ -33,7 +33,7 @@ it("a payload is anything but undefined", () => {
   expectTypeOf<undefined>().not.toExtend<Payload>();
 });
 
-it("what is awaited has its type", () => {
+it("asynchronous calls resolve to their result types", () => {
   expectTypeOf<ReturnType<typeof client.publish>>().resolves.toEqualTypeOf<Published>();
   expectTypeOf<ReturnType<typeof client.publishBatch>>().resolves.toEqualTypeOf<PublishedBatch>();
   expectTypeOf(() => client.retained("a")).returns.resolves.toEqualTypeOf<TopicMessage | undefined>();
@@ -41,7 +41,7 @@ it("what is awaited has its type", () => {
   expectTypeOf(client.topics.delete).returns.resolves.toBeVoid();
 });
 
-it("a publish has the result that its options lead to", () => {
+it("a publish resolves to Delayed with a delay option, and to Published otherwise", () => {
   const plain: PublishOptions = { retain: true };
   expectTypeOf(() => client.publish("a", "b")).returns.resolves.toEqualTypeOf<Published>();
   expectTypeOf(() => client.publish("a", "b", plain)).returns.resolves.toEqualTypeOf<Published>();
@@ -53,17 +53,17 @@ it("a publish has the result that its options lead to", () => {
   ).returns.resolves.toEqualTypeOf<Delayed>();
   // @ts-expect-error A key needs a delay.
   void (() => client.publish("a", "b", { key: "k" }));
-  // @ts-expect-error Only one of the two.
+  // @ts-expect-error `delay` and `at` cannot be combined.
   void (() => client.publish("a", "b", { delay: 1, at: 2 }));
 });
 
-it("a job is a message that can be answered", () => {
+it("a job is a message with a done() method", () => {
   expectTypeOf(client.consume).returns.toExtend<AsyncIterable<Job>>();
   expectTypeOf<Job>().toExtend<TopicMessage>();
   expectTypeOf<Job["done"]>().returns.resolves.toBeBoolean();
 });
 
-it("a subscription is a loop over messages", () => {
+it("a subscription is an async iterable of messages", () => {
   type Item<Source> = Source extends AsyncIterable<infer Of> ? Of : never;
   expectTypeOf<Item<ReturnType<typeof client.subscribe>>>().toEqualTypeOf<TopicMessage>();
   expectTypeOf(client.subscribe)
@@ -77,11 +77,11 @@ it("a subscription is a loop over messages", () => {
   });
 });
 
-it("a JSON payload has to be looked at before it is used", () => {
+it("json() returns unknown, so a payload must be checked before use", () => {
   expectTypeOf<ReturnType<TopicMessage["json"]>>().toBeUnknown();
 });
 
-it("a failure says more once its code is known to be there", () => {
+it("a JangadaError is an Error with a code and an optional status", () => {
   expectTypeOf(new JangadaError("a", "b")).toExtend<Error>();
   expectTypeOf<JangadaError["code"]>().toBeString();
   expectTypeOf<JangadaError["status"]>().toEqualTypeOf<number | undefined>();
@@ -94,6 +94,6 @@ it("an update has the type of its value, and a schedule needs its key", () => {
   expectTypeOf(() =>
     client.publish("a", "b", { every: "1h", key: "k" }),
   ).returns.resolves.toEqualTypeOf<Delayed>();
-  // @ts-expect-error No key.
+  // @ts-expect-error A schedule needs a key.
   void (() => client.publish("a", "b", { every: "1h" }));
 });
