@@ -1,4 +1,4 @@
-/** What a node admits, through the front that the edges use, over a real machine. */
+/** Admission control through the broker interface that the protocol servers use, on a real state machine. */
 import { describe, expect, it } from "vitest";
 import type { Identity } from "../../../src/base/access/model.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.js";
@@ -60,7 +60,7 @@ const tinyDelays = (count: number, round: number): Command =>
   transactionOf(Array.from({ length: count }, (_, n) => delayOf("t/a", `${round}-${n}`)));
 
 describe("a user with 250 grants", () => {
-  it("is refused its transactions of tiny delays before a node of 512 MiB is full, and another user is not", () => {
+  it("gets memory_full for its many tiny delayed messages before a 512 MiB node fills, and another user does not", () => {
     const limitBytes = memoryLimitOf({ heapBytes: 256 * MIB, totalBytes: 512 * MIB });
     const inFlight: (() => void)[] = [];
     const submitter = {
@@ -79,7 +79,7 @@ describe("a user with 250 grants", () => {
       limitBytes,
     );
     const answers: string[] = [];
-    // Forty at once, and again while the node only asks for patience.
+    // Submits forty at once, and repeats while the node only reports overload.
     while (answers.length < 200 && !answers.includes("memory_full")) {
       for (let n = 0; n < 40 && answers.at(-1) !== "memory_full"; n += 1) {
         answers.push(submit(tinyDelays(1_000, answers.length), GRANTED));
@@ -92,7 +92,7 @@ describe("a user with 250 grants", () => {
     expect([submit(tinyDelays(1_000, 999), PLAIN), inFlight.length]).toEqual(["", 1]);
   });
 
-  it("makes a replay of its delays take a checkpoint before their records outgrow the memory", async () => {
+  it("triggers a checkpoint when its delayed messages are replayed, before their records exhaust memory", async () => {
     const stateStore = new MemoryStateStore();
     const ignore = (): void => undefined;
     const replica = new Replica({
@@ -113,7 +113,7 @@ describe("a user with 250 grants", () => {
     expect([replica.machine.delays.messages, replica.durableIndex]).toEqual([5_000, 1]);
   });
 
-  it("has delays from an earlier release, which start in less memory than their records take", () => {
+  it("has delayed messages from an earlier release that load into less memory than their records take", () => {
     const { driver } = node(7);
     for (const round of [1, 2])
       driver.apply({ ...tinyDelays(1_000, round), actor: { revision: 1, identity: GRANTED } });
@@ -135,12 +135,16 @@ describe("a user with 250 grants", () => {
 
 it.each<[string, (n: number) => Command[], Identity?]>([
   [
-    "retained wills of one client that takes itself over",
+    "retained wills from repeated takeovers of one client",
     (n) => [open("c", { identity: PLAIN, will: willOf(`w/${1_000 + n}`, { retain: true, payload }) })],
   ],
   ["sessions with many groups", (n) => [open(`c${n}`, { identity: GROUPED })]],
-  ["schedules that retain", (n) => [everyOf(`t/${n}`, "k", 1_000, { retain: true, payload })], PLAIN],
-])("%s do not take a node beyond its memory", (_, make, identity) => {
+  [
+    "schedules with the retain flag",
+    (n) => [everyOf(`t/${n}`, "k", 1_000, { retain: true, payload })],
+    PLAIN,
+  ],
+])("%s are rejected before they exhaust the node's memory", (_, make, identity) => {
   const { driver, machine, submit } = node();
   let rounds = 0;
   while (rounds < 2_000 && !make(rounds).some((command) => submit(command, identity) === "memory_full"))
@@ -155,7 +159,7 @@ it.each<[string, (n: number) => Command[], Identity?]>([
   expect(machine.size.memoryBytes + machine.size.outsideBytes).toBeLessThan(1.25 * LIMIT);
 });
 
-it("a patch needs room on the disk for its result", () => {
+it("a patch needs free disk space for the whole resulting document", () => {
   const { submit, room } = node();
   const patch = (topic: string) =>
     transactionOf([immediateWrite(publishOf(topic, '{"b":1}', {}, { retain: true }), null, MIB)]);
@@ -164,11 +168,11 @@ it("a patch needs room on the disk for its result", () => {
   expect([submit(patch("large"), PLAIN), submit(patch("small"), PLAIN)]).toEqual(["disk_full", "published"]);
 });
 
-describe("the last room on a disk", () => {
+describe("the last free space on a disk", () => {
   const large = publishOf("t/a", "", {}, { payload });
   const small = publishOf("t/a", "21.5");
 
-  it("is left to the users that write little, also on the same topic", () => {
+  it("is kept for the users that write little, even on the same topic", () => {
     const { submit, room } = node();
     room.spareBytes = 100 * MIB;
     while (submit(large, GRANTED) === "published") room.spareBytes -= payload.length;
@@ -190,7 +194,7 @@ describe("the last room on a disk", () => {
     expect(submit(large, GRANTED)).toBe("published");
   });
 
-  it("is not taken by one user's writes at all members at once", () => {
+  it("cannot be used up by one user's simultaneous writes on all members", () => {
     const { submit, room } = node();
     Object.assign(room, { spareBytes: 90 * MIB, processes: 3, waitingBytes: 10 * MIB });
     expect(submit(large, PLAIN)).toBe("overloaded");
@@ -198,7 +202,7 @@ describe("the last room on a disk", () => {
     expect(submit(large, PLAIN)).toBe("published");
   });
 
-  it("is kept for the copies in snapshots of the messages that are in flight", () => {
+  it("is reserved for the snapshot copies of in-flight messages", () => {
     const retained = publishOf("t/a", "", {}, { payload, retain: true });
     const delayed = { ...delayOf("t/a", "key"), messages: large.messages };
     for (const [command, mibMax] of [
@@ -213,7 +217,7 @@ describe("the last room on a disk", () => {
     }
   });
 
-  it("is kept for a user's delayed messages before they are due, and for their copies in snapshots", () => {
+  it("is reserved for a user's delayed messages before they are due, and for their snapshot copies", () => {
     const { submit, room } = node();
     Object.assign(room, { spareBytes: 2 * MIB, sharedBytes: 0 });
     const answers = Array.from({ length: 30 }, (_, n) =>
@@ -223,7 +227,7 @@ describe("the last room on a disk", () => {
     expect(submit(large, GRANTED)).toBe("published");
   });
 
-  it("is shared by what each has written, however many users come and go", () => {
+  it("is divided by how much each user has written, even with 100,000 short-lived users", () => {
     const written = new WrittenBytes();
     written.add("large", 3e9);
     written.add("middle", 1e9);
@@ -236,26 +240,29 @@ describe("the last room on a disk", () => {
   });
 });
 
-describe("two delays with one key in a transaction", () => {
+describe("two delayed messages with the same key in a transaction", () => {
   const twice = transactionOf([
     immediateWrite(publishOf("now", "x"), null),
     delayOf("a", "k"),
     delayOf("a", "k"),
   ]);
 
-  it.each([7, NEWEST_CLUSTER_VERSION])("are refused by the node under behaviour %i", (behaviour) => {
-    const { machine, submit } = node(behaviour);
-    expect([submit(twice, PLAIN), machine.head]).toEqual(["invalid_request", 0]);
-    expect(submit(transactionOf([delayOf("a", "k"), delayOf("b", "k")]), PLAIN)).toBe("published");
-  });
+  it.each([7, NEWEST_CLUSTER_VERSION])(
+    "are rejected by admission control in cluster version %i",
+    (behaviour) => {
+      const { machine, submit } = node(behaviour);
+      expect([submit(twice, PLAIN), machine.head]).toEqual(["invalid_request", 0]);
+      expect(submit(transactionOf([delayOf("a", "k"), delayOf("b", "k")]), PLAIN)).toBe("published");
+    },
+  );
 
-  it("are refused by the machine, except in a log of behaviour 7", () => {
+  it("are rejected by the state machine, except in cluster version 7", () => {
     expect(started({}, 7).result(twice).kind).toBe("published");
     expect(started().result(twice)).toMatchObject({ detail: expect.stringContaining('have the key "k"') });
   });
 });
 
-it("a full budget keeps a transaction out of the log", () => {
+it("a transaction that writes to a full budget is rejected before it reaches the log", () => {
   const { driver, machine, submit } = node();
   driver.apply(
     { kind: "set-retention", rule: { filter: "full/#", bytes: 100, whenFull: "refuse" } },

@@ -1,4 +1,4 @@
-/** The leader lets the group adopt what every member and edge knows, once. */
+/** The leader proposes a new cluster version once, when every member and edge supports it. */
 import { beforeEach, expect, it, vi } from "vitest";
 import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
 import { ClusterVersionUpgrader } from "../../../src/replica/cluster-version-upgrader.js";
@@ -46,13 +46,13 @@ function start(logger: Logger = silentLogger): void {
   }).start();
 }
 
-it("a lone node does not wait for the first period", async () => {
+it("a single node upgrades without waiting for the first polling period", async () => {
   start();
   await new Promise((resolve) => setImmediate(resolve));
   expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
 });
 
-it("as soon as all say that they know it, and never again", async () => {
+it("the leader proposes the upgrade exactly once, as soon as all members support the version", async () => {
   known = null;
   start();
   await pass(3);
@@ -64,14 +64,14 @@ it("as soon as all say that they know it, and never again", async () => {
   expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
 });
 
-it("no other node does", async () => {
+it("a follower does not propose an upgrade", async () => {
   isLeader = false;
   start();
   await pass(3);
   expect(submitted).toEqual([]);
 });
 
-it("waits for older edges, and names them when they change and every ten minutes", async () => {
+it("the leader waits for older edges, and logs their names when they change and every ten minutes", async () => {
   [behaviour, known, edges] = [6, 7, null];
   const warn = vi.fn();
   start({ ...silentLogger, warn });

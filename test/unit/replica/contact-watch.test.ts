@@ -1,4 +1,4 @@
-/** The watch of a node whose barriers all fail. */
+/** The contact watch of a node whose read barriers all fail. */
 import { expect, it, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Lifecycle } from "../../../src/node/lifecycle.js";
@@ -30,7 +30,7 @@ function setUp(isAlone = false) {
   return { clock, lifecycle, ticks };
 }
 
-it("keeps the clients of a slow node whose commands are applied in time", () => {
+it("a slow node is not marked as partitioned while its commands are applied in time", () => {
   const { clock, lifecycle, ticks } = setUp();
   for (let round = 0; round < 5; round += 1) {
     clock.advance(12_000);
@@ -40,7 +40,7 @@ it("keeps the clients of a slow node whose commands are applied in time", () => 
   expect(lifecycle.onCutOff).not.toHaveBeenCalled();
 });
 
-it("lets a tick through while it refuses all else, and serves again when that is applied", () => {
+it("a partitioned node rejects all commands except a tick, and serves again once a tick is applied", () => {
   const { clock, lifecycle, ticks } = setUp();
   clock.advance(15_000);
   expect([lifecycle.refusal(), lifecycle.readiness()]).toMatchObject(["no_leader", { canRead: true }]);
@@ -50,14 +50,14 @@ it("lets a tick through while it refuses all else, and serves again when that is
   expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
 });
 
-it("does not count the time for which the process was frozen", () => {
+it("time during which the process was frozen does not count as lost contact", () => {
   const { clock, lifecycle } = setUp();
   clock.spend(60_000);
   clock.advance(2_000);
   expect(lifecycle.readiness()).toEqual({ ready: true });
 });
 
-it.each(["alone", "paused"])("does not call a member cut off that is %s", (how) => {
+it.each(["alone", "paused"])("a member that is %s is not marked as partitioned", (how) => {
   const { clock, lifecycle, ticks } = setUp(how === "alone");
   lifecycle.pausedIs(how === "paused");
   clock.advance(60_000);

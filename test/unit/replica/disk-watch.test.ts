@@ -1,4 +1,4 @@
-/** Writes are refused before the disk is full, and taken again when there is clearly room. */
+/** Writes are rejected before the disk is full, and accepted again once there is clearly enough free space. */
 import { tmpdir } from "node:os";
 import { describe, expect, it, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -12,7 +12,7 @@ const MIB = 1024 * 1024;
 const nothing = async (): Promise<void> => undefined;
 const NO_RESERVE = { bytes: 0, open: nothing, fill: nothing, spend: nothing, stop: nothing };
 
-/** A watch over a disk of `totalMib`, and what it says after each look. */
+/** A watch over a disk of `totalMib`. `look` sets the free space, and returns whether the disk then counts as full. */
 async function watched(totalMib: number): Promise<{
   look(freeMib: number | null): Promise<boolean>;
   refuses(command: Command): boolean;
@@ -41,7 +41,7 @@ async function watched(totalMib: number): Promise<{
 }
 
 describe("DiskWatch", () => {
-  it("refuses below 192 MiB and takes writes again above 256 MiB, not in between", async () => {
+  it("rejects writes below 192 MiB free, and accepts them again only above 256 MiB", async () => {
     const { look } = await watched(100_000);
     expect(await look(193)).toBe(false);
     expect(await look(191)).toBe(true);
@@ -50,7 +50,7 @@ describe("DiskWatch", () => {
     expect(await look(200)).toBe(false);
   });
 
-  it("asks less of a small disk: a tenth and an eighth of it", async () => {
+  it("uses a tenth and an eighth of a small disk as its thresholds", async () => {
     const { look } = await watched(400);
     expect(await look(41)).toBe(false);
     expect(await look(39)).toBe(true);
@@ -58,7 +58,7 @@ describe("DiskWatch", () => {
     expect(await look(51)).toBe(false);
   });
 
-  it("takes commands that need no room down to the last 16 MiB, and deletions to the end", async () => {
+  it("accepts commands that add no data down to 16 MiB free, and deletions below that", async () => {
     const { look, refuses } = await watched(100_000);
     const [small, large] = [{ kind: "tick" } as const, publishOf("t", "x")];
     expect([refuses(small), refuses(large)]).toEqual([false, false]);
@@ -71,7 +71,7 @@ describe("DiskWatch", () => {
     expect([refuses(small), refuses(large)]).toEqual([false, true]);
   });
 
-  it("says what is left while room is tight", async () => {
+  it("reports the remaining bytes only while space is low", async () => {
     const { look, leftBytes } = await watched(100_000);
     await look(513);
     expect(leftBytes()).toBe(null);
@@ -79,13 +79,13 @@ describe("DiskWatch", () => {
     expect(leftBytes()).toBe(150 * MIB);
   });
 
-  it("stays as it is when the system does not say", async () => {
+  it("keeps its state when the free space cannot be measured", async () => {
     const { look } = await watched(100_000);
     expect(await look(1)).toBe(true);
     expect(await look(null)).toBe(true);
   });
 
-  it("measures a roomy disk seldom at rest, and at once with the next write", async () => {
+  it("rarely measures an idle disk with ample space, and measures at once on the next write", async () => {
     const clock = new ManualClock();
     const measure = vi.fn(async () => ({ freeBytes: 50_000 * MIB, totalBytes: 100_000 * MIB }));
     const watch = new DiskWatch({ path: "anywhere", logger: silentLogger, measure, reserve: NO_RESERVE });
@@ -119,7 +119,7 @@ describe("DiskWatch", () => {
     expect(watch.reserveBytes).toBe(reserveMib * MIB);
   });
 
-  it("reads a real disk", async () => {
+  it("starts on a real disk, and logs an error exactly if that disk is full", async () => {
     const lines: string[] = [];
     const watch = new DiskWatch({
       path: tmpdir(),

@@ -1,4 +1,4 @@
-/** Event ids: opaque to users, exact to us. */
+/** Formatting and parsing of event ids, which are opaque to users. */
 import { describe, expect, test } from "vitest";
 import { EventIds } from "../../../src/replica/event-id.js";
 
@@ -9,7 +9,7 @@ const formerTags = [
 const ids = new EventIds(0, { streamTag: "k3f9", formerTags });
 
 describe("event ids", () => {
-  test.each([0, 1, 42, 9_007_199_254_740_000])("position %d comes back from its id", (position) => {
+  test.each([0, 1, 42, 9_007_199_254_740_000])("position %d round-trips through its id", (position) => {
     expect(ids.parse(ids.format(position), Number.MAX_SAFE_INTEGER)).toBe(position);
   });
 
@@ -19,7 +19,7 @@ describe("event ids", () => {
     ["9-0-old1", 4],
     ["5-0-old2", 5],
     ["9007199254740000-0-old2", 7],
-  ])("%j, of before the stream went on from an older copy, leads to %d", (id, position) => {
+  ])("%j, with a tag from before a restore, resolves to position %d", (id, position) => {
     expect(ids.parse(id, 10)).toBe(position);
   });
 

@@ -1,4 +1,4 @@
-/** Which user a node refuses near a common limit, and whose held messages it drops first. */
+/** Which user a node rejects near a shared limit, and whose held messages it drops first. */
 
 import { describe, expect, it } from "vitest";
 import { systemScheduler } from "../../../common/scheduler.js";
@@ -51,32 +51,35 @@ function fill(driver: Driver, { admission }: TestAdmission, user: string, make: 
   return outcome;
 }
 
-describe("the memory", () => {
+describe("the per-user memory quota", () => {
   it.each<[string, string, Make]>([
     ["topics", "topics", topic],
     ["retained messages", "retained messages", retained],
     ["delayed messages", "delayed messages", delayed],
-    ["kept sessions", "sessions", session],
+    ["persistent sessions", "sessions", session],
     ["wills", "sessions", will],
     ["subscriptions", "sessions", filter],
-    ["unread passes", "sessions", () => subscribe(1, 1, { filter: `${"x".repeat(900)}/#` })],
+    ["unread retained passes", "sessions", () => subscribe(1, 1, { filter: `${"x".repeat(900)}/#` })],
     ["presences", "topics", (user, n) => presenceOf(`${user}/${n}`, n)],
     ["keys", "idempotency keys", (user, n) => publish(user, {}, `${n}`)],
-  ])("keeps room for others beside one user's %s, unless that is the only user", (_, named, make) => {
-    const { driver, small, memory } = watched();
-    expect(fill(driver, small, "greedy", make).refusal).toMatch(
-      new RegExp(`^memory_full.*quota.*its ${named}`),
-    );
-    expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(0.89 * LIMIT);
-    expect(memory.advisedUses()[0]?.advice).toMatch(new RegExp(`^${named}.*"greedy"`));
-    expect(fill(driver, small, "ana", topic).taken).toBeGreaterThan(8);
+  ])(
+    "leaves memory for others when one user fills it with %s, unless that is the only user",
+    (_, named, make) => {
+      const { driver, small, memory } = watched();
+      expect(fill(driver, small, "greedy", make).refusal).toMatch(
+        new RegExp(`^memory_full.*quota.*its ${named}`),
+      );
+      expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(0.89 * LIMIT);
+      expect(memory.advisedUses()[0]?.advice).toMatch(new RegExp(`^${named}.*"greedy"`));
+      expect(fill(driver, small, "ana", topic).taken).toBeGreaterThan(8);
 
-    const alone = watched({}, ["greedy"]);
-    expect(fill(alone.driver, alone.small, "greedy", make).refusal).toContain(`is full; ${named}`);
-    expect(chargedBytesOf(alone.driver.machine.size)).toBeGreaterThanOrEqual(LIMIT);
-  });
+      const alone = watched({}, ["greedy"]);
+      expect(fill(alone.driver, alone.small, "greedy", make).refusal).toContain(`is full; ${named}`);
+      expect(chargedBytesOf(alone.driver.machine.size)).toBeGreaterThanOrEqual(LIMIT);
+    },
+  );
 
-  it("lets a user at its share renew a delay, send a key and connect", () => {
+  it("still lets a user at its quota replace a delayed message, send an idempotency key and connect", () => {
     const { driver, small } = watched();
     fill(driver, small, "greedy", delayed);
     const renewal = delayOf("greedy", "0", {}, { payload: new Uint8Array(1_100) });
@@ -84,14 +87,14 @@ describe("the memory", () => {
       expect(isAdmitted(small, command)).toBe(true);
   });
 
-  it("is not filled by one burst", () => {
+  it("keeps one user's burst from filling the memory", () => {
     const { driver, small, memory } = watched();
     const burst = Array.from({ length: 1_000 }, (_, n) => by("greedy", topic("greedy", n)));
     driver.apply(...burst.filter((command) => isAdmitted(small, command)));
     expect([memory.hasCapacityFor("greedy"), memory.hasCapacityFor("ana")]).toEqual([false, true]);
   });
 
-  it("is not filled by one large command at each member", () => {
+  it("keeps one user's simultaneous large commands on all members from filling the memory", () => {
     const driver = withUsers({}, ["greedy", "ana"]);
     const report = { limitBytes: LIMIT, stateBytes: 0, clientBytes: 0, appliedIndex: 0 };
     const peers = () => new Map(["2", "3"].map((id) => [id, report]));
@@ -107,7 +110,7 @@ describe("the memory", () => {
     expect(member().memory.hasCapacityFor("ana")).toBe(true);
   });
 
-  it("refuses one command that is larger than all of it", () => {
+  it("rejects a single command that is larger than all remaining memory", () => {
     const { driver, small } = watched({}, ["greedy"]);
     const shares = Array.from({ length: 2_000 }, (_, n) => ({ filter: "a", share: `g${n}` }));
     expect(fill(driver, small, "greedy", () => subscribe(1, 1, ...shares))).toEqual({
@@ -127,7 +130,7 @@ it.each<[MachineOptions, string, Make]>([
   [{ sessionsMax: 100 }, "too_many_sessions", session],
   [{ willBytesMax: 100_000 }, "too_many_sessions", will],
   [{ subscriptionsMax: 100 }, "too_many_subscriptions", filter],
-])("each user gets nine tenths of what the others leave of %j", (options, code, make) => {
+])("each user gets nine tenths of the capacity that others leave under %j", (options, code, make) => {
   const { driver, pools } = watched(options);
   const { taken, refusal } = fill(driver, pools, "greedy", make);
   expect(refusal).toContain(`${code}: this user has reached its quota`);
@@ -135,7 +138,7 @@ it.each<[MachineOptions, string, Make]>([
   expect(fill(driver, pools, "ana", make).taken).toBeOneOf([8, 9]);
 });
 
-it("a user at its shares resumes a session with a will, and stores a slightly longer value", () => {
+it("a user at its quotas can resume a session with a will, and store a slightly longer retained value", () => {
   const { driver, pools } = watched({ topicsMax: 100, retainedBytesMax: 100_000 });
   fill(driver, pools, "greedy", retained);
   driver.apply(by("ana", retained("ana", 0)), by("ana", retained("ana", 1)));
@@ -146,8 +149,8 @@ it("a user at its shares resumes a session with a will, and stores a slightly lo
   expect(kinds).toEqual(["reserved", "reserved", "failed", "failed"]);
 });
 
-describe("held messages", () => {
-  /** Each reader is a user and a filter; each topic has bytes in an older and a newer span. */
+describe("the eviction rank of held messages", () => {
+  /** Each reader is a user and a filter. Each topic has a byte count for an older and a newer range of positions. */
   async function ranked(
     readers: readonly (readonly [string, string])[],
     bytes: Record<string, number[]>,
@@ -164,7 +167,7 @@ describe("held messages", () => {
     return [...(await holds.rank({ topicIds, sessionRows: 0, ends, bytes: cells }))];
   }
 
-  it("of a user with many small readers go before those of another's larger reader", async () => {
+  it("puts a user with many small readers before another user's larger reader", async () => {
     const ranks = await ranked(
       [
         ["greedy", "a"],
@@ -176,7 +179,7 @@ describe("held messages", () => {
     expect(ranks).toEqual([16, 8, 16, 8, 10, 5]);
   });
 
-  it("of the largest reader go first among those of one user, or without logins", async () => {
+  it("puts the largest reader first among those of one user, or without authentication", async () => {
     expect(
       await ranked(
         [
@@ -188,7 +191,7 @@ describe("held messages", () => {
     ).toEqual([102, 52, 2, 1]);
   });
 
-  it("count once for a user's fleet, and stay for the smallest user that needs them", async () => {
+  it("counts a message once per user, and charges it to the smallest user that needs it", async () => {
     const ranks = await ranked(
       [
         ["greedy", "#"],
@@ -201,7 +204,7 @@ describe("held messages", () => {
   });
 });
 
-it("a retained message that has expired does not suspend the shares of the others", () => {
+it("an expired retained message does not disable the per-user quota on retained messages", () => {
   const { driver, pools } = watched({ retainedMessagesMax: 200 });
   driver.apply(by("greedy", publish("old", { retain: true, payload, expiresAtMs: driver.timeMs + 1 })));
   driver.timeMs += 1;

@@ -64,7 +64,7 @@ function node(behaviour = 9) {
   return { driver, space, lines, submitted, fullSignal, admission, run };
 }
 
-it("holds the silence alarms of the refused user alone, until its writes fit again", () => {
+it("the disk-full signal pauses only the rejected user's silence alarms, until its writes fit again", () => {
   const { driver, space, lines, submitted, fullSignal, run } = node();
   expect([run(1_200, "fleet/1"), fullSignal.isFull]).toEqual([["ana/1"], true]);
   expect(submitted.length).toBeLessThanOrEqual(200);
@@ -76,36 +76,36 @@ it("holds the silence alarms of the refused user alone, until its writes fit aga
   expect(lines).toEqual([{ code: "disk_full", user: "fleet" }, { user: "fleet" }]);
 });
 
-it("covers a topic that another user created", () => {
+it("the disk-full signal also pauses alarms on a topic that another user created", () => {
   expect(node().run(120, "ana/1")).toEqual([]);
 });
 
-it("covers a follower whose own disk is full, while the leader has space", () => {
+it("the disk-full signal also applies on a follower whose own disk is full while the leader has space", () => {
   const { space, fullSignal, run } = node();
   Object.assign(space, { spareBytes: 1e9, refuses: "growth" });
   expect([run(120, "fleet/1"), fullSignal.isFull, fullSignal.usersAtQuota]).toEqual([["ana/1"], true, 0]);
 });
 
-it("covers all topics when very many users are refused", () => {
+it("the disk-full signal pauses the alarms of all topics when very many users are rejected", () => {
   const { space, admission, run } = node();
   space.refuses = "growth";
   for (let n = 0; n < 1_100; n += 1) admission.reserve(publish("new"), loginOf(`device-${n}`));
   expect(run(120)).toEqual([]);
 });
 
-it("ends when the user has stopped trying", () => {
+it("the disk-full signal ends when the user stops trying to write", () => {
   const { fullSignal, run } = node();
   run(1, "fleet/1");
   expect([run(370).length, fullSignal.isFull]).toEqual([3, false]);
 });
 
-it("submits nothing at cluster version 8", () => {
+it("the disk-full signal submits no command in cluster version 8", () => {
   const { submitted, fullSignal, run } = node(8);
   run(120, "fleet/1");
   expect([submitted, fullSignal.isFull]).toEqual([[], true]);
 });
 
-it("has a command whose bytes never change", () => {
+it("the restart-silences command matches the expected bytes", () => {
   const commands: Command[] = [{ kind: "restart-silences", users: ["ana", ""] }];
   const envelope = { origin: "1", incarnation: 3, sequence: 1, timeMs: 2, commands };
   const golden = "090001000000010000000000000002000000000000000300000000000000013188060203616e6100";

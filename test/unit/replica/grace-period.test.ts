@@ -1,4 +1,4 @@
-/** A member through many starts with other settings and clocks: its note, its rounds and its store together. */
+/** The retention grace period across restarts with other settings and clocks, with its stored note, retention rounds and store. */
 import { describe, expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { GracePeriod, type GracePeriodOptions } from "../../../src/services/retention/grace-period.js";
@@ -23,7 +23,7 @@ type Settings = GracePeriodOptions["settings"];
 const USUAL: Settings = { ageMs: DAY, bytes: 1e9, heldBytes: 1e9 };
 const MONTH = { ageMs: 30 * DAY };
 
-/** It has published a reading a day, 21 in all. */
+/** A member that has published one reading a day, 21 in all. */
 async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
   const [driver, clock, calendar] = [new Driver(), new ManualClock(), new Calendar()];
   clock.soon = (task) => systemClock.soon(task);
@@ -51,7 +51,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
       await store.sync();
     },
     publish: (topic = "heat") => home.apply(publishOf(topic, "x".repeat(500))),
-    /** The clock is put right, by so much. */
+    /** Corrects the wall clock by `byMs`. */
     correct: (byMs: number) => calendar.correct(clock.nowMs(), calendar.offsetMs + byMs),
     goAhead: () => life.gracePeriod.goAhead(),
     async run(ms = 0): Promise<void> {
@@ -59,7 +59,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
       await home.apply({ kind: "tick" });
       await life.maintenance.reclaim(0);
     },
-    /** `meanwhile` stands for what the member catches up with. */
+    /** Starts the member. `meanwhile` applies the entries that it catches up with. */
     async start(given: Partial<Settings>, downMs = 0, meanwhile?: () => Promise<void>): Promise<void> {
       clock.advance(downMs);
       const defaults = { ...USUAL, ...given };
@@ -125,40 +125,46 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
 }
 
 describe.each([
-  ["an age", MONTH, {}, /--retention-age is 1 d/],
-  ["bytes", MONTH, { ...MONTH, bytes: 2_500 }, /--retention-bytes is/],
-])("a start with less of %s", (_, right, wrong, cause) => {
-  it.each(["with", "without"])("removes nothing, %s a note, until the setting is back", async (note) => {
-    const home = await homeWith(right);
-    if (note === "without") home.note = "";
-    for (let starts = 0; starts < 2; starts += 1) {
-      await home.start(wrong, 2 * DAY);
-      await home.run(HOUR);
-      expect([home.kept, home.notice?.cause]).toEqual([21, expect.stringMatching(cause)]);
-      expect(home.warnings.pop()).toContain("jangada retention apply");
-    }
-    await home.start(right);
-    await home.run(2 * DAY);
-    expect([home.kept, home.notice, home.warnings]).toEqual([21, null, []]);
-  });
+  ["age", MONTH, {}, /--retention-age is 1 d/],
+  ["size", MONTH, { ...MONTH, bytes: 2_500 }, /--retention-bytes is/],
+])("a restart with a lower retention %s", (_, right, wrong, cause) => {
+  it.each(["with", "without"])(
+    "removes nothing until the setting is restored, %s a stored note of the old settings",
+    async (note) => {
+      const home = await homeWith(right);
+      if (note === "without") home.note = "";
+      for (let starts = 0; starts < 2; starts += 1) {
+        await home.start(wrong, 2 * DAY);
+        await home.run(HOUR);
+        expect([home.kept, home.notice?.cause]).toEqual([21, expect.stringMatching(cause)]);
+        expect(home.warnings.pop()).toContain("jangada retention apply");
+      }
+      await home.start(right);
+      await home.run(2 * DAY);
+      expect([home.kept, home.notice, home.warnings]).toEqual([21, null, []]);
+    },
+  );
 
-  it.each(["its day", "a full disk", "an operator"])("goes ahead after %s, for good", async (end) => {
-    const home = await homeWith(right);
-    await home.start(wrong);
-    await home.run(23 * HOUR);
-    await home.start(wrong);
-    expect(home.kept).toBe(21);
-    expect(home.notice?.leftMs).toBeLessThan(HOUR);
-    home.needsFreeSpace = end === "a full disk";
-    if (end === "an operator") expect(await home.goAhead()).toMatchObject({ messages: expect.any(Number) });
-    await home.run(end === "its day" ? HOUR : 0);
-    expect(home.kept).toBeLessThan(8);
-    await home.start(wrong);
-    expect(home.notice).toBeNull();
-  });
+  it.each(["24 hours", "a full disk", "an operator"])(
+    "ends its grace period permanently when the trigger is: %s",
+    async (end) => {
+      const home = await homeWith(right);
+      await home.start(wrong);
+      await home.run(23 * HOUR);
+      await home.start(wrong);
+      expect(home.kept).toBe(21);
+      expect(home.notice?.leftMs).toBeLessThan(HOUR);
+      home.needsFreeSpace = end === "a full disk";
+      if (end === "an operator") expect(await home.goAhead()).toMatchObject({ messages: expect.any(Number) });
+      await home.run(end === "24 hours" ? HOUR : 0);
+      expect(home.kept).toBeLessThan(8);
+      await home.start(wrong);
+      expect(home.notice).toBeNull();
+    },
+  );
 });
 
-it("each start of a crash loop counts, and a second slip gets a day of its own", async () => {
+it("each start of a crash loop uses up grace time, and a second misconfiguration gets its own grace period", async () => {
   const home = await homeWith(MONTH);
   for (let starts = 0; starts < 5; starts += 1) await home.start({ ageMs: 10 * DAY });
   expect(home.notice?.leftMs).toBe(DAY - 5_000);
@@ -168,7 +174,7 @@ it("each start of a crash loop counts, and a second slip gets a day of its own",
   expect(home.kept).toBe(21);
 });
 
-it("many new messages do not end the day early", async () => {
+it("many new messages do not end the grace period early", async () => {
   const home = await homeWith(MONTH);
   home.note = "";
   await home.start({});
@@ -177,7 +183,7 @@ it("many new messages do not end the day early", async () => {
   expect([home.kept, home.notice?.messages]).toEqual([321, 20]);
 });
 
-it("what only a smaller backlog removes is postponed, and a backlog alone raises no alarm", async () => {
+it("a lower backlog limit starts a grace period, but a session's backlog alone does not", async () => {
   const home = await homeWith({}, open("reader"));
   await home.apply(subscribe(1, 1, { filter: "jobs", qos: 1 }));
   for (let job = 0; job < 20; job += 1) await home.publish("jobs");
@@ -190,32 +196,35 @@ it("what only a smaller backlog removes is postponed, and a backlog alone raises
 });
 
 describe.each([
-  ["the node's age", MONTH, []],
+  ["the node", MONTH, []],
   ["a rule", {}, [setRule("heat", MONTH)]],
-])("under %s", (_, settings, rules) => {
-  it.each(["with", "without"])("a leap of a year removes nothing, %s a note", async (note) => {
-    const home = await homeWith(settings, ...rules);
-    if (note === "without") home.note = "";
-    await home.start(settings, YEAR);
-    await home.start(settings, 2 * DAY);
-    expect([home.kept, home.notice]).toMatchObject([
-      21,
-      { messages: 21, cause: expect.stringContaining("leapt") },
-    ]);
-    home.correct(-YEAR);
-    await home.run(10_000);
-    expect([home.kept, home.notice]).toEqual([21, null]);
-    // The log's time has leapt already, so this wrong clock changes only the dates.
-    await home.run(DAY);
-    home.correct(YEAR);
-    await home.run(10_000);
-    expect([home.kept, home.notice?.messages]).toEqual([21, 21]);
-    await home.run(DAY);
-    expect([home.kept, home.notice]).toEqual([0, null]);
-  });
+])("with a retention age set by %s", (_, settings, rules) => {
+  it.each(["with", "without"])(
+    "a clock jump of a year removes nothing during the grace period, %s a stored note",
+    async (note) => {
+      const home = await homeWith(settings, ...rules);
+      if (note === "without") home.note = "";
+      await home.start(settings, YEAR);
+      await home.start(settings, 2 * DAY);
+      expect([home.kept, home.notice]).toMatchObject([
+        21,
+        { messages: 21, cause: expect.stringContaining("leapt") },
+      ]);
+      home.correct(-YEAR);
+      await home.run(10_000);
+      expect([home.kept, home.notice]).toEqual([21, null]);
+      // Log time has already jumped, so this wrong clock changes only the dates.
+      await home.run(DAY);
+      home.correct(YEAR);
+      await home.run(10_000);
+      expect([home.kept, home.notice?.messages]).toEqual([21, 21]);
+      await home.run(DAY);
+      expect([home.kept, home.notice]).toEqual([0, null]);
+    },
+  );
 });
 
-it("a rule and a topic's own retention act at once during the day, also on new messages", async () => {
+it("a rule and a topic's own retention apply at once during a grace period, also to new messages", async () => {
   const home = await homeWith(MONTH);
   await home.start({}, YEAR);
   await home.apply(setRule("heat", { ageMs: 9.5 * DAY }));
@@ -227,20 +236,23 @@ it("a rule and a topic's own retention act at once during the day, also on new m
   expect(home.kept).toBe(0);
 });
 
-it.each(["with", "without"])("a weekend and a slight change raise no alarm, %s a note", async (note) => {
-  for (const [before, after, kept] of [
-    [{}, {}, 0],
-    [{ ageMs: 20.5 * DAY }, { ageMs: 19.5 * DAY }, 17],
-  ] as const) {
-    const home = await homeWith(before);
-    await home.run();
-    if (note === "without") home.note = "";
-    await home.start(after, 3 * DAY);
-    expect([home.kept, home.warnings]).toEqual([kept, []]);
-  }
-});
+it.each(["with", "without"])(
+  "a weekend of downtime or a slightly lower age starts no grace period, %s a stored note",
+  async (note) => {
+    for (const [before, after, kept] of [
+      [{}, {}, 0],
+      [{ ageMs: 20.5 * DAY }, { ageMs: 19.5 * DAY }, 17],
+    ] as const) {
+      const home = await homeWith(before);
+      await home.run();
+      if (note === "without") home.note = "";
+      await home.start(after, 3 * DAY);
+      expect([home.kept, home.warnings]).toEqual([kept, []]);
+    }
+  },
+);
 
-it("the messages of a backup outlast the days since it was taken", async () => {
+it("a restored backup's messages are not removed for the time that has passed since it was taken", async () => {
   const home = await homeWith({});
   Object.assign(home, { note: "", restoredFrom: "a backup" });
   await home.start({}, 2 * DAY);
@@ -249,7 +261,7 @@ it("the messages of a backup outlast the days since it was taken", async () => {
   expect([home.kept, home.notice?.cause]).toEqual([1, expect.stringContaining("since the backup")]);
 });
 
-it("a member that catches up with a month of its cluster postpones nothing", async () => {
+it("a member that catches up with a month of log entries starts no grace period", async () => {
   const home = await homeWith(MONTH);
   await home.start(MONTH, 0, async () => {
     for (let day = 0; day < 31; day += 1) {
@@ -260,7 +272,7 @@ it("a member that catches up with a month of its cluster postpones nothing", asy
   expect([home.kept, home.warnings]).toEqual([0, []]);
 });
 
-it("a note that cannot be read or written loses nothing", async () => {
+it("no message is lost when the note of the retention settings cannot be read or written", async () => {
   const home = await homeWith(MONTH);
   home.note = home.note.slice(0, 40);
   home.isNoteFailing = true;

@@ -1,4 +1,4 @@
-/** The group in the words of the edges: errors by their own codes, and members as their leader knows them. */
+/** The cluster as the protocol servers see it: Raft errors mapped to public codes, and members as the leader reports them. */
 import { expect, test } from "vitest";
 import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.js";
 import type { MemberReport } from "../../../cluster/member-reports.js";
@@ -35,7 +35,7 @@ interface Played {
   readonly change?: () => Promise<void>;
 }
 
-/** A group control over a node that is played. */
+/** A GroupControl on a fake Raft node. */
 function control({ barrier, matches, view, change }: Played = {}): GroupControl {
   const asked = change ?? (async () => undefined);
   const raft: Pick<RaftNode, "status" | "peers" | "barrier" | "matches"> & {
@@ -52,7 +52,7 @@ function control({ barrier, matches, view, change }: Played = {}): GroupControl 
   return new GroupControl(raft as RaftNode, "1");
 }
 
-test("a member's view of the group is complete by itself, in the order of ids", async () => {
+test("a local status needs no read barrier, and lists the members in order of id", async () => {
   expect(await control({ barrier: () => Promise.reject(new Error("not asked")) }).status(true)).toEqual({
     nodeId: "1",
     leaderId: "1",
@@ -67,7 +67,7 @@ test("a member's view of the group is complete by itself, in the order of ids", 
   });
 });
 
-test("the leader's knowledge counts more, after everything committed is applied here", async () => {
+test("a cluster-wide status uses the leader's reports, after a read barrier", async () => {
   const order: string[] = [];
   const status = await control({
     view: { leaderId: "2", progress: new Map() },
@@ -85,7 +85,7 @@ test("the leader's knowledge counts more, after everything committed is applied 
   ]);
 });
 
-test("a newcomer is told of everybody once this node knows of it", async () => {
+test("adding a member waits for a read barrier, and returns the list of all members", async () => {
   let isApplied = false;
   const group = control({
     barrier: async () => {
@@ -113,11 +113,11 @@ test.each<[ClusterErrorCode, string]>([
   ["quorum_at_risk", "quorum_at_risk"],
   ["transfer_failed", "transfer_failed"],
   ["shutdown", "shutting_down"],
-  // What the client cannot know of is an answer that may be better the next time.
+  // Internal errors become no_leader, which tells the client that a retry may succeed.
   ["call_timeout", "no_leader"],
   ["call_failed", "no_leader"],
   ["log_compacted", "no_leader"],
-])("%s of replication is %s of the edges", async (code, told) => {
+])("the replication error %s is reported to clients as %s", async (code, told) => {
   const fails = () => Promise.reject(new ClusterError(code, "because"));
   const group = control({ barrier: fails, change: fails });
   for (const work of [
@@ -132,12 +132,12 @@ test.each<[ClusterErrorCode, string]>([
   }
 });
 
-test("what is no error of replication is passed on as it is", async () => {
+test("an error that does not come from replication is passed on unchanged", async () => {
   const broken = new RangeError("a mistake of ours");
   await expect(control({ barrier: () => Promise.reject(broken) }).readBarrier()).rejects.toBe(broken);
 });
 
-test("the leadership goes to the one that is named, or to whoever is furthest", async () => {
+test("a leadership transfer returns the new leader's id, with or without a named target", async () => {
   expect(await control().transferLeadership("2")).toBe("2");
   expect(await control().transferLeadership(null)).toBe("2");
 });

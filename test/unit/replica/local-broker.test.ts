@@ -1,4 +1,4 @@
-/** What edges read through the broker's front, over a real machine and a real store that keeps nothing in memory, or everything. */
+/** Reads through the broker interface, on a real state machine and a real store that caches either nothing or everything. */
 
 import { afterEach, describe, expect, it } from "vitest";
 import { systemScheduler } from "../../../common/scheduler.js";
@@ -69,7 +69,7 @@ class Home {
     });
   }
 
-  /** One message to each topic, in an entry and on the disk by itself. */
+  /** Publishes one message to each topic, each in its own entry and its own sync. */
   async publish(...topics: string[]): Promise<StoredMessage[]> {
     const all: StoredMessage[] = [];
     for (const topic of topics) {
@@ -88,7 +88,7 @@ class Home {
     return this.driver.machine.topics.byName(topic)!.id;
   }
 
-  /** Takes everything of a topic that is older than the present. */
+  /** Removes all current messages of a topic. */
   async trim(topic: string): Promise<void> {
     const id = this.id(topic);
     const topicPolicy = (of: number) => (of === id ? { ...FOREVER, ageMs: 0 } : FOREVER);
@@ -111,8 +111,8 @@ async function homeWith(recentBytesMax: number): Promise<Home> {
 describe.each([
   ["in memory", 1e6],
   ["on disk", 0],
-])("one message by its topic and position, %s", (_, recentBytesMax) => {
-  it("is given whole", async () => {
+])("reading one message by topic and position, %s", (_, recentBytesMax) => {
+  it("returns it with all its fields", async () => {
     const home = await homeWith(recentBytesMax);
     const messages = await home.publish("a", "b", "a", "a", "b");
     for (const message of messages) {
@@ -121,7 +121,7 @@ describe.each([
     }
   });
 
-  it("is nothing where there is another topic's, where none is yet, once it is trimmed, and once its topic is gone", async () => {
+  it("returns null for another topic's position, a future one, a trimmed message or a deleted topic", async () => {
     const home = await homeWith(recentBytesMax);
     await home.publish("a", "b", "a");
     expect(await home.broker.messages.at(home.id("a"), 2)).toBeNull();
@@ -134,13 +134,13 @@ describe.each([
   });
 });
 
-it("of what is in memory it is given at once", async () => {
+it("a cached message is returned synchronously", async () => {
   const home = await homeWith(1e6);
   await home.publish("a");
   expect(home.broker.messages.at(home.id("a"), 1)).toMatchObject({ position: 1 });
 });
 
-it("says up to where something was trimmed that the filters match", async () => {
+it("trimmedThrough returns the highest trimmed position among the topics that the filters match", async () => {
   const home = await homeWith(0);
   const trimmed = (...filters: string[]): number =>
     home.broker.messages.trimmedThrough(
@@ -165,7 +165,7 @@ it.each([
   [3_600_000, 1_101],
   [-3_600_000, 1_001],
 ])(
-  "a wall clock that is %i ms ahead of the log's time makes a second's delay due after %i ms",
+  "with the wall clock %i ms ahead of log time, a one-second delay is due after %i ms",
   (offsetMs, afterMs) => {
     const home = new Home(0);
     const { driver, broker } = home;
@@ -178,7 +178,7 @@ it.each([
   },
 );
 
-it("submits no command that an older member could not read", () => {
+it("a command that an older member could not read is rejected with upgrade_pending", () => {
   const { driver, broker } = new Home(0);
   const results: unknown[] = [];
   const logOut = { kind: "log-out", user: "ann", cookie: "c", expiresAtMs: 1 } as const;

@@ -1,4 +1,4 @@
-/** When retention has its rounds, and what they are told. */
+/** When checkpoints and retention rounds run, and which policy a round gets. */
 import { expect, it, vi } from "vitest";
 import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
@@ -68,7 +68,7 @@ class Home {
     });
   }
 
-  /** Time passes, second by second, and whatever is under way comes to its end. */
+  /** Advances time second by second, and lets pending work finish. */
   async pass(seconds: number): Promise<void> {
     for (let i = 0; i < seconds; i += 1) {
       this.clock.advance(1_000);
@@ -77,7 +77,7 @@ class Home {
   }
 }
 
-it("under traffic a checkpoint waits for enough log, enough records or its age, and follows the end of the traffic", async () => {
+it("under traffic, a checkpoint waits for enough log bytes, records or time, and runs when the traffic stops", async () => {
   const home = new Home();
   const busyFor = async (seconds: number) => {
     for (let i = 0; i < seconds; i += 1) {
@@ -113,7 +113,7 @@ it.each([3, 60])("a reading every %i s causes one checkpoint in ten minutes", as
   expect(home.checkpoints).toBe(2);
 });
 
-it("notices changes in the message rate while summaries are being built", async () => {
+it("the busy check follows changes in the message rate while summaries are being built", async () => {
   const maintain = vi.fn<SummaryIndex["maintain"]>(() => new Promise(() => undefined));
   const home = new Home({ of: () => [], maintain });
   await home.maintenance.start();
@@ -132,7 +132,7 @@ it("notices changes in the message rate while summaries are being built", async 
   expect(await isBusyAfter(1_100, 2)).toBe(false);
 });
 
-it("a long age limit advances every two minutes, and never removes a message early", async () => {
+it("the cutoff of a long retention age advances every two minutes, and never removes a message early", async () => {
   const DAY_MS = 86_400_000;
   const home = new Home();
   const [short, long] = [new Set<number>(), new Set<number>()];
@@ -147,7 +147,7 @@ it("a long age limit advances every two minutes, and never removes a message ear
   expect([short.size, long.size]).toEqual([61, 6]);
 });
 
-it("retention has a round at the start and one every period; after a long one it rests ten times as long, up to half a minute", async () => {
+it("retention runs at startup and every period, and waits ten times as long as a slow round took, up to 30 s", async () => {
   const home = new Home();
   await home.maintenance.start();
   expect(home.rounds).toHaveLength(1);
@@ -174,7 +174,7 @@ it("retention has a round at the start and one every period; after a long one it
   expect(home.failures).toEqual([]);
 });
 
-it("nobody is asked what he needs when there is no session; a loss is told, with the sessions that have it", async () => {
+it("retention asks for holds only if sessions exist, and reports lost messages with the affected sessions", async () => {
   const home = new Home();
   await home.maintenance.start();
   expect(home.rounds[0]).toMatchObject({ bytesMax: 1_000, heldBytesMax: 2_000 });

@@ -1,4 +1,4 @@
-/** What a full member refuses and takes, and the sizes that follow from a process's memory. */
+/** Which commands a member rejects when its memory is full, and the limits that follow from a process's memory. */
 import { describe, expect, it } from "vitest";
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
 import {
@@ -55,8 +55,8 @@ function watched() {
 const passing = (n: number, more = {}): Command => ({ ...open(n), expirySeconds: 0, ...more }) as Command;
 const NEVER = Number.POSITIVE_INFINITY;
 
-describe("a node", () => {
-  it("takes messages for a share while a crowd fills a member, but not when the state does", () => {
+describe("a node near its memory limit", () => {
+  it("accepts shared-subscription messages when connections fill a member, but not when the state does", () => {
     const { answerTo, fillTo, peers } = watched();
     fillTo(ALLOWANCES.connection);
     expect(answerTo(publish("jobs"))).toBe("taken");
@@ -66,10 +66,14 @@ describe("a node", () => {
 
   it.each<[string, number, Command]>([
     ["a new topic", 1, publish("new")],
-    ["a topic by name", 1, { kind: "create-topic", topic: "new", retention: {}, ifMissing: false }],
+    [
+      "an explicitly created topic",
+      1,
+      { kind: "create-topic", topic: "new", retention: {}, ifMissing: false },
+    ],
     ["a first retained message", 1, publish("plain", { retain: true })],
     ["a larger retained message", 1, publish(name(0), { retain: true, payload: new Uint8Array(1_000) })],
-    ["a kept session", 1, open(1)],
+    ["a persistent session", 1, open(1)],
     ["a further subscription", 1, subscribe(0, ["a", "b"])],
     ["a will for a new topic", 1, passing(1, { will: willOf(1) })],
     [
@@ -78,7 +82,7 @@ describe("a node", () => {
       publish(name(0), { retain: true, payload: new Uint8Array(34) }),
     ],
     ["an idempotency key", 1.25, publish("plain", {}, "new")],
-    ["a message for a share", 1.25, publish("jobs")],
+    ["a message for a shared subscription", 1.25, publish("jobs")],
     ["a connection", 1.2, passing(1)],
     ["a will for a topic that exists", 1.2, passing(1, { will: willOf(0) })],
     ["a device that returns with its will", 1.2, open(0, willOf(0))],
@@ -89,7 +93,7 @@ describe("a node", () => {
     ["a repeated subscription", NEVER, subscribe(0, ["a"])],
     ["a deleted topic", NEVER, { kind: "delete-topic", topic: "plain" }],
     ["an ended session", NEVER, { kind: "displace-session", clientId: "device-0", forget: true }],
-  ])("takes %s up to %f times its limit", (_, share, command) => {
+  ])("accepts %s up to %f times the limit", (_, share, command) => {
     const { answerTo, fillTo } = watched();
     fillTo(Math.min(share, 10) - 0.001);
     expect(answerTo(command)).toBe("taken");
@@ -97,7 +101,7 @@ describe("a node", () => {
     expect(answerTo(command)).toBe(share === NEVER ? "taken" : "memory_full");
   });
 
-  it("takes growth again with the first deletion, and logs each change once", () => {
+  it("accepts new data again after the first deletion, and logs each change of state once", () => {
     const { driver, lines, answerTo, fillTo } = watched();
     fillTo(1);
     expect([answerTo(publish("a")), answerTo(publish("b"))]).toEqual(["memory_full", "memory_full"]);
@@ -109,21 +113,24 @@ describe("a node", () => {
     expect(lines).toEqual([expect.stringContaining("the memory is full"), "there is room in memory again"]);
   });
 
-  it.each([1, 3])("of %i members keeps in flight only its part of the room", (members) => {
-    const { driver, peers, watch, admit, ledger, answerTo } = watched();
-    for (let id = 2; id <= members; id += 1) peers.set(String(id), watch.report());
-    const first = admit(publish(name(1), { retain: true, payload: new Uint8Array(5_000) }));
-    const taken: Command[] = [];
-    for (let n = 2; answerTo(publish(name(n))) === "taken"; n += 1) taken.push(publish(name(n)));
-    expect(answerTo(publish("more"))).toBe("overloaded");
-    expect(answerTo(publish("plain"))).toBe("taken");
-    ledger.releaseGrowth(first as Reservation);
-    expect(answerTo(publish("more"))).toBe("taken");
-    driver.apply(...taken);
-    expect((members * chargedBytesOf(driver.machine.size)) / LIMIT).toBeCloseTo(1.03, 1);
-  });
+  it.each([1, 3])(
+    "limits its in-flight commands to its fraction of the free memory, with %i members",
+    (members) => {
+      const { driver, peers, watch, admit, ledger, answerTo } = watched();
+      for (let id = 2; id <= members; id += 1) peers.set(String(id), watch.report());
+      const first = admit(publish(name(1), { retain: true, payload: new Uint8Array(5_000) }));
+      const taken: Command[] = [];
+      for (let n = 2; answerTo(publish(name(n))) === "taken"; n += 1) taken.push(publish(name(n)));
+      expect(answerTo(publish("more"))).toBe("overloaded");
+      expect(answerTo(publish("plain"))).toBe("taken");
+      ledger.releaseGrowth(first as Reservation);
+      expect(answerTo(publish("more"))).toBe("taken");
+      driver.apply(...taken);
+      expect((members * chargedBytesOf(driver.machine.size)) / LIMIT).toBeCloseTo(1.03, 1);
+    },
+  );
 
-  it("shares the room for commands in flight with the edges", () => {
+  it("divides the memory for in-flight commands with the edges", () => {
     const takenBeside = (edges: number): number => {
       const { driver, answerTo } = watched();
       for (let n = 0; n < edges; n += 1) driver.apply({ kind: "admit-edge", name: `edge-${n}` });
@@ -134,7 +141,7 @@ describe("a node", () => {
     expect(takenBeside(0) / takenBeside(3)).toBeCloseTo(4, 0);
   });
 
-  it("stops publishers before it has to refuse them, until its commands are answered", () => {
+  it("applies backpressure before it has to reject publishers, until its commands complete", () => {
     const { admit, ledger, answerTo } = watched();
     const large = admit(publish("large", { retain: true, payload: new Uint8Array(0.3 * LIMIT) }));
     expect([ledger.isMemorySaturated, answerTo(publish("new"))]).toEqual([true, "taken"]);
@@ -142,7 +149,7 @@ describe("a node", () => {
     expect(ledger.isMemorySaturated).toBe(false);
   });
 
-  it("counts the lists of its readers, and refuses a long one without room", () => {
+  it("counts the memory of subscribers' topic lists, and rejects a long one that does not fit", () => {
     const { watch, fillTo } = watched();
     fillTo(1.19);
     const release = watch.reserveList(10_000);
@@ -152,7 +159,7 @@ describe("a node", () => {
     expect(watch.takesClients).toBe(true);
   });
 
-  it("lets a few clients in although its state is far over the limit", () => {
+  it("accepts a few clients even if its state is far over the limit", () => {
     const { driver, watch, answerTo } = watched();
     driver.apply(publish("large", { retain: true, payload: new Uint8Array(LIMIT) }));
     const will = { ...willOf(0), payload: new Uint8Array(10_000) };
@@ -162,7 +169,7 @@ describe("a node", () => {
     expect(answerTo(passing(1))).toBe("memory_full");
   });
 
-  it("refuses for a fuller member and names it, but lets its own clients in", () => {
+  it("rejects new data when another member is full and names that member, but still accepts its own clients", () => {
     const { peers, watch, admit, answerTo } = watched();
     peers.set("2", { ...watch.report(), clientBytes: 1.2 * LIMIT });
     expect(admit(publish("new"))).toEqual({
@@ -173,7 +180,7 @@ describe("a node", () => {
     expect([answerTo(passing(1)), watch.takesClients]).toEqual(["taken", true]);
   });
 
-  it("believes a member's state only while it is behind that member", () => {
+  it("uses another member's reported state size only while it lags behind that member", () => {
     const { driver, peers, watch, answerTo } = watched();
     peers.set("2", { ...watch.report(), stateBytes: LIMIT, appliedIndex: driver.machine.appliedIndex + 1 });
     expect(answerTo(publish("new"))).toBe("memory_full");
@@ -183,16 +190,19 @@ describe("a node", () => {
 });
 
 describe("a process's memory", () => {
-  it.each([32, 96, 259, 4_096])("of %i MiB of heap holds all that its limit lets in", (heapMib) => {
-    for (const totalMib of [heapMib, 2 * heapMib, 100 * heapMib]) {
-      const given = { heapBytes: heapMib * MIB, totalBytes: totalMib * MIB };
-      const memoryBytes =
-        (Math.max(...Object.values(ALLOWANCES)) + THRESHOLDS.memory.inFlightRatio) * memoryLimitOf(given);
-      expect(canHold(given, { memoryBytes, outsideBytes: 0, topicCount: 0 })).toBe(true);
-    }
-  });
+  it.each([32, 96, 259, 4_096])(
+    "with %i MiB of heap can hold everything that its limit admits",
+    (heapMib) => {
+      for (const totalMib of [heapMib, 2 * heapMib, 100 * heapMib]) {
+        const given = { heapBytes: heapMib * MIB, totalBytes: totalMib * MIB };
+        const memoryBytes =
+          (Math.max(...Object.values(ALLOWANCES)) + THRESHOLDS.memory.inFlightRatio) * memoryLimitOf(given);
+        expect(canHold(given, { memoryBytes, outsideBytes: 0, topicCount: 0 })).toBe(true);
+      }
+    },
+  );
 
-  it("is bounded by the container too, where payloads lie", () => {
+  it("is also bounded by the container's size, because payloads lie outside the heap", () => {
     const [small, large] = [512, 4_096].map((mib) => ({ heapBytes: 1_024 * MIB, totalBytes: mib * MIB }));
     const payloads = { memoryBytes: 2_001 * MIB, outsideBytes: 2_000 * MIB, topicCount: 2_000 };
     expect([canHold(small!, payloads), canHold(large!, payloads)]).toEqual([false, true]);
@@ -210,7 +220,7 @@ describe("a process's memory", () => {
     expect(oldSpaceBytes(307 * MIB, flags)).toBe(mib * MIB);
   });
 
-  it("that is too small for a state ends the load with the size of all of it", () => {
+  it("that is too small for the state fails the load with memory_too_small, and names the size needed", () => {
     const driver = new Driver();
     for (let n = 0; n < 5_000; n += 1) driver.apply(publish(name(n), { retain: true }), open(n));
     driver.checkpoint();

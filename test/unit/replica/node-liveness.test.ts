@@ -6,10 +6,10 @@ import type { Done } from "../../../src/replica/submitter.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-describe("liveness", () => {
+describe("NodeLiveness", () => {
   let clock: ManualClock;
   let submitted: Command[];
-  /** Those whose outcome the test decides. */
+  /** The callbacks of submitted commands, whose outcome the test decides. */
   let waiting: Done[];
   let refusals: ErrorCode[];
   let up: LiveNode[];
@@ -52,7 +52,7 @@ describe("liveness", () => {
   };
   const kinds = (): string[] => submitted.map(({ kind }) => kind);
 
-  it("of a lone leader sleeps until the due time that an envelope brings", () => {
+  it("on a single node, sleeps until the due time that an applied envelope sets", () => {
     up = [nodeUp("1")];
     liveness.start();
     clock.advance(250);
@@ -64,17 +64,17 @@ describe("liveness", () => {
     expect(kinds()).toEqual(["tick"]);
   });
 
-  describe("of nodes that vanish", () => {
+  describe("failure detection", () => {
     beforeEach(() => liveness.start());
 
-    it("ends a worker with its member, although that member still vouches for it", () => {
+    it("declares a worker down together with its member, even if the worker is still reported alive", () => {
       up.push(nodeUp("worker-3-1-abcdef"), nodeUp("worker-1-1-abcdef"));
       alive = new Set(["2", "worker-3-1-abcdef", "worker-1-1-abcdef"]);
       clock.advance(1_500);
       expect(submitted).toMatchObject([{ node: "3" }, { node: "worker-3-1-abcdef" }]);
     });
 
-    it("says so once, a second after they were last thought alive", () => {
+    it("declares a node down once, a second after it was last seen alive", () => {
       alive.delete("3");
       clock.advance(1_000);
       expect(submitted).toEqual([]);
@@ -82,7 +82,7 @@ describe("liveness", () => {
       expect(submitted).toEqual([{ kind: "node-down", node: "3", incarnation: 7 }]);
     });
 
-    it("says it again only when the first word came to nothing", () => {
+    it("proposes node-down again only if the first one had no effect", () => {
       alive.delete("3");
       clock.advance(5_000);
       expect(kinds()).toEqual(["node-down"]);
@@ -95,7 +95,7 @@ describe("liveness", () => {
       expect(kinds()).toEqual(["node-down", "node-down"]);
     });
 
-    it("counts the silence anew when the node was heard again", () => {
+    it("restarts the timeout when the node is heard from again", () => {
       alive.delete("3");
       clock.advance(750);
       alive.add("3");
@@ -105,7 +105,7 @@ describe("liveness", () => {
       expect(submitted).toEqual([]);
     });
 
-    it("is the leader's business, counted from when it leads", () => {
+    it("runs only on the leader, and counts from the start of its leadership", () => {
       isLeader = false;
       alive.clear();
       clock.advance(10_000);
@@ -117,17 +117,17 @@ describe("liveness", () => {
       expect(kinds()).toEqual(["node-down", "node-down"]);
     });
 
-    it("never says it of itself", () => {
+    it("never declares its own node down", () => {
       up = [nodeUp("1")];
       clock.advance(10_000);
       expect(submitted).toEqual([]);
     });
   });
 
-  describe("of time", () => {
+  describe("the tick timer", () => {
     beforeEach(() => liveness.start());
 
-    it("brings it when something is due, one tick at a time", () => {
+    it("proposes a tick when something is due, one at a time", () => {
       dueMs = clock.nowMs() + 1_000;
       clock.advance(999);
       expect(submitted).toEqual([]);
@@ -149,7 +149,7 @@ describe("liveness", () => {
       expect(kinds()).toEqual(["tick"]);
     });
 
-    it("ticks sooner when an envelope brings an earlier due time", () => {
+    it("ticks sooner when an applied envelope sets an earlier due time", () => {
       dueMs = clock.nowMs() + 200;
       liveness.applied();
       dueMs = clock.nowMs() + 30;
@@ -171,7 +171,7 @@ describe("liveness", () => {
       expect(submitted).toHaveLength(6);
     });
 
-    it("repeats a refused tick after a period", () => {
+    it("retries a rejected tick after one period", () => {
       refusals = ["no_leader"];
       dueMs = 1;
       liveness.applied();
@@ -181,7 +181,7 @@ describe("liveness", () => {
       expect(kinds()).toEqual(["tick", "tick"]);
     });
 
-    it("leaves it to the leader", () => {
+    it("proposes no tick on a follower", () => {
       isLeader = false;
       dueMs = 1;
       clock.advance(1_000);
@@ -189,8 +189,8 @@ describe("liveness", () => {
     });
   });
 
-  describe("of this node", () => {
-    it("is announced until it is applied", async () => {
+  describe("the node-up announcement", () => {
+    it("is retried until it is applied", async () => {
       refusals = ["no_leader", "overloaded"];
       const told = liveness.announce("h:1");
       clock.advance(500);
@@ -199,14 +199,14 @@ describe("liveness", () => {
       await expect(told).resolves.toBeNull();
     });
 
-    it("does not wait for room on the disk, and is announced when there is", async () => {
+    it("returns disk_full without waiting, and is retried in the background", async () => {
       refusals = ["disk_full"];
       await expect(liveness.announce("")).resolves.toBe("disk_full");
       clock.advance(250);
       expect(kinds()).toEqual(["node-up", "node-up"]);
     });
 
-    it("is not announced after a stop", async () => {
+    it("is not retried after a stop", async () => {
       refusals = ["no_leader"];
       const told = liveness.announce("");
       liveness.stop();
@@ -216,7 +216,7 @@ describe("liveness", () => {
     });
   });
 
-  it("names another node that is alive and said where its clients go", () => {
+  it("otherNode() returns the MQTT address of another live node, or null", () => {
     up = [nodeUp("1", "a:1"), nodeUp("2"), nodeUp("3", "c:3"), nodeUp("4", "d:4")];
     alive = new Set(["1", "2", "4"]);
     expect(liveness.otherNode()).toBe("d:4");

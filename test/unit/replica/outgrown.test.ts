@@ -1,4 +1,4 @@
-/** What a snapshot keeps on the disk after retention removed it, and when another one is worth taking to be rid of it. */
+/** A snapshot keeps files on disk after retention has removed them. These tests cover when a new one is taken to free them. */
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -29,7 +29,7 @@ describe("a snapshot is worth replacing", () => {
         .map(({ name }) => name),
     );
 
-  it("when more than a segment and a quarter of it are gone from the store", () => {
+  it("when the store has dropped more than one segment and more than a quarter of its bytes", () => {
     expect(isOutgrown(files(4), without(4, 0), null)).toBe(false);
     expect(isOutgrown(files(4), without(4, 1), null)).toBe(false);
     expect(isOutgrown(files(4), without(4, 2), null)).toBe(true);
@@ -37,7 +37,7 @@ describe("a snapshot is worth replacing", () => {
     expect(isOutgrown(files(40), without(40, 11), null)).toBe(true);
   });
 
-  it("when less than a segment is gone, but that is most of it", () => {
+  it("when the store has dropped less than a segment, but that is most of the snapshot", () => {
     const of = (state: number, gone: number) => [
       { name: STATE_FILE, bytes: state * MIB },
       { name: "gone", bytes: gone * MIB },
@@ -47,7 +47,7 @@ describe("a snapshot is worth replacing", () => {
     expect(isOutgrown(of(0, 3), new Set(), null)).toBe(false);
   });
 
-  it("with a full disk already when that frees more than is written, and there is room to write it", () => {
+  it("sooner on a full disk, if that frees more than it writes and the new snapshot fits", () => {
     expect(isOutgrown(files(40), without(40, 0), 100 * MIB)).toBe(false);
     expect(isOutgrown(files(40), without(40, 1), 100 * MIB)).toBe(true);
     expect(isOutgrown([{ name: STATE_FILE, bytes: 65 * MIB }, ...segments(1)], new Set(), 500 * MIB)).toBe(
@@ -57,7 +57,7 @@ describe("a snapshot is worth replacing", () => {
   });
 });
 
-describe("a replica whose messages are all gone by retention", () => {
+describe("a replica that is short of disk space", () => {
   let dir: string;
   const opened: Replica[] = [];
 
@@ -89,7 +89,7 @@ describe("a replica whose messages are all gone by retention", () => {
     return { replica, store };
   }
 
-  it("gives up a snapshot that would take the room of a checkpoint, and wants one when its state has shrunk", async () => {
+  it("abandons a snapshot that would use a checkpoint's space, and wants a new one when its state has shrunk", async () => {
     let leftBytes = 100 * MIB;
     const { replica } = await open("here", () => leftBytes);
     const snapshots = new FileSnapshotStore({ dir: join(dir, "snapshots"), group: 0 });
@@ -130,7 +130,7 @@ describe("a replica whose messages are all gone by retention", () => {
     expect(bytes).toBe(0);
   });
 
-  it("needs no room on the disk for a backup", async () => {
+  it("needs no free disk space for a backup", async () => {
     const { replica } = await open("here", () => 0);
     const commands = ["a", "b"].map((topic) => documentOf(topic, 1e6));
     replica.apply([{ index: 1, term: 1, data: encodeEnvelope({ ...envelopeOf(...commands), sequence: 1 }) }]);
@@ -141,7 +141,7 @@ describe("a replica whose messages are all gone by retention", () => {
     expect(bytes).toBeGreaterThan(4e6);
   });
 
-  it("is rid of them with another snapshot as of the same entry, from which others can begin", async () => {
+  it("frees removed messages with a new snapshot at the same index, from which another replica can restore", async () => {
     const { replica, store } = await open("here");
     const snapshots = new FileSnapshotStore({ dir: join(dir, "snapshots"), group: 0 });
     await snapshots.open();

@@ -1,4 +1,4 @@
-/** The proposer when proposals get lost: on the way to a leader, with a leader, or behind a snapshot. Whatever happens, once each. */
+/** The submitter when proposals are lost in transit, in a leader change or behind a snapshot. Each is still applied exactly once. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { Submitter } from "../../../src/replica/submitter.js";
@@ -9,10 +9,10 @@ import { publishOf } from "../commands/arbitrary-command.js";
 
 const FIRST_PROBE = 2 ** 52 + 1;
 
-describe("A proposer whose proposals get lost", () => {
+describe("a submitter whose proposals can be lost", () => {
   let clock: ManualClock;
   let machine: Machine;
-  /** On their way to the leader: what is not committed by the test is lost. */
+  /** The proposals in transit to the leader. Those that the test does not commit are lost. */
   let sent: Uint8Array[];
   let hasLeader: boolean;
   /** This node is the leader. */
@@ -32,7 +32,7 @@ describe("A proposer whose proposals get lost", () => {
     submitter = createSubmitter(1);
   });
 
-  /** Batches are closed when they have so many bytes: with one byte every command is a batch of its own. */
+  /** Batches close at `proposalBytesTarget` bytes, so with 1 every command is its own batch. */
   function createSubmitter(proposalBytesTarget: number): Submitter {
     return new Submitter({
       origin: "1",
@@ -62,7 +62,7 @@ describe("A proposer whose proposals get lost", () => {
     });
   }
 
-  /** Commits some of what was sent, by place, and loses the rest. */
+  /** Commits the sent proposals at these indexes, and loses the rest. */
   function commit(...places: number[]): void {
     const taken = sent;
     sent = [];
@@ -76,7 +76,7 @@ describe("A proposer whose proposals get lost", () => {
 
   const sequences = (): number[] => sent.map((payload) => decodeEnvelope(payload).sequence);
 
-  test("proposes everything in flight again when another node leads, in order, and the rest after it", () => {
+  test("proposes all in-flight batches again in order after a leader change, and the queued ones after them", () => {
     for (const text of ["a", "b", "c", "d"]) submit(text);
     expect(sequences()).toEqual([1, 2, 3]);
     sent = [];
@@ -88,7 +88,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(answers).toEqual(["a@0", "b@1", "c@2", "d@3"]);
   });
 
-  test("what was committed before and comes again is answered once", () => {
+  test("completes a batch only once if both it and its retry are committed", () => {
     submit("a");
     submit("b");
     submitter.proposeAgain();
@@ -98,7 +98,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(submitter.pendingCommands).toBe(0);
   });
 
-  test("one that is lost ahead of others is noticed by them, and all come again once", () => {
+  test("detects a lost batch when later ones arrive out of order, and proposes them all again once", () => {
     for (const text of ["a", "b", "c"]) submit(text);
     clock.advance(50);
     commit(1, 2);
@@ -108,13 +108,13 @@ describe("A proposer whose proposals get lost", () => {
     expect(answers).toEqual(["a@0", "b@1", "c@2"]);
   });
 
-  test("silence is taken for loss, more patiently each time", () => {
+  test("retries a batch that is not applied, with a longer timeout each time", () => {
     submit("a");
     sent = [];
     expect(proposedAgainMs(2_900)).toEqual([500, 1_500]);
   });
 
-  /** At which times a batch was proposed again while nothing is applied, for so long. */
+  /** The times at which a batch is proposed again during `forMs`, while nothing is applied. */
   function proposedAgainMs(forMs: number): number[] {
     const fromMs = clock.monotonicMs();
     const timesMs: number[] = [];
@@ -126,7 +126,7 @@ describe("A proposer whose proposals get lost", () => {
     return timesMs;
   }
 
-  test("silence is no loss yet where the last one took as long", () => {
+  test("waits longer before a retry if the previous commit was slow", () => {
     submit("a");
     clock.advance(450);
     submit("b");
@@ -135,7 +135,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(proposedAgainMs(300)).toEqual([250]);
   });
 
-  test("nor for long where the last one waited for the end of an outage", () => {
+  test("caps the retry timeout if the previous commit waited through an outage", () => {
     submit("a");
     clock.advance(60_000);
     sent = sent.slice(0, 1);
@@ -146,9 +146,9 @@ describe("A proposer whose proposals get lost", () => {
   });
 
   test.each([
-    ["ahead of a batch shows that the batch was lost", [3], [1, 2]],
-    ["behind a slow batch causes no copy", [0, 3], []],
-  ])("a probe that arrives %s", (_, places, again) => {
+    ["before an earlier batch, proposes that batch again", [3], [1, 2]],
+    ["after a slow batch, proposes nothing again", [0, 3], []],
+  ])("when a probe is committed %s", (_, places, again) => {
     submit("a");
     clock.advance(2_600);
     submit("b");
@@ -157,7 +157,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(sequences()).toEqual(again);
   });
 
-  test("what is in this node's own log cannot be lost on the way: it is not written twice while the disk is slow", () => {
+  test("does not retry while it is the leader, so a slow disk causes no duplicate entries", () => {
     isLeader = true;
     submit("a");
     sent = [];
@@ -166,7 +166,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(proposedAgainMs(100)).toEqual([100]);
   });
 
-  test("but for what there was no place for when it was proposed again", () => {
+  test("retries even as the leader if Raft did not accept the repeated proposal", () => {
     submit("a");
     sent = [];
     hasLeader = false;
@@ -176,7 +176,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(proposedAgainMs(600)).toEqual([50]);
   });
 
-  test("while there is no leader nothing is lost: it goes when there is one", () => {
+  test("holds commands while there is no leader, and proposes them when there is one", () => {
     hasLeader = false;
     submit("a");
     submit("b");
@@ -189,7 +189,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(answers).toEqual(["a@0", "b@1"]);
   });
 
-  test("a caller who has waited too long is told that the outcome is not known; the batch goes on without it", () => {
+  test("reports outcome_unknown after the timeout, and still commits the batch", () => {
     submit("a");
     sent = [];
     clock.advance(3_500);
@@ -204,7 +204,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(submitter.pendingCommands).toBe(0);
   });
 
-  test("nor does a caller wait longer whose command waits for those ahead of it", () => {
+  test("also times out a command that is queued behind other batches", () => {
     submitter = createSubmitter(1_000);
     submit("a");
     clock.turn();
@@ -222,7 +222,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(submitter.pendingCommands).toBe(0);
   });
 
-  test("what a snapshot brought was applied, with an outcome that is not known here", () => {
+  test("reports outcome_unknown for the batches that a snapshot covers", () => {
     for (const text of ["a", "b", "c"]) submit(text);
     submitter.restored(7, 2);
     expect(answers).toEqual(["a:outcome_unknown", "b:outcome_unknown"]);
@@ -235,7 +235,7 @@ describe("A proposer whose proposals get lost", () => {
     expect(answers.at(-1)).toBe("c@2");
   });
 
-  test("a snapshot that knows this node only from an earlier start concerns nothing here", () => {
+  test("ignores a snapshot that knows only an earlier incarnation of this node", () => {
     submit("a");
     submitter.restored(6, 100);
     expect(answers).toEqual([]);

@@ -9,7 +9,7 @@ import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { everyOf } from "../state-machine/delay-script.js";
 
-it("waits for the store when a schedule has published many empty messages", async () => {
+it("a replay waits for the store to write when a schedule has published many empty messages", async () => {
   const segmentBytes = 16 * 2 ** 20;
   const messageStore = new SegmentStore({
     dir: "/d",

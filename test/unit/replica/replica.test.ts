@@ -1,4 +1,4 @@
-/** What the replica does when applying an entry fails half way: nothing of it is ever made durable, so that the next start applies it whole. */
+/** If applying an entry fails halfway, the replica makes none of it durable, so that the next start applies it completely. */
 import { beforeEach, expect, it } from "vitest";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { Replica } from "../../../src/replica/replica.js";
@@ -10,7 +10,7 @@ import { documentOf, patchOf } from "../../support/patches.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { open } from "../state-machine/session-script.js";
 
-/** What is on the disk. */
+/** The contents of the simulated disk. */
 const image = () => ({
   state: { entries: new Map() },
   messages: { messages: [], floors: new Map(), syncedThrough: 0 },
@@ -18,7 +18,7 @@ const image = () => ({
 
 let disk: ReturnType<typeof image>;
 let closed: string[];
-/** Whoever hears that a client took over a session. */
+/** Called when a client takes over a session. */
 let onDisplaced: () => void;
 
 beforeEach(() => {
@@ -53,7 +53,7 @@ function entry(index: number, ...commands: Command[]) {
   return { index, term: 1, data: encoder.finish(index, index) };
 }
 
-it("an entry that was applied half is not made durable, and is applied whole after the next start", async () => {
+it("a half-applied entry is not made durable, and is applied completely after a restart", async () => {
   const replica = await start();
   replica.apply([entry(1, publishOf("t", "x"), open("a"))]);
   await replica.checkpoint();
@@ -66,7 +66,7 @@ it("an entry that was applied half is not made durable, and is applied whole aft
   await expect(replica.checkpoint()).rejects.toBe(failure);
   await expect(replica.pin()).rejects.toBe(failure);
   expect(replica.durableIndex).toBe(1);
-  // A stop that was under way.
+  // This stands for a shutdown that was already in progress.
   await expect(replica.close()).rejects.toBe(failure);
   expect(closed).toEqual(["messages", "state"]);
 
@@ -82,7 +82,7 @@ it("a checkpoint lets entries be applied between its slices, and stores the stat
   let index = 1;
   const replica = await start(async () => {
     index += 1;
-    // More records change in each pause than the first slices take; some were taken already.
+    // Each pause changes more records than the first slices hold, including some that were already collected.
     const [deleted = "", ...others] = topics.slice(index % 30, (index % 30) + 4);
     const publishes = others.map((topic) => publishOf(topic, "y"));
     replica.apply([
@@ -97,7 +97,7 @@ it("a checkpoint lets entries be applied between its slices, and stores the stat
   expect([again.appliedIndex, again.machine.stateHash()]).toEqual([index, replica.machine.stateHash()]);
 });
 
-it("counts a patch by the document that it stores: for its rests, and for the checkpoint that bounds a replay", async () => {
+it("a patch counts with the size of its resulting document, for pauses and for the checkpoint that bounds a replay", async () => {
   const replica = await start();
   replica.apply([
     entry(1, { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, documentOf("d", 1e6)),

@@ -1,6 +1,7 @@
 /**
- * A day in which every second a new topic is used once, as request and response make them: what the group has of them does not grow with their
- * number. The machine, the leader's keeper and retention by age, with a clock that runs as fast as they do.
+ * Simulates a day in which a new topic is used once every second, as in request and response. The state must not grow
+ * with the number of topics. Uses the state machine, the leader's empty-topic remover and retention by age, on a manual
+ * clock.
  */
 import { expect, it } from "vitest";
 import { EmptyTopicRemover } from "../../../src/replica/empty-topic-remover.js";
@@ -16,7 +17,7 @@ const LOOK_S = 30;
 class Day {
   readonly driver = new Driver();
   readonly #clock = new ManualClock();
-  /** Seconds at which the message of each topic came: all that a store with this retention would have. */
+  /** By topic: the second at which its message arrived. Holds only what a store with this retention would keep. */
   readonly #kept = new Map<number, number>();
   #second = 0;
   isMemberDown = false;
@@ -50,7 +51,7 @@ class Day {
         this.#kept.delete(id);
       }
       this.#clock.advance(1_000);
-      // A look at the topics takes a few turns.
+      // A scan of the topics takes a few turns.
       if (this.#second % LOOK_S === 0) for (let turn = 0; turn < 6; turn += 1) await this.#turn();
     }
   }
@@ -68,19 +69,19 @@ class Day {
   }
 }
 
-it("topics and state are as large after a day as after a third of it", async () => {
+it("with a new topic every second, the state is no larger after 24 hours than after 8", async () => {
   const day = new Day();
   await day.pass(8);
   const early = day.size();
   await day.pass(16);
   const late = day.size();
-  // What is kept, what is empty and waits, what came since the last look.
+  // Topics with a message, empty topics that wait for removal, and those created since the last scan.
   expect(late.topics).toBeLessThanOrEqual(RETENTION_S + EMPTY_S + 2 * LOOK_S);
   expect(late.topics).toBeGreaterThanOrEqual(RETENTION_S + EMPTY_S);
   expect(late.bytes / early.bytes).toBeLessThan(1.01);
 });
 
-it("no topic ends while a member does not respond", async () => {
+it("no empty topic is removed while a member does not respond", async () => {
   const day = new Day();
   day.isMemberDown = true;
   await day.pass(2);

@@ -1,4 +1,4 @@
-/** The reserve holds room back, and gives it to a write that finds none. */
+/** The reserve file sets disk space aside, and frees it for a write that finds the disk full. */
 import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,14 +17,14 @@ async function filled(): Promise<{ reserve: Reserve; path: string }> {
 
 const failure = (code: string): Promise<never> => Promise.reject(Object.assign(new Error(code), { code }));
 
-it("repeats all writes that found the disk full, but has nothing for a later one", async () => {
+it("the reserve is freed to retry all writes that hit ENOSPC, and a later ENOSPC fails", async () => {
   const { reserve, path } = await filled();
   const write = async (): Promise<string> => (existsSync(path) ? failure("ENOSPC") : "written");
   expect(await Promise.all([reserve.cover(write), reserve.cover(write)])).toEqual(["written", "written"]);
   await expect(reserve.cover(() => failure("ENOSPC"))).rejects.toThrow("ENOSPC");
 });
 
-it("stays after another error", async () => {
+it("the reserve is kept after an error other than ENOSPC", async () => {
   const { reserve, path } = await filled();
   await expect(reserve.cover(() => failure("EIO"))).rejects.toThrow("EIO");
   expect([reserve.bytes, statSync(path).size]).toEqual([5_000, 5_000]);

@@ -1,4 +1,4 @@
-/** A page of retained messages shows one moment, although other work goes on while it is collected. */
+/** A page of retained messages shows one consistent state, although other work runs while it is collected. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { MessageReader, type MessageReaderOptions } from "../../../src/replica/message-reader.js";
@@ -29,14 +29,14 @@ async function read(
   return { values: messages.map(({ topic, payload }) => `${topic.name}=${Buffer.from(payload)}`), hasMore };
 }
 
-it("does not show a later write without an earlier one", async () => {
+it("a page of retained messages does not show writes that are applied while it is read", async () => {
   const driver = started();
   driver.apply(retain("x", "1"), retain("z", "1"));
   const { values } = await read(driver, ["x", "z"], () => driver.apply(retain("x", "2"), retain("z", "")));
   expect(values).toEqual(["x=1", "z=1"]);
 });
 
-it("begins again when a snapshot replaces the state", async () => {
+it("a page of retained messages is read again when a snapshot replaces the state", async () => {
   const driver = started();
   driver.apply(retain("x", "1"), retain("z", "1"));
   const changes = [
@@ -49,7 +49,7 @@ it("begins again when a snapshot replaces the state", async () => {
   expect((await read(driver, ["x", "z"], () => changes.pop()?.())).values).toEqual(["x=2", "z=2"]);
 });
 
-it("is the page that the same request gets when nothing changes meanwhile", async () => {
+it("a page of retained messages is the same with and without concurrent changes", async () => {
   const name = fc.constantFrom("a/1", "a/2", "b", "c/1", "c/2", "d", "other");
   const changes = fc.array(
     fc.oneof(

@@ -1,4 +1,4 @@
-/** Retention rules on a member: the machine, the rounds and the store of segments together, on a disk in memory. */
+/** Retention rules on a member: the state machine, retention rounds and the segment store together, on an in-memory disk. */
 import { createHash } from "node:crypto";
 import { describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
@@ -91,10 +91,10 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
 describe.each([
   ["small segments", 20_000],
   ["one large segment", 1 << 24],
-])("in %s", (_, segmentBytes) => {
+])("retention rules with %s", (_, segmentBytes) => {
   const member = (...changes: Command[]) => memberWith(segmentBytes, changes);
 
-  it("a budget keeps its newest messages, and neither takes from the node's limit nor gives to it", async () => {
+  it("a budget keeps its newest messages, independently of the node's byte limit", async () => {
     const { write, round, counts, offsets, rules, maintenance } = await member(
       setRule("dev/+", { bytes: 200_000 }),
     );
@@ -134,7 +134,7 @@ describe.each([
     }
   });
 
-  it("last is exact within a batch, has no age, and waits for a session", async () => {
+  it("a `last` limit is exact within a batch, has no age limit, and waits for a session's backlog", async () => {
     const { apply, round, offsets, clock, store } = await member(
       setRule("p/+", { last: 3 }),
       open("c"),
@@ -158,7 +158,7 @@ describe.each([
     expect(store.stats(2).messages).toBe(3);
   });
 
-  it("a topic's own retention comes first, and loses last within the budget", async () => {
+  it("a topic's own retention overrides a rule, and that topic is evicted last within the budget", async () => {
     const own: Command = {
       kind: "create-topic",
       topic: "a/own",
@@ -180,7 +180,7 @@ describe.each([
     expect(rules.of("$dead/x")).toMatchObject({ ageMs: NODE.ageMs, ageFrom: "node" });
   });
 
-  it("a refusing rule loses nothing, also below what it holds, and takes messages again when there is room", async () => {
+  it("a rule that rejects writes drops nothing even if its budget shrinks, and accepts them once space is freed", async () => {
     const { write, round, counts, apply, rules, clock, machine } = await member(AUDIT);
     await write(200, "audit/a", "audit/b", "flood");
     expect(rules.wantsRound).toBe(true);
@@ -212,7 +212,7 @@ describe.each([
     setRule("a/1", { last: 7 }),
     setRule("a/#", { bytes: 30_000 }),
     removeRule("a/#"),
-  ])("a preview removes nothing, and says what the change then removes: %j", async (change) => {
+  ])("a preview removes nothing, and predicts what the change then removes: %j", async (change) => {
     const { write, round, counts, apply, rules } = await member(setRule("a/#", { bytes: 1_000_000 }));
     await write(70, "a/1", "a/2", "other");
     await round();
@@ -227,7 +227,7 @@ describe.each([
   });
 });
 
-it("a round spares the topics whose rule changes meanwhile", async () => {
+it("a retention round skips the topics whose rule changes while it runs", async () => {
   const { write, apply, counts, store, rules } = await memberWith(20_000, [setRule("#", { last: 1 })]);
   await write(5, "audit/a", "other");
   const round = store.retain(rules.beginRound(false));
@@ -236,7 +236,7 @@ it("a round spares the topics whose rule changes meanwhile", async () => {
   expect(await counts("audit/a", "other")).toEqual([5, 1]);
 });
 
-it("a budget that is too small for its age is a problem before it removes anything, and one that suffices is none", async () => {
+it("a budget too small for its age limit is reported before it removes anything, and a sufficient one is not", async () => {
   const { write, round, rules, counts, maintenance } = await memberWith(20_000, [
     setRule("long", { ageMs: 10 * HOUR_MS, bytes: 80_000 }),
     setRule("short", { ageMs: HOUR_MS, bytes: 80_000 }),
@@ -253,7 +253,7 @@ it("a budget that is too small for its age is a problem before it removes anythi
   expect(maintenance.report().early.rule.messages).toBe(100 - (await counts("long"))[0]!);
 });
 
-it("a preview warns of what cannot be honoured", async () => {
+it("a preview warns about rules that cannot be honoured or have side effects", async () => {
   const { write, warnings } = await memberWith(20_000, [AUDIT]);
   await write(30, "audit/a", "t");
   expect(await warnings(setRule("t", { ageMs: HOUR_MS, bytes: 1_000_000 }))).toBe("");
@@ -272,7 +272,7 @@ describe("the preview of a rule for a few of many topics", () => {
   const fleet = (sites: number): string[] =>
     Array.from({ length: 4 * sites }, (_, n) => `site${n % sites}/${n}`);
 
-  it("takes ten times the steps for ten times the rules", async () => {
+  it("takes about ten times as many steps for ten times as many rules", async () => {
     const stepsFor = async (sites: number): Promise<number> => {
       const { write, rules, apply, machine, clock } = await memberWith(1 << 24, []);
       await write(1, ...fleet(sites));

@@ -1,4 +1,4 @@
-/** The pace of the background check, and the choice of the next leader. */
+/** The pace of the background scrub, and the choice of the next leader when the leader's files are damaged. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -7,7 +7,7 @@ import { RepairPeers } from "../../../src/services/repair/repair-peers.js";
 import { Scrubber } from "../../../src/services/repair/scrubber.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-it("reads soon after the start, at its rate, then rests, and stops in the middle of a pass", async () => {
+it("the scrubber starts after its delay, reads at its rate, rests between passes, and can stop during one", async () => {
   const clock = new ManualClock();
   const startMs = clock.monotonicMs();
   const readAtMs: number[] = [];

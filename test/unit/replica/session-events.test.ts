@@ -1,14 +1,14 @@
-/** What one process is told of its clients' sessions: by effects of the log, or by what lies between two states when a snapshot took their place. */
+/** The session events that one process gets: from the log's effects, or from comparing the states before and after a snapshot. */
 import { describe, expect, it } from "vitest";
 import { SessionEvents } from "../../../src/replica/client-events.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ShareScript } from "../state-machine/share-script.js";
 
-/** What is in a snapshot. */
+/** The changes that a snapshot contains. */
 type Skipped = (it: ShareScript) => unknown;
 
-/** What node 1 is told, in words: `a is displaced: taken_over`, `b is given 1q1 2q2`. */
+/** Records node 1's session events as text: `a is displaced: taken_over`, `b is given 1q1 2q2`. */
 class Told {
   readonly script: ShareScript;
   readonly words: string[] = [];
@@ -26,14 +26,14 @@ class Told {
     });
   }
 
-  /** All of this comes out of the log. */
+  /** Passes on the effects of an applied log entry. */
   applied({ effects }: Applied): void {
     for (const effect of effects)
       if (effect.kind === "shared-assigned" || effect.kind === "session-displaced")
         this.#events.happened(effect);
   }
 
-  /** All of this is in a snapshot that takes the place of the state. */
+  /** Applies `change` as if it arrived in a snapshot, and returns the resulting events. */
   skips(change: Skipped): readonly string[] {
     const { driver } = this.script;
     driver.checkpoint();
@@ -45,7 +45,7 @@ class Told {
   }
 }
 
-/** `a` and `b` are members at node 1. */
+/** `a` and `b` are members of a shared subscription, connected to node 1. */
 function twoMembers(): Told {
   const script = new ShareScript();
   script.join("a", { qos: 2 });
@@ -53,8 +53,8 @@ function twoMembers(): Told {
   return new Told(script);
 }
 
-describe("by effects", () => {
-  it("of its own connections only", () => {
+describe("session events from log effects", () => {
+  it("are reported only for this node's own connections", () => {
     const told = twoMembers();
     told.script.open("elsewhere", {}, "2");
     told.applied(told.script.driver.apply({ kind: "displace-session", clientId: "a", forget: false }));
@@ -65,23 +65,27 @@ describe("by effects", () => {
   });
 });
 
-describe("messages of shares that were given within a snapshot", () => {
+describe("shared-subscription assignments within a snapshot", () => {
   it.each<[string, Skipped, readonly string[]]>([
-    ["nothing", () => undefined, []],
-    ["new ones", (it) => it.publish(1, 4), ["a is given 3q1 5q1", "b is given 4q1 6q1"]],
-    ["of QoS 2", (it) => it.publish(2), ["a is given 3q2"]],
-    // No state has it (at most once).
-    ["of QoS 0", (it) => it.publish(0, 2), []],
-    ["what was known is dealt with", (it) => it.done("a", 1), []],
-    ["what was known was received", (it) => it.received("a", 1), []],
+    ["are not reported if nothing changed", () => undefined, []],
     [
-      "the other one's come back to it, again",
+      "are reported for new QoS 1 messages",
+      (it) => it.publish(1, 4),
+      ["a is given 3q1 5q1", "b is given 4q1 6q1"],
+    ],
+    ["are reported for a new QoS 2 message", (it) => it.publish(2), ["a is given 3q2"]],
+    // A QoS 0 assignment is not stored in the state (at most once).
+    ["are not reported for QoS 0 messages", (it) => it.publish(0, 2), []],
+    ["are not repeated when a known message is acknowledged", (it) => it.done("a", 1), []],
+    ["are not repeated when a known message gets its PUBREC", (it) => it.received("a", 1), []],
+    [
+      "are reported for the remaining member when the other one disconnects",
       (it) => {
         it.publish(1);
         it.close("b");
         it.publish(1);
       },
-      // Of b's, that of QoS 1 does; what went to b with QoS 2 stays b's.
+      // Both QoS 1 messages go to a. The QoS 2 message that b holds stays with b.
       ["a is given 3q1 4q1", "b of epoch 1 is displaced: node_down"],
     ],
   ])("%s", (_what, change, expected) => {
@@ -90,7 +94,7 @@ describe("messages of shares that were given within a snapshot", () => {
     expect(told.skips(change)).toEqual(expected);
   });
 
-  it("are told once: what a second snapshot adds is all that the second tells", () => {
+  it("are reported once: a second snapshot reports only what it adds", () => {
     const told = twoMembers();
     expect(told.skips((it) => it.publish(1))).toEqual(["a is given 1q1"]);
     expect(told.skips((it) => it.publish(1))).toEqual(["b is given 2q1"]);
@@ -98,13 +102,13 @@ describe("messages of shares that were given within a snapshot", () => {
   });
 });
 
-describe("connections that ended within a snapshot", () => {
+describe("a connection that ended within a snapshot", () => {
   const reopened = { cleanStart: true };
   it.each<[string, Skipped, string]>([
-    ["taken over at another node", (it) => it.open("a", {}, "2"), "taken_over"],
-    ["with a clean start, as another session", (it) => it.open("a", reopened, "2"), "taken_over"],
+    ["it was taken over on another node", (it) => it.open("a", {}, "2"), "taken_over"],
+    ["it was taken over with Clean Start", (it) => it.open("a", reopened, "2"), "taken_over"],
     [
-      "taken over, and that connection is over as well",
+      "it was taken over by a connection that has also closed",
       (it) => {
         it.open("a", {}, "2");
         it.close("a");
@@ -112,23 +116,23 @@ describe("connections that ended within a snapshot", () => {
       "taken_over",
     ],
     [
-      "the node was thought dead",
+      "its node was declared down",
       (it) => it.driver.applyFrom("2", { kind: "node-down", node: "1", incarnation: 1 }),
       "node_down",
     ],
     [
-      "an operator ended it, which no state says",
+      "an operator ended it, with node_down because the state keeps no reason",
       (it) => it.driver.applyFrom("2", { kind: "displace-session", clientId: "a", forget: true }),
       "node_down",
     ],
-  ])("%s", (_what, change, reason) => {
+  ])("is reported as displaced when %s", (_what, change, reason) => {
     const script = new ShareScript();
     script.open("a");
     const words = new Told(script).skips(change);
     expect(words).toEqual([`a of epoch 1 is displaced: ${reason}`]);
   });
 
-  it("of another node or of an earlier start are nobody's here", () => {
+  it("is not reported if it belonged to another node or an earlier incarnation", () => {
     const script = new ShareScript();
     script.open("elsewhere", {}, "2");
     const told = new Told(script);

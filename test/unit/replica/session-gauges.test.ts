@@ -1,4 +1,4 @@
-/** What GET /metrics says of sessions and shares. */
+/** The metrics of sessions and shared subscriptions in GET /metrics. */
 
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
@@ -6,7 +6,7 @@ import { FEATURES } from "../../../src/state-machine/features.js";
 import { open, willOf } from "../state-machine/session-script.js";
 import { ShareScript } from "../state-machine/share-script.js";
 
-it("says what is there, and counts what was dropped", async () => {
+it("the metrics report current sessions and shared messages, and count wills and dropped messages", async () => {
   const script = new ShareScript({ sharedOutstandingMax: 1, sharedBacklogMax: 1 });
   const metrics = createMetrics();
   for (const feature of FEATURES) feature.metrics?.(metrics, () => script.driver.machine);

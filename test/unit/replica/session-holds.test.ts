@@ -1,4 +1,4 @@
-/** What sessions and shares hold back, told by a real machine. */
+/** Which messages sessions and shared subscriptions protect from retention, on a real state machine. */
 
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
@@ -16,14 +16,14 @@ class Story {
   readonly driver = new Driver();
   yields = 0;
 
-  /** Connects; gives what speaks for the session. */
+  /** Connects a client, and returns its session number and epoch. */
   open(clientId: string, changes: Parameters<typeof open>[1] = {}): { session: number; epoch: number } {
     const result = this.driver.result(open(clientId, changes));
     if (result.kind !== "opened") throw new Error(JSON.stringify(result));
     return result;
   }
 
-  /** A session that subscribed at the present head and went away. */
+  /** Creates a session that subscribes at the current head and then disconnects. */
   offline(clientId: string, ...subscriptions: Subscriptions): { session: number; epoch: number } {
     const { session, epoch } = this.open(clientId);
     this.apply(subscribe(session, epoch, ...subscriptions), close(session, epoch));
@@ -40,7 +40,7 @@ class Story {
     return this.driver.machine.head;
   }
 
-  /** What is held when of these topics everything would go up to these positions. */
+  /** The holds that apply if retention would remove these topics' messages up to these positions. */
   async holds(wouldGo: Record<string, number>): Promise<NeededMessages> {
     const holds = new NeededMessages(() => this.driver.machine, systemScheduler);
     await holds.gather(this.byId(wouldGo));
@@ -62,8 +62,8 @@ class Story {
   }
 }
 
-describe("a kept session holds back what it has not got", () => {
-  it("of the topics that it subscribed to, from where it stands", async () => {
+describe("a persistent session's hold on undelivered messages", () => {
+  it("covers its subscribed topics, from its cursor on", async () => {
     const story = new Story();
     story.publish("a", "b", "c");
     story.offline("one", { filter: "a" }, { filter: "b/#" });
@@ -71,7 +71,7 @@ describe("a kept session holds back what it has not got", () => {
     expect(await story.above({ a: 4, b: 5, c: 6, "b/x": 7 })).toEqual({ a: 3, b: 3, "b/x": 3 });
   });
 
-  it("also of the past that it asked for", async () => {
+  it("also covers the history that it requested", async () => {
     const story = new Story();
     story.apply({ kind: "adopt-behaviour", clusterVersion: HISTORY_SINCE });
     story.publish("a", "a", "b", "a");
@@ -85,7 +85,7 @@ describe("a kept session holds back what it has not got", () => {
     expect(await story.above({ a: 4 })).toEqual({});
   });
 
-  it("but nothing of what would not go anyway", async () => {
+  it("is not reported for messages that retention would not remove", async () => {
     const story = new Story();
     story.publish("a");
     story.offline("one", { filter: "a" });
@@ -96,7 +96,7 @@ describe("a kept session holds back what it has not got", () => {
     expect(await story.above({})).toEqual({});
   });
 
-  it("and the one that is furthest back decides", async () => {
+  it("starts at the lowest cursor when several sessions share a topic", async () => {
     const story = new Story();
     story.publish("a");
     const late = story.offline("late", { filter: "a", qos: 2 });
@@ -115,7 +115,7 @@ describe("a kept session holds back what it has not got", () => {
     expect(await story.above({ a: 5 })).toEqual({ a: 2 });
   });
 
-  it("from where each subscription begins, when that is later", async () => {
+  it("starts where each subscription began, if that is after the cursor", async () => {
     const story = new Story();
     const { session, epoch } = story.open("one");
     story.apply(subscribe(session, epoch, { filter: "a" }));
@@ -125,7 +125,7 @@ describe("a kept session holds back what it has not got", () => {
     expect(await story.above({ a: 3, b: 4 })).toEqual({ a: 0, b: 2 });
   });
 
-  it("also by a subscription that it gave up, until its cursor has passed that", async () => {
+  it("covers an ended subscription until the cursor has passed it", async () => {
     const story = new Story();
     const { session, epoch } = story.open("one");
     story.apply(subscribe(session, epoch, { filter: "a" }));
@@ -137,7 +137,7 @@ describe("a kept session holds back what it has not got", () => {
     expect(await story.above({ a: 2 })).toEqual({});
   });
 
-  it("but nothing at QoS 0, and nothing when it ends with its connection", async () => {
+  it("does not exist for a QoS 0 subscription or a non-persistent session", async () => {
     const story = new Story();
     story.offline("careless", { filter: "a", qos: 0 });
     const { session, epoch } = story.open("clean", { cleanStart: true, expirySeconds: 0 });
@@ -146,7 +146,7 @@ describe("a kept session holds back what it has not got", () => {
     expect(await story.above({ a: 1 })).toEqual({});
   });
 
-  it("and a share holds what it did not get rid of, as long as a session has it", async () => {
+  it("covers a shared subscription's backlog while the subscription has a member", async () => {
     const story = new Story();
     story.publish("jobs/1");
     story.offline("worker", { filter: "jobs/+", share: "g" });
@@ -158,8 +158,8 @@ describe("a kept session holds back what it has not got", () => {
   });
 });
 
-describe("those who lose something are counted", () => {
-  it("once each, and only if they had not got that far", async () => {
+describe("the count of sessions that lose messages", () => {
+  it("includes each session once, and only if a lost message was still pending for it", async () => {
     const story = new Story();
     story.publish("a", "b", "c");
     story.offline("both", { filter: "a" }, { filter: "+" });
@@ -179,7 +179,7 @@ describe("those who lose something are counted", () => {
   });
 });
 
-it("holds QoS 0 messages only for consumers, and charges no session for them", async () => {
+it("QoS 0 messages are held only for consumers, and no session is charged for them", async () => {
   const story = new Story();
   story.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   story.offline("viewer", { filter: "cam/#" });
@@ -194,7 +194,7 @@ it("holds QoS 0 messages only for consumers, and charges no session for them", a
   expect([ranks[0], ranks[3]]).toEqual([100, 500_100]);
 });
 
-it("goes through many sessions in turns, with the present machine after each", async () => {
+it("gathering the holds of many sessions yields to other work, and continues on the current state", async () => {
   const story = new Story();
   for (let i = 0; i < 500; i += 1) {
     story.offline(`c${i}`, ...Array.from({ length: 10 }, (_, at) => ({ filter: `t/${i}/${at}` })));

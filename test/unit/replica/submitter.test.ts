@@ -1,4 +1,4 @@
-/** The proposer: batches while one is in flight, answers in order, refuses what is too much. */
+/** The submitter batches commands while a batch is in flight, returns results in order, and rejects overload. */
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { Scheduler } from "../../../common/scheduler.js";
@@ -14,7 +14,7 @@ import { Needs } from "../../../src/state-machine/needs.js";
 import { admissionOf, type TestAdmission } from "../../support/admission.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
-/** Tasks wait until the script lets them run. */
+/** A clock whose tasks run only when the test calls `run`. */
 class ScriptedClock implements Clock {
   readonly scheduler: Scheduler = new Scheduler(this);
   tasks: (() => void)[] = [];
@@ -91,7 +91,7 @@ describe("Submitter", () => {
     });
   }
 
-  /** Submits a user's command that causes so many further bytes, if the queue admits it. */
+  /** Submits a user's command that causes `causedBytes` of further writes, if the queue admits it. */
   function submitAs(submitter: Submitter, command: Command, user: string | null, causedBytes: number): void {
     const reservation = new Reservation(user);
     const needs = Object.assign(new Needs(), { causedBytes });
@@ -118,7 +118,7 @@ describe("Submitter", () => {
         : [],
     );
 
-  test("commands that arrive together are proposed together, after what is readable was read", () => {
+  test("proposes commands that arrive in the same event loop turn as one batch", () => {
     const submitter = create();
     submit(submitter, "a");
     submit(submitter, "b");
@@ -132,7 +132,7 @@ describe("Submitter", () => {
     ["bytes", { submitBytesMax: 200 }, 0],
     ["commands", { submitCommandsMax: 20 }, 0],
     ["caused bytes", {}, 3_000],
-  ])("a queue that is full of %s refuses the user that fills it, and no other", (_, limits, causedBytes) => {
+  ])("rejects only the user that has filled the queue's limit on %s", (_, limits, causedBytes) => {
     const submitter = create(limits);
     const isTaken = (user: string, copied: number): boolean => {
       const before = submitter.pendingCommands;
@@ -150,23 +150,26 @@ describe("Submitter", () => {
     expect([control.ledger.bytes, fill()]).toEqual([0, taken]);
   });
 
-  test.each(["greedy", null])("a command of %s that would copy gigabytes holds up no plain one", (user) => {
-    const submitter = create();
-    for (let count = 0; count < 3; count += 1) submitAs(submitter, publish("a"), user, 1e9);
-    const before = submitter.pendingCommands;
-    submitAs(submitter, publish("b"), user && "ana", 0);
-    submitter.submit({ kind: "tick" }, () => undefined);
-    expect([before, submitter.pendingCommands]).toEqual([2, 4]);
-  });
+  test.each(["greedy", null])(
+    "still queues ordinary commands after one from user %s that would copy gigabytes",
+    (user) => {
+      const submitter = create();
+      for (let count = 0; count < 3; count += 1) submitAs(submitter, publish("a"), user, 1e9);
+      const before = submitter.pendingCommands;
+      submitAs(submitter, publish("b"), user && "ana", 0);
+      submitter.submit({ kind: "tick" }, () => undefined);
+      expect([before, submitter.pendingCommands]).toEqual([2, 4]);
+    },
+  );
 
-  test("a batch ends before it copies more than the machine allows an envelope", () => {
+  test("ends a batch before it would copy more than the state machine allows per envelope", () => {
     const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
     for (const text of ["a", "b", "c"]) submitAs(submitter, publish(text), null, 2e6);
     clock.run();
     expect(proposed.map(payloadsOf)).toEqual([["a", "b"], ["c"]]);
   });
 
-  test("answers come only when the batch is applied, in the order of submission", () => {
+  test("returns results only when the batch is applied, in submission order", () => {
     const submitter = create();
     submit(submitter, "a");
     submit(submitter, "b");
@@ -176,7 +179,7 @@ describe("Submitter", () => {
     expect(answers).toEqual(["a@0", "b@1"]);
   });
 
-  test("while a batch is in flight the next one fills, and leaves when the first is applied", () => {
+  test("fills the next batch while one is in flight, and proposes it when the first is applied", () => {
     const submitter = create();
     submit(submitter, "a");
     clock.run();
@@ -192,7 +195,7 @@ describe("Submitter", () => {
     { where: "a slow cluster", commitMs: 8, isAlone: false, batches: ["0", "2.5", "5", "7.5"] },
     { where: "a quick cluster", commitMs: 0.1, isAlone: false, batches: ["0", "1.25", "2.5", "3.75"] },
     { where: "a node alone", commitMs: 8, isAlone: true, batches: ["0"] },
-  ])("in $where the batches in flight end with the commands at $batches ms", (each) => {
+  ])("in $where, closes its in-flight batches after the commands at $batches ms", (each) => {
     const submitter = create({ proposalsInFlightMax: 4 }, each.isAlone);
     submit(submitter, "timed");
     clock.run();
@@ -208,7 +211,7 @@ describe("Submitter", () => {
     expect(answers).toHaveLength(10);
   });
 
-  test("a batch that has grown to the target leaves at once, up to the number in flight", () => {
+  test("proposes a batch at once when it reaches the target size, up to the in-flight limit", () => {
     const submitter = create({ proposalBytesTarget: 100 });
     for (const letter of ["a", "b", "c"]) submit(submitter, letter.repeat(100));
     expect(proposed).toHaveLength(2);
@@ -219,7 +222,7 @@ describe("Submitter", () => {
     expect(answers.map((answer) => answer.slice(-2))).toEqual(["@0", "@1", "@2"]);
   });
 
-  test("each batch carries the origin, the incarnation and the next sequence", () => {
+  test("stamps each batch with the origin, the incarnation and the next sequence number", () => {
     const submitter = create();
     for (const letter of ["a", "b"]) {
       submit(submitter, letter);
@@ -230,7 +233,7 @@ describe("Submitter", () => {
     }
   });
 
-  test("a proposal that Raft does not take is tried again, unchanged and in order", () => {
+  test("retries a proposal that Raft does not accept, unchanged and in order", () => {
     const submitter = create();
     takes = false;
     submit(submitter, "a");
@@ -244,7 +247,7 @@ describe("Submitter", () => {
     expect(answers).toEqual(["a@0", "b@1"]);
   });
 
-  test("past half of what may wait it is saturated, and tells once when it is not any more", () => {
+  test("is saturated above half of its queue limit, and signals once when it has drained", () => {
     const submitter = create({ submitCommandsMax: 4 });
     let told = 0;
     for (const letter of ["a", "b", "c"]) submit(submitter, letter);
@@ -259,7 +262,7 @@ describe("Submitter", () => {
     expect(submitter.pendingCommands).toBe(0);
   });
 
-  test("at the ceiling a command is refused as overloaded and nothing of it is proposed", () => {
+  test("rejects a command as overloaded at the queue limit, and does not propose it", () => {
     const submitter = create({ submitCommandsMax: 2 });
     for (const letter of ["a", "b", "c"]) submit(submitter, letter);
     expect(answers).toEqual(["c:overloaded"]);
@@ -267,7 +270,7 @@ describe("Submitter", () => {
     expect(payloadsOf(proposed[0])).toEqual(["a", "b"]);
   });
 
-  test("bytes that wait return to zero when all is applied", () => {
+  test("releases the queued bytes of applied batches, so repeated submissions never overload it", () => {
     const submitter = create({ submitBytesMax: 400, proposalBytesTarget: 100 });
     for (let round = 0; round < 20; round += 1) {
       submit(submitter, "x".repeat(150));
@@ -277,14 +280,17 @@ describe("Submitter", () => {
     expect(submitter.saturated).toBe(false);
   });
 
-  test.each(["disk_full", "not_ready"] as const)("refuses with %s when the node says so", (code) => {
-    const submitter = create();
-    refusal = () => code;
-    submit(submitter, "a");
-    expect(answers).toEqual([`a:${code}`]);
-  });
+  test.each(["disk_full", "not_ready"] as const)(
+    "rejects a command with %s when the node reports that state",
+    (code) => {
+      const submitter = create();
+      refusal = () => code;
+      submit(submitter, "a");
+      expect(answers).toEqual([`a:${code}`]);
+    },
+  );
 
-  test("takes what the node lets through while it refuses others", () => {
+  test("proposes a deletion while the node rejects publishes", () => {
     const submitter = create();
     refusal = (command) => (command.kind === "publish" ? "disk_full" : null);
     submit(submitter, "a");
@@ -296,7 +302,7 @@ describe("Submitter", () => {
     ]);
   });
 
-  test("no new batch goes ahead of one that was refused when it was proposed again", () => {
+  test("keeps a new batch behind one whose repeated proposal Raft did not accept", () => {
     const submitter = create();
     submit(submitter, "a");
     clock.run();
@@ -308,7 +314,7 @@ describe("Submitter", () => {
     expect(proposed.map((payload) => decodeEnvelope(payload).sequence)).toEqual([1, 2]);
   });
 
-  test("abandon tells everybody who waits, in flight or not", () => {
+  test("fails all queued and in-flight commands on abandon()", () => {
     const submitter = create();
     submit(submitter, "a");
     clock.run();
@@ -318,7 +324,7 @@ describe("Submitter", () => {
     expect(submitter.pendingCommands).toBe(0);
   });
 
-  test("entries of another node or of an earlier start are nobody's answer here", () => {
+  test("ignores applied entries from another node or an earlier incarnation", () => {
     const submitter = create();
     submit(submitter, "a");
     clock.run();

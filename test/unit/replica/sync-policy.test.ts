@@ -47,12 +47,12 @@ it.each<[string, Partial<SyncPolicyOptions>, string[]]>([
   ["a node that may be rolled back", { clusterVersionMax: 8 }, ["now", "now", "never"]],
   ["a starting node", { isStarting: () => true }, ["now", "now", "now"]],
   ["a node with an edge", { hasEdges: () => true }, ["now", "now", "deferred"]],
-])("chooses when %s syncs a QoS 0 message", (_name, options, timings) => {
+])("for each durability mode, %s syncs a QoS 0 message now, later or never", (_name, options, timings) => {
   const modes = ["fsync", "acked", "os"] as const;
   expect(modes.map((mode) => setUp(mode, options).timingOf(reading()))).toEqual(timings);
 });
 
-it("syncs whatever is acknowledged, becomes a job or fires a timer", () => {
+it("an entry is synced at once if it is acknowledged, creates a job or fires a timer", () => {
   const { driver, timingOf } = setUp();
   driver.apply(put(driver.machine, "worker", { filters: ["jobs/#"] }), delayOf("later", "key"));
   expect(timingOf(reading(), publishOf("room", "", { publisher: 1 }, { qos: 1 }))).toBe("now");
@@ -63,7 +63,7 @@ it("syncs whatever is acknowledged, becomes a job or fires a timer", () => {
   expect(timingOf(reading())).toBe("now");
 });
 
-it("syncs only those readings of a watched topic that raise or clear its alarm", () => {
+it("a reading on a watched topic is synced at once only if it raises or clears an alarm", () => {
   const { driver, timingOf } = setUp();
   const settings = { filter: "room", where: [], when: "t > 8", until: "", forMs: 0 };
   driver.apply({ kind: "set-alarm", name: "hot", settings });
@@ -76,7 +76,7 @@ it("syncs only those readings of a watched topic that raise or clear its alarm",
   expect(timings).toEqual(["deferred", "now", "deferred", "now", "deferred"]);
 });
 
-it("syncs 50 readings a second twice in ten seconds", () => {
+it("50 readings a second cause only two syncs in ten seconds", () => {
   const { clock, sync, timingOf } = setUp();
   for (let count = 0; count < 500; count += 1) {
     timingOf(reading());
@@ -85,7 +85,7 @@ it("syncs 50 readings a second twice in ten seconds", () => {
   expect(sync).toHaveBeenCalledTimes(2);
 });
 
-it("remembers the tags of hundreds of crashes", () => {
+it("the stream tags of 300 crashes are all remembered", () => {
   const { driver } = setUp();
   for (let tag = 1000; tag < 1300; tag += 1)
     driver.apply({ kind: "genesis", streamTag: String(tag), afterCrash: true });

@@ -1,4 +1,4 @@
-/** Members ask for the voters' clocks, and the leader brings the time into a log where nothing happens. */
+/** Members poll the voters' clocks, and the leader advances log time with ticks while the log is idle. */
 import { beforeEach, expect, it } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { LogClock } from "../../../src/commands/log-clock.js";
@@ -71,7 +71,7 @@ beforeEach(() => {
   });
 });
 
-/** Second by second, so that answers come in between. */
+/** Advances time second by second, so that poll responses arrive in between. */
 async function pass(seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second += 1) {
     own.advance(1_000);
@@ -80,7 +80,7 @@ async function pass(seconds: number): Promise<void> {
   }
 }
 
-it("asks at once, every ten seconds, and when its wall clock is set, whether or not it leads", async () => {
+it("a member polls the clocks at startup, every ten seconds and when its wall clock is set, leader or not", async () => {
   await keeper.start(() => true);
   expect(asked).toBe(1);
   await pass(25);
@@ -94,27 +94,27 @@ it("asks at once, every ten seconds, and when its wall clock is set, whether or 
   expect(asked).toBe(7);
 });
 
-it("asks every second while the log's time has a lag", async () => {
+it("the leader polls the clocks every second while log time lags", async () => {
   spreadMs = HOUR_MS;
   await keeper.start(() => true);
   await pass(5);
   expect(asked).toBe(6);
 });
 
-it("asks again in a second when there is no majority", async () => {
+it("the leader polls the clocks again after a second when no majority responds", async () => {
   await keeper.start(() => true);
   majorityMs = () => null;
   await pass(12);
   expect(asked).toBe(4);
 });
 
-it("brings the time after the group was down, before it resolves", async () => {
+it("after cluster downtime, the leader proposes a tick before start() resolves", async () => {
   own.jump(2 * HOUR_MS);
   await keeper.start(() => true);
   expect(brought).toEqual([{ kind: "tick", atMs: START_MS + 2 * HOUR_MS }]);
 });
 
-it("brings the time once a minute where nobody else does", async () => {
+it("the leader proposes a tick once a minute if no other entry advances log time", async () => {
   await keeper.start(() => true);
   await pass(59);
   expect(brought).toEqual([]);
@@ -125,7 +125,7 @@ it("brings the time once a minute where nobody else does", async () => {
   expect(brought).toHaveLength(1);
 });
 
-it("a follower that starts waits for the leader's time, and does not take its wall clock's", async () => {
+it("a starting follower waits for the leader's time instead of using its own wall clock", async () => {
   isReadyLeader = false;
   own.jump(HOUR_MS);
   const started = keeper.start(() => true);
@@ -146,7 +146,7 @@ it("a follower among older releases takes the time from the log, which may lag b
   expect(clock.nowMs()).toBe(START_MS + 42_000);
 });
 
-it("stops", async () => {
+it("the timekeeper neither polls nor ticks after stop()", async () => {
   await keeper.start(() => true);
   keeper.stop();
   await pass(100);

@@ -15,19 +15,19 @@ function limitedTo(topicsMax: number) {
   return { driver, ...admissionOf(() => driver.machine, { topicsMax }) };
 }
 
-it("admits a burst only up to the limit, but any number of messages to the admitted topics", () => {
+it("a burst creates topics only up to the limit, but may send any number of messages to those topics", () => {
   const { admit } = limitedTo(2);
   expect([..."aabcabd"].filter((topic) => admit(publish(topic)).kind === "reserved")).toEqual([..."aabab"]);
 });
 
-it("counts a topic once if it is created while another publish to it is in flight", () => {
+it("a topic counts once if it is created while another publish to it is in flight", () => {
   const { admit, driver } = limitedTo(2);
   admit(publish("a"));
   driver.apply(publish("a"));
   expect([admit(publish("b")).kind, admit(publish("c")).kind]).toEqual(["reserved", "failed"]);
 });
 
-it("frees a topic's place when the last command that would create it has failed", () => {
+it("a topic's slot is freed when the last command that would create it has failed", () => {
   const { admit, ledger } = limitedTo(1);
   for (const reservation of [admit(publish("a")), admit(publish("a"))]) {
     expect(admit(publish("b"))).toMatchObject({ code: "too_many_topics" });
@@ -36,7 +36,7 @@ it("frees a topic's place when the last command that would create it has failed"
   expect(admit(publish("b")).kind).toBe("reserved");
 });
 
-it("limits the status topics of a burst of clients separately from other topics", () => {
+it("the status topics of a burst of clients are limited separately from other topics", () => {
   const { admit, admission, driver } = limitedTo(2);
   driver.apply({ kind: "announce-clients", isOn: true });
   const announced = [..."abcd"].filter((id) => {
@@ -48,7 +48,7 @@ it("limits the status topics of a burst of clients separately from other topics"
   expect(admit(publish("a")).kind).toBe("reserved");
 });
 
-it("leaves topics for others when two users send bursts at once", () => {
+it("two users' simultaneous bursts leave topic capacity for others", () => {
   const { machine } = withUsers();
   const { admit } = admissionOf(() => machine, { topicsMax: 1_000 });
   const admitted = ["ana", "bob"].map((user) => {

@@ -1,11 +1,11 @@
-/** The topics that a snapshot takes away. */
+/** The topics that disappear when a snapshot is installed. */
 import { expect, it } from "vitest";
 import { topicsBefore } from "../../../src/replica/topic-directory.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
 
-it("a topic that ended inside a snapshot does not count as deleted", () => {
+it("an empty topic that was removed within a snapshot does not count as deleted", () => {
   const driver = new Driver();
   driver.apply(
     { kind: "adopt-behaviour", clusterVersion: 2 },
