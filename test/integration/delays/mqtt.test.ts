@@ -102,7 +102,7 @@ it("a topic alias for a $delayed/ topic keeps the delay, and an invalid one is r
 
 it.each([
   ["clean", {}],
-  ["kept", v5.KEPT],
+  ["persistent", v5.KEPT],
 ])("a duplicate QoS 2 publish in a %s session is stored only once", async (name, options) => {
   const client = await v5.connected(node.mqttPort, name, options);
   onTestFinished(() => client.drop());
