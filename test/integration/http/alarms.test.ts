@@ -1,4 +1,4 @@
-/** Alarms at a real node: the routes, the client, the command line and the rights. */
+/** Tests alarms on a real node: the routes, the client, the command line and the permissions. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { overviewFindings } from "../../../src/cli/doctor/overview-findings.js";
@@ -62,7 +62,7 @@ it.each<[object, RegExp, string?]>([
   expect([answer.status, await answer.json()]).toMatchObject([400, { detail: expect.stringMatching(cause) }]);
 });
 
-it("judges the topics that are there, and tells before what it would raise", async () => {
+it("a new rule evaluates existing topics, and a dry run reports what it would raise", async () => {
   await Promise.all(
     Array.from({ length: 600 }, (_, n) => client.publish(`shops/${n}/freezer`, { t: n === 7 ? -3 : -20 })),
   );
@@ -94,7 +94,7 @@ it("judges the topics that are there, and tells before what it would raise", asy
   expect(await alarmsOf("warm")).toEqual(["raised shops/7/freezer", "cleared shops/7/freezer"]);
 });
 
-it("raises a silence by itself, also of a topic that never had a message, and at once if it has lasted", async () => {
+it("a silence rule raises an alarm for a topic without messages, and at once for one that is already silent", async () => {
   await client.publish("quiet/a", "1");
   expect((await said("alarm set never quiet/b --silent 1s")).out).toBe(
     "set never quiet/b --silent 1s\n1 topic watched; 0 raised now\n",
@@ -145,13 +145,13 @@ it("at cluster version 8, a new rule evaluates a late last message, and cannot d
   expect(await (await fetch(`${url}/alarms/probe`, request)).text()).toContain("upgrade_pending");
 });
 
-it("notices the slips of a shell, and a topic that never had a message", async () => {
+it("the CLI points out an unquoted condition, a topic without messages and a filter that misses $alarms", async () => {
   await expect(said("alarm set slip t --when temperature")).rejects.toThrow(/in quotes/);
   expect((await said("alarm set slip frezer --when '> 1'")).notes).toContain("no message yet");
   expect((await said("consumer add slip /#")).notes).toContain("'$alarms/#'");
 });
 
-it("shows an alarm by grants, and lets nobody write one", async () => {
+it("reading an alarm needs a grant, and even an admin cannot publish to $alarms", async () => {
   const closed = await autoClose(startTestNode());
   const admin = await Admin.close(closed.url);
   const [root, shop, all] = [

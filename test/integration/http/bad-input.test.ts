@@ -1,4 +1,4 @@
-/** What strangers send: no HTTP, too much of it, too slowly. Each gets the protocol's own error and a closed connection. */
+/** Tests malformed, oversized and slow requests. Each gets an HTTP error and a closed connection. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { jsonOf } from "../../support/answers.js";
@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => host.close());
 
-/** Sends bytes, waits for the connection to be closed, gives the one answer. */
+/** Sends the bytes, waits until the connection closes, and returns the response. */
 async function answerTo(
   ...parts: readonly (string | Uint8Array)[]
 ): Promise<ReturnType<typeof parsedResponse>> {
@@ -25,43 +25,43 @@ async function isUnharmed(): Promise<boolean> {
   return (await fetch(`${host.url}/healthz`)).ok;
 }
 
-describe("what is not HTTP", () => {
+describe("input that is not valid HTTP", () => {
   it.each([
     ["nonsense", "hello\r\n\r\n"],
     ["MQTT", Uint8Array.of(0x10, 0x0c, 0, 4, 0x4d, 0x51, 0x54, 0x54, 4, 2, 0, 60, 0, 0)],
     ["TLS", Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0)],
     ["HTTP/9", "GET / HTTP/9.0\r\n\r\n"],
-    ["a space in a name", "GET / HTTP/1.1\r\nHost : x\r\n\r\n"],
-    ["NUL in a value", "GET / HTTP/1.1\r\nHost: x\r\nA: b\0c\r\n\r\n"],
-    ["a bare CR in a value", "GET / HTTP/1.1\r\nHost: x\r\nA: b\rB: c\r\n\r\n"],
+    ["a space in a header name", "GET / HTTP/1.1\r\nHost : x\r\n\r\n"],
+    ["NUL in a header value", "GET / HTTP/1.1\r\nHost: x\r\nA: b\0c\r\n\r\n"],
+    ["a bare CR in a header value", "GET / HTTP/1.1\r\nHost: x\r\nA: b\rB: c\r\n\r\n"],
     [
       "two lengths",
       "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nxx",
     ],
     [
-      "a length and chunks",
+      "both Content-Length and chunked encoding",
       "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
     ],
     ["a negative length", "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n"],
-    ["a length beyond numbers", `POST / HTTP/1.1\r\nHost: x\r\nContent-Length: ${"9".repeat(30)}\r\n\r\n`],
+    ["a 30-digit length", `POST / HTTP/1.1\r\nHost: x\r\nContent-Length: ${"9".repeat(30)}\r\n\r\n`],
     [
-      "a chunk size that is none",
+      "an invalid chunk size",
       "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
     ],
     ["no host", "GET /healthz HTTP/1.1\r\n\r\n"],
-  ])("%s is 400, and closed", async (_name, bytes) => {
+  ])("%s gets a 400 and a closed connection", async (_name, bytes) => {
     const { status, headers } = await answerTo(bytes);
     expect([status, headers["connection"]]).toEqual([400, "close"]);
     expect(await isUnharmed()).toBe(true);
   });
 
-  it("is told so as a problem", async () => {
+  it("gets a problem document", async () => {
     const { headers, body } = await answerTo("hello\r\n\r\n");
     expect(headers["content-type"]).toBe("application/problem+json");
     expect(JSON.parse(body)).toMatchObject({ status: 400, code: "invalid_request" });
   });
 
-  it("after a publish does not look like the publish's answer", async () => {
+  it("after a pending publish gets no response, which could be mistaken for that of the publish", async () => {
     const commit = host.broker.holdCommits();
     const raw = await RawConnection.open(host.port);
     raw.sendHead("POST /topics/a/messages HTTP/1.1", "Host: x", "Content-Length: 1");
@@ -70,7 +70,7 @@ describe("what is not HTTP", () => {
     commit();
   });
 
-  it("after an answer is told as always", async () => {
+  it("after a completed request gets invalid_request", async () => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead("GET /healthz HTTP/1.1", "Host: x");
     await raw.until((text) => text.endsWith('{"status":"ok"}'));
@@ -88,15 +88,15 @@ describe("what is not HTTP", () => {
   });
 });
 
-describe("too much", () => {
-  it("of headers is 431", async () => {
+describe("an oversized request", () => {
+  it("gets a 431 for large headers", async () => {
     const { status, body } = await answerTo(
       `GET /healthz HTTP/1.1\r\nHost: x\r\nA: ${"b".repeat(17_000)}\r\n\r\n`,
     );
     expect([status, JSON.parse(body).code]).toEqual([431, "invalid_request"]);
   });
 
-  it("of a path is 431, and up to there an invalid topic", async () => {
+  it("gets a 431 for a 17 KB path, and invalid_topic for an 8 KB one", async () => {
     expect((await answerTo(`GET /topics/${"x".repeat(17_000)} HTTP/1.1\r\nHost: x\r\n\r\n`)).status).toBe(
       431,
     );
@@ -104,15 +104,15 @@ describe("too much", () => {
     expect([long.status, (await jsonOf(long)).code]).toEqual([400, "invalid_topic"]);
   });
 
-  it("of chunk extensions is 413", async () => {
+  it("gets a 413 for large chunk extensions", async () => {
     const head = "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n";
     const { status } = await answerTo(head, `1;${"a".repeat(20_000)}\r\nx\r\n0\r\n\r\n`);
     expect(status).toBe(413);
   });
 });
 
-describe("too slowly", () => {
-  // Only these tests have short deadlines, which a sound request can miss on a busy machine.
+describe("request timeouts", () => {
+  // Only these tests use short timeouts, because a valid request can exceed them on a busy machine.
   beforeAll(async () => {
     const patient = host;
     host = await startHttpHost({ headersTimeoutMs: 600, requestTimeoutMs: 600 });
@@ -123,19 +123,16 @@ describe("too slowly", () => {
   });
 
   it.each([
-    ["nothing at all", []],
-    ["half a line", ["GET /hea"]],
-    ["headers without end", ["GET /healthz HTTP/1.1\r\nHost: x\r\nA: b\r\n"]],
-    [
-      "a body that does not come",
-      ["POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nab"],
-    ],
-  ])("%s is 408, and closed", async (_name, parts) => {
+    ["a connection that sends nothing", []],
+    ["half a request line", ["GET /hea"]],
+    ["an unfinished header section", ["GET /healthz HTTP/1.1\r\nHost: x\r\nA: b\r\n"]],
+    ["an incomplete body", ["POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nab"]],
+  ])("%s gets a 408 and a closed connection", async (_name, parts) => {
     const { status, headers } = await answerTo(...parts);
     expect([status, headers["content-type"]]).toEqual([408, "application/problem+json"]);
   });
 
-  it("a byte now and then buys no time (slowloris)", async () => {
+  it("trickling bytes does not extend the timeout (slowloris)", async () => {
     const raw = await RawConnection.open(host.port);
     raw.send("GET /healthz HTTP/1.1\r\nHost: x\r\n");
     const drip = setInterval(() => raw.send("a"), 20);
@@ -143,7 +140,7 @@ describe("too slowly", () => {
     clearInterval(drip);
   });
 
-  it("a stream lives on, however long it lasts", async () => {
+  it("an event stream stays open past the timeout", async () => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead("GET /topics/long/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
@@ -155,8 +152,8 @@ describe("too slowly", () => {
   });
 });
 
-describe("too many connections", () => {
-  it("are told 503, and those that are in stay in", async () => {
+describe("connection limits", () => {
+  it("a connection over the limit gets a 503, and is accepted once another closes", async () => {
     const small = await startHttpHost({ connectionsMax: 2 });
     const inside = [await RawConnection.open(small.port), await RawConnection.open(small.port)];
     const get = ["GET /healthz HTTP/1.1", "Host: x"];
@@ -179,7 +176,7 @@ describe("too many connections", () => {
   });
 });
 
-it("too many sockets of all protocol servers together: the connection is closed, and one that leaves makes room", async () => {
+it("a connection over the socket limit of all protocols is closed, and is accepted once a socket is free", async () => {
   const sockets = new SocketBudget(2);
   const small = await startHttpHost({ sockets });
   sockets.take();
@@ -211,7 +208,7 @@ describe("paths", () => {
     ["http://elsewhere/nowhere", 404, "not_found"],
     ["/topics/praça", 400, "invalid_request"],
     ["*", 404, "not_found"],
-  ])("GET %s is %i %s", async (path, status, code) => {
+  ])("GET %s returns %i %s", async (path, status, code) => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead(`GET ${path} HTTP/1.1`, "Host: x", "Connection: close");
     const answer = parsedResponse(await raw.closed());

@@ -1,4 +1,4 @@
-/** The same requests through the shortcut and through Node's server alone, plain and over TLS: a client cannot tell which it got. */
+/** Sends the same requests through the publish shortcut and through Node's HTTP server, with and without TLS. The results must match. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { Server } from "node:http";
 import { connect, type Socket } from "node:net";
@@ -98,7 +98,7 @@ const OTHERS = [
   post(PATH).replaceAll("\r\n", "\n"),
 ];
 
-/** As a monitoring agent might: a listener for `data` right behind that of Node's server. */
+/** Adds a `data` listener right after that of Node's server, as a monitoring agent might. */
 function addListenerBehindNodes(): () => void {
   const { emit } = Server.prototype;
   const spy = vi.spyOn(Server.prototype, "emit").mockImplementation(function (
@@ -125,7 +125,7 @@ async function start(): Promise<TlsNode> {
   return started;
 }
 
-/** The answer to a request on a connection that has published before, and whether Node's server saw the request. */
+/** Sends a request on a connection that has already published. Returns the response and whether Node's server saw the request. */
 async function answerOf({ node, https }: TlsNode, isTls: boolean, request: string) {
   const socket = isTls ? connectTls({ ...placeOf(https), ca: root.cert }) : connect(placeOf(node.http));
   const chunks = socket.setEncoding("latin1")[Symbol.asyncIterator]();
@@ -141,7 +141,7 @@ async function answerOf({ node, https }: TlsNode, isTls: boolean, request: strin
   expect((await exchange(post(PATH))).status).toBe(201);
   let isParsed = false;
   const seen = (event: unknown): void => {
-    // Connections to two nodes can have the same port at the client's end.
+    // Connections to two different nodes can have the same client port.
     const { remotePort, localPort } = (event as { socket: Socket }).socket;
     isParsed ||= remotePort === socket.localPort && localPort === socket.remotePort;
   };
@@ -170,7 +170,7 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([short.close(), long.close()]));
 
-it("the shortcut steps aside where Node's listeners are not as it expects, and says so", async () => {
+it("when a socket has unexpected listeners, the shortcut is disabled with a warning in the log", async () => {
   const said = ({ lines }: TlsNode): number =>
     lines.filter(({ msg }) => /slower than usual/.test(String(msg))).length;
   expect([said(short), said(long)]).toEqual([0, 1]);
@@ -181,7 +181,7 @@ it("the shortcut steps aside where Node's listeners are not as it expects, and s
 });
 
 describe.each([false, true])("with TLS: %s", (isTls) => {
-  it("each request gets the same answer, and the same is stored", async () => {
+  it("both paths return the same responses and store the same messages", async () => {
     for (const request of [...TAKEN, ...OTHERS]) {
       const [one, other] = await Promise.all([
         answerOf(short, isTls, request),

@@ -1,4 +1,4 @@
-/** Every client and session can be named and ended, whatever its id. */
+/** Tests that every client and session can be looked up and removed, whatever its id. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
@@ -21,7 +21,7 @@ const listed = async (): Promise<{ id: string; edge: string }[]> =>
   (await ask(node.url, "GET /clients")).json.clients;
 const protocols = async (): Promise<string[]> => (await listed()).map(({ edge }) => edge);
 
-describe("an MQTT client with the id of a stream", () => {
+describe("an MQTT client with the same id as an SSE stream", () => {
   async function twins(): Promise<string> {
     await expect.poll(protocols).toEqual([]);
     await autoClose(StreamClient.open(`${node.url}/topics/a/stream`));
@@ -30,7 +30,7 @@ describe("an MQTT client with the id of a stream", () => {
     return id;
   }
 
-  it("does not take the request that is meant for the stream, and is ended by the next", async () => {
+  it("survives the first DELETE, which ends the stream, and is disconnected by the second", async () => {
     const id = await twins();
     expect(await outcome(`DELETE /clients/${id}`)).toBe(204);
     await expect.poll(protocols).toEqual(["mqtt"]);
@@ -41,7 +41,7 @@ describe("an MQTT client with the id of a stream", () => {
   it.each([
     ["mqtt", "sse"],
     ["sse", "mqtt"],
-  ])("?edge=%s never ends the other", async (protocol, other) => {
+  ])("DELETE with ?edge=%s disconnects only the client of that protocol", async (protocol, other) => {
     const line = `DELETE /clients/${await twins()}?edge=${protocol}`;
     expect(await outcome(line)).toBe(204);
     await expect.poll(() => outcome(line)).toBe("not_found");
@@ -64,7 +64,7 @@ const IDS = [
 ];
 
 describe.each(IDS)("the id %j", (id) => {
-  it("is shown, disconnected and forgotten by the routes", async () => {
+  it("can be looked up, disconnected and deleted over HTTP", async () => {
     const client = await connect(id);
     const query = new URLSearchParams({ id });
     expect((await ask(node.url, `GET /session?${query}`)).json).toMatchObject({
@@ -77,7 +77,7 @@ describe.each(IDS)("the id %j", (id) => {
     expect(await outcome(`GET /session?${query}`)).toBe("session_not_found");
   });
 
-  it("is shown and forgotten by the command line", async () => {
+  it("can be looked up and deleted with the CLI", async () => {
     await connect(id);
     const said = async (verb: string): Promise<string> =>
       String((await run(["sessions", verb, "--url", node.url, "--", id])).stdout);
@@ -87,7 +87,7 @@ describe.each(IDS)("the id %j", (id) => {
   });
 });
 
-it("a client that sends no id is ended by the one that it was given", async () => {
+it("a client that sends no id can be disconnected by its assigned id", async () => {
   await expect.poll(protocols).toEqual([]);
   const client = await connect("");
   expect(await outcome(`DELETE /client?id=${(await listed())[0]!.id}`)).toBe(204);

@@ -1,4 +1,4 @@
-/** The group over HTTP: status, members, leadership; reads that wait for the group; positions; what a group without a leader answers. */
+/** Tests the cluster over HTTP: status, membership, leadership, consistent reads, positions and responses without a leader. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { callsTo, postMessage } from "../../support/http-calls.js";
@@ -14,14 +14,14 @@ afterEach(() => host.close());
 
 const { get, send } = callsTo(() => host.url);
 
-/** As if another node had taken it and this one had only now applied it. */
+/** Publishes as if another node had accepted the message and this node had only just applied it. */
 async function publishBehind(topic: string): Promise<string> {
   await host.broker.perform(publishOf(topic, "x", {}, { retain: true }));
   return host.broker.eventId(host.broker.head);
 }
 
-describe("status", () => {
-  it("is the leader's, or with ?consistency=local the node's own", async () => {
+describe("GET /cluster", () => {
+  it("returns the leader's status, or the node's own with ?consistency=local", async () => {
     expect(await (await get("/cluster")).json()).toEqual({ ...host.broker.status(), edges: [] });
     await get("/cluster?consistency=linearizable");
     await get("/cluster?consistency=local");
@@ -32,7 +32,7 @@ describe("status", () => {
     ]);
   });
 
-  it("of a group without a leader is refused, not invented", async () => {
+  it("returns 503 no_leader when there is no leader", async () => {
     host.cluster.refusal = "no_leader";
     const response = await get("/cluster");
     expect(response.headers.get("retry-after")).toBe("1");
@@ -41,7 +41,7 @@ describe("status", () => {
 });
 
 describe("members", () => {
-  it("are added as voters to be", async () => {
+  it("are added as learners that will become voters", async () => {
     const response = await send("POST", "/cluster/members", { id: "4", peer: "node-4:7004", tag: "abc" });
     expect(response.status).toBe(201);
     expect(await response.json()).toEqual({
@@ -54,7 +54,7 @@ describe("members", () => {
     ]);
   });
 
-  it("are added as learners for good, and before they are there", async () => {
+  it("are added as permanent learners with learner: true, and need no tag", async () => {
     await send("POST", "/cluster/members", { id: "5", peer: "[::1]:7005", learner: true });
     expect(host.cluster.calls).toEqual([
       ["addMember", { id: "5", peer: "[::1]:7005", tag: "", wantsVote: false }],
@@ -75,7 +75,7 @@ describe("members", () => {
     [{ id: "4", peer: "a:1", learner: "yes" }, "learner"],
     [{ id: "4", peer: "a:1", role: "voter" }, "role"],
     [[], "the body"],
-  ])("are not added as %j", async (body, detail) => {
+  ])("are not added with the invalid body %j", async (body, detail) => {
     const response = await send("POST", "/cluster/members", body);
     const problem = await jsonOf(response);
     expect([response.status, problem.code]).toEqual([400, "invalid_request"]);
@@ -83,7 +83,7 @@ describe("members", () => {
     expect(host.cluster.calls).toEqual([]);
   });
 
-  it("are added by JSON alone", async () => {
+  it("are not added with a form body, which gets a 415", async () => {
     const body = new URLSearchParams({ id: "4", peer: "a:1" });
     const response = await fetch(`${host.url}/cluster/members`, { method: "POST", body });
     await expectProblem(response, 415, "unsupported_media_type");
@@ -99,11 +99,14 @@ describe("members", () => {
     ]);
   });
 
-  test.each(["0", "n4", "4%2F5", "-1", "%zz", "1".repeat(16)])("%s is no member's id", async (id) => {
-    await expectProblem(await send("DELETE", `/cluster/members/${id}`), 400, "invalid_request");
-    await expectProblem(await send("POST", `/cluster/members/${id}/promote`), 400, "invalid_request");
-    expect(host.cluster.calls).toEqual([]);
-  });
+  test.each(["0", "n4", "4%2F5", "-1", "%zz", "1".repeat(16)])(
+    "the invalid member id %s gets a 400",
+    async (id) => {
+      await expectProblem(await send("DELETE", `/cluster/members/${id}`), 400, "invalid_request");
+      await expectProblem(await send("POST", `/cluster/members/${id}/promote`), 400, "invalid_request");
+      expect(host.cluster.calls).toEqual([]);
+    },
+  );
 
   test.each([
     ["member_unknown", 404],
@@ -120,7 +123,7 @@ describe("members", () => {
     await expectProblem(await send("POST", "/cluster/members/4/promote"), status, code);
   });
 
-  it("are not changed by pages of other origins", async () => {
+  it("cannot be changed by cross-origin requests", async () => {
     const headers = { origin: "https://b.example" };
     const remove = await fetch(`${host.url}/cluster/members/4`, { method: "DELETE", headers });
     await expectProblem(remove, 403, "forbidden");
@@ -129,29 +132,32 @@ describe("members", () => {
     expect(host.cluster.calls).toEqual([]);
   });
 
-  it("are reached with the methods of their routes alone", async () => {
+  it("a GET of a member returns 405 with the allowed methods", async () => {
     const response = await get("/cluster/members/4");
     expect(response.headers.get("allow")).toBe("DELETE, OPTIONS");
     await expectProblem(response, 405, "method_not_allowed");
   });
 });
 
-describe("leadership", () => {
+describe("a leadership transfer", () => {
   test.each([
-    ["nobody in particular, without a body", undefined, null],
-    ["nobody in particular", {}, null],
-    ["one that is named", { id: "3" }, "3"],
+    ["any member if there is no body", undefined, null],
+    ["any member if the body is empty", {}, null],
+    ["the member that the body names", { id: "3" }, "3"],
   ])("goes to %s", async (_what, body, to) => {
     const response = await send("POST", "/cluster/leader", body);
     expect([response.status, await response.json()]).toEqual([200, { leaderId: to ?? "1" }]);
     expect(host.cluster.calls).toEqual([["transferLeadership", to]]);
   });
 
-  test.each([{ id: 3 }, { id: "" }, { leaderId: "3" }])("is not handed over by %j", async (body) => {
-    await expectProblem(await send("POST", "/cluster/leader", body), 400, "invalid_request");
-  });
+  test.each([{ id: 3 }, { id: "" }, { leaderId: "3" }])(
+    "with the invalid body %j gets a 400",
+    async (body) => {
+      await expectProblem(await send("POST", "/cluster/leader", body), 400, "invalid_request");
+    },
+  );
 
-  it("that nobody takes over in time is a 504", async () => {
+  it("that does not complete in time gets a 504", async () => {
     host.cluster.refusal = "transfer_failed";
     await expectProblem(await send("POST", "/cluster/leader", { id: "3" }), 504, "transfer_failed");
   });
@@ -168,7 +174,7 @@ describe("management reads", () => {
     expect(host.cluster.calls).toEqual([["readBarrier"]]);
   });
 
-  test.each(READS)("%s?consistency=local does not", async (path) => {
+  test.each(READS)("%s?consistency=local does not wait, and works without a leader", async (path) => {
     await publishBehind("news");
     host.cluster.refusal = "no_leader";
     expect((await get(`${path}?consistency=local`)).status).toBe(200);
@@ -177,7 +183,7 @@ describe("management reads", () => {
     expect(host.cluster.calls.length).toBe(2);
   });
 
-  test.each([...READS, "/cluster"])("%s knows no other consistency", async (path) => {
+  test.each([...READS, "/cluster"])("%s rejects an unknown or repeated consistency value", async (path) => {
     for (const word of ["", "strong", "Local"]) {
       await expectProblem(await get(`${path}?consistency=${word}`), 400, "invalid_request");
     }
@@ -189,19 +195,19 @@ describe("management reads", () => {
     ["/topics?limit=0", "invalid_request"],
     ["/topics/%23", "invalid_topic"],
     ["/topics/%23/retained", "invalid_topic"],
-  ])("%s is refused without asking the group", async (path, code) => {
+  ])("%s is rejected without a read barrier", async (path, code) => {
     await expectProblem(await get(path), 400, code);
     expect(host.cluster.calls).toEqual([]);
   });
 
-  it("clients are this node's own: nobody is waited for", async () => {
+  it("/clients works without a leader, because it lists only this node's clients", async () => {
     host.cluster.refusal = "no_leader";
     expect((await get("/clients")).status).toBe(200);
   });
 });
 
-describe("the position", () => {
-  it("of history, the retained message and streams is the head of this node", async () => {
+describe("the Jangada-Position header", () => {
+  it("is the node's latest event id for history, retained messages and streams", async () => {
     const id = await publishBehind("news");
     const paths = [
       "/topics/news/messages",
@@ -218,7 +224,7 @@ describe("the position", () => {
     expect(head.headers.get("jangada-position")).toBe(id);
   });
 
-  it("is where a reader of history goes on by stream", async () => {
+  it("of a history response can be used to continue with a stream", async () => {
     await publishBehind("news");
     const position = (await get("/topics/news/messages")).headers.get("jangada-position") ?? "";
     await publishBehind("news");
@@ -228,7 +234,7 @@ describe("the position", () => {
     stream.close();
   });
 
-  it("can be read by pages of origins on the list", async () => {
+  it("is exposed to allowed origins", async () => {
     const open = await startHttpHost({ corsOrigins: ["https://a.example"] });
     const response = await fetch(`${open.url}/topics`, { headers: { origin: "https://a.example" } });
     expect(response.headers.get("access-control-expose-headers")).toContain("Jangada-Position");
@@ -236,8 +242,8 @@ describe("the position", () => {
   });
 });
 
-describe("a reader that comes from a node that is further", () => {
-  it("goes on at its event id once this node has caught up", async () => {
+describe("a reader that comes from a node that is further ahead", () => {
+  it("resumes at its event id once this node has caught up", async () => {
     await publishBehind("news");
     const ahead = host.broker.eventId(host.broker.head + 1);
     host.cluster.onBarrier = async () => void (await publishBehind("news"));
@@ -248,7 +254,7 @@ describe("a reader that comes from a node that is further", () => {
     expect(host.cluster.calls).toEqual([["readBarrier"]]);
   });
 
-  it("reads history after its event id, and of a topic that is new here", async () => {
+  it("reads a new topic and the history after its event id once this node has caught up", async () => {
     host.cluster.onBarrier = async () => void (await publishBehind("news"));
     expect((await get("/topics/news/messages")).status).toBe(200);
     const ahead = host.broker.eventId(host.broker.head + 1);
@@ -256,7 +262,7 @@ describe("a reader that comes from a node that is further", () => {
     expect(host.cluster.calls).toEqual([["readBarrier"], ["readBarrier"]]);
   });
 
-  it("follows a topic that is new here, where topics are not made by subscribing", async () => {
+  it("subscribes to a new topic once this node has caught up, with auto-creation off", async () => {
     const strict = await startHttpHost({ autoCreate: false }, host.broker);
     strict.cluster.onBarrier = async () => void (await publishBehind("news"));
     const response = await fetch(`${strict.url}/topics/news/stream`);
@@ -266,7 +272,7 @@ describe("a reader that comes from a node that is further", () => {
     await strict.close();
   });
 
-  it("is refused when nobody here or elsewhere has shown that id", async () => {
+  it("gets invalid_cursor for an event id that no node has issued", async () => {
     await publishBehind("news");
     for (const id of ["nonsense", host.broker.eventId(host.broker.head + 1)]) {
       await expectProblem(await get(`/topics/news/stream?from=${id}`), 400, "invalid_cursor");
@@ -274,7 +280,7 @@ describe("a reader that comes from a node that is further", () => {
     }
   });
 
-  it("is asked to come again while there is no leader to catch up with", async () => {
+  it("gets a 503 while there is no leader to catch up with", async () => {
     host.cluster.refusal = "no_leader";
     await expectProblem(await get("/topics/news/messages"), 503, "no_leader");
   });
@@ -283,14 +289,14 @@ describe("a reader that comes from a node that is further", () => {
 describe("a publish", () => {
   const publish = (): Promise<Response> => postMessage(host.url, "news", "x");
 
-  it("without a leader is refused with Retry-After: nothing was done", async () => {
+  it("without a leader gets a 503 with Retry-After", async () => {
     host.broker.refusal = "no_leader";
     const response = await publish();
     expect(response.headers.get("retry-after")).toBe("1");
     await expectProblem(response, 503, "no_leader");
   });
 
-  it("of which nobody knows whether it was committed is a 504, which asks for no repeat", async () => {
+  it("with an unknown outcome gets a 504 without Retry-After", async () => {
     host.broker.refusal = "outcome_unknown";
     const response = await publish();
     expect(response.headers.get("retry-after")).toBeNull();
@@ -298,7 +304,7 @@ describe("a publish", () => {
   });
 });
 
-it("an error that nobody expected stays in the log", async () => {
+it("an unexpected error is logged, and the 500 response hides its message", async () => {
   host.cluster.onBarrier = () => {
     throw new TypeError("a secret");
   };

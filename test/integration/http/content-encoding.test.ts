@@ -1,4 +1,4 @@
-/** Packed bodies: what is published is what was packed, and nothing of it can fill the memory. */
+/** Tests compressed request bodies: they are decompressed before publishing, and cannot exhaust the memory. */
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -25,7 +25,7 @@ describe.each([
   ["deflate", deflateRawSync],
   ["br", brotliCompressSync],
 ] as const)("%s", (coding, pack) => {
-  it("is unpacked, for one message and for a batch", async () => {
+  it("a single message and a batch are decompressed", async () => {
     const text = `${"hello ".repeat(100_000)}${coding}`;
     expect((await publish(pack(text), coding)).status).toBe(201);
     expect(payloads().at(-1)).toBe(text);
@@ -35,7 +35,7 @@ describe.each([
     expect(payloads().at(-1)).toBe("");
   });
 
-  it("of a small body that becomes too large is refused", async () => {
+  it("a small body that decompresses beyond the limit gets a 413", async () => {
     const bomb = pack(Buffer.alloc(2 * limits.batchBytesMax));
     const answer = await publish(bomb, coding);
     expect((await jsonOf(answer.clone())).detail).toContain("--max-payload-bytes");
@@ -44,10 +44,10 @@ describe.each([
   });
 
   it.each([
-    ["that is cut off", (packed: Buffer) => packed.subarray(0, -3)],
-    ["with something behind it", (packed: Buffer) => Buffer.concat([packed, Buffer.from("more")])],
-    ["that is none", () => Buffer.from("hello, I am not packed")],
-  ])("data %s is refused, and says so", async (_name, spoiled) => {
+    ["that is truncated", (packed: Buffer) => packed.subarray(0, -3)],
+    ["with trailing bytes", (packed: Buffer) => Buffer.concat([packed, Buffer.from("more")])],
+    ["that is not compressed", () => Buffer.from("hello, I am not packed")],
+  ])("data %s gets a 400 that names the cause", async (_name, spoiled) => {
     const before = payloads().length;
     const answer = await publish(spoiled(pack("hello ".repeat(100))), coding);
     expect((await jsonOf(answer.clone())).detail).toMatch(/ data/);
@@ -56,14 +56,14 @@ describe.each([
   });
 });
 
-it("many at a time come to their turn", async () => {
+it("50 concurrent compressed publishes are all stored", async () => {
   const sent = Array.from({ length: 50 }, (_, i) => `packed ${i}`);
   const answers = await Promise.all(sent.map((text) => publish(gzipSync(text), "gzip")));
   expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([201]));
   expect(payloads().slice(-50).sort()).toEqual([...sent].sort());
 });
 
-it("settings may come packed too", async () => {
+it("the JSON body of a management request may be compressed", async () => {
   const answer = await fetch(`${host.url}/topics`, {
     method: "POST",
     body: gzipSync('{"name":"packed"}'),
@@ -73,7 +73,7 @@ it("settings may come packed too", async () => {
 });
 
 it.each(["zstd", "gzip, br", "compress"])(
-  "%s is not known, and the answer tells which are",
+  "the unsupported encoding %s gets a 415 that lists the supported ones",
   async (coding) => {
     for (const path of ["/topics/a/messages", "/topics"]) {
       const headers = { "content-encoding": coding, "content-type": "application/json" };
@@ -84,7 +84,7 @@ it.each(["zstd", "gzip, br", "compress"])(
   },
 );
 
-it("OPTIONS tells it before", async () => {
+it("OPTIONS lists the supported encodings for a route that takes a body", async () => {
   const codingsOf = async (path: string): Promise<string | null> =>
     (await fetch(`${host.url}${path}`, { method: "OPTIONS" })).headers.get("accept-encoding");
   expect([await codingsOf("/topics/a/messages"), await codingsOf("/healthz")]).toEqual([
@@ -93,7 +93,7 @@ it("OPTIONS tells it before", async () => {
   ]);
 });
 
-it("a media type that is wrong has nothing to do with it (RFC 7694, 3)", async () => {
+it("a 415 for a wrong media type has no Accept-Encoding (RFC 7694, 3)", async () => {
   const headers = { "content-type": "text/html" };
   const answer = await fetch(`${host.url}/topics`, { method: "POST", body: "<p>", headers });
   expect([answer.status, answer.headers.get("accept-encoding")]).toEqual([415, null]);

@@ -1,4 +1,4 @@
-/** Which of the things that a route does not declare it refuses, and which it lets pass. promises/guards.slow.test.ts walks all routes. */
+/** Tests which undeclared parameters, headers and fields a route rejects or ignores. promises/guards.slow.test.ts covers all routes. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
@@ -67,7 +67,7 @@ it.each<[line: string, headers: Headers, warning: string | null]>([
   [DELETE, { "Idempotency-Key": "k" }, "ignores Idempotency-Key"],
   [`${PUBLISH}?key=k`, {}, "send the header Idempotency-Key"],
   [PUBLISH, { "Idempotency-Key": "k" }, null],
-])("%s with %j warns if nothing guards against a repeat", async (line, sent, warning) => {
+])("%s with %j warns only if its idempotency key is ignored", async (line, sent, warning) => {
   const { headers, isChanged } = await tried(line, sent);
   expect([isChanged, headers.get("jangada-warning")]).toEqual([
     true,
@@ -75,7 +75,7 @@ it.each<[line: string, headers: Headers, warning: string | null]>([
   ]);
 });
 
-it("every JSON body of the OpenAPI is closed to unknown fields, or is a document that is checked later", async () => {
+it("every JSON body in the OpenAPI rejects unknown fields, except documents that are validated later", async () => {
   const { paths, components } = (await tried("GET /openapi.json")).json;
   const isOpen = (schema: unknown): boolean => {
     if (!(schema instanceof Object)) return false;
@@ -86,7 +86,7 @@ it("every JSON body of the OpenAPI is closed to unknown fields, or is a document
   const open = Object.values<Record<string, { operationId: string; requestBody?: object }>>(paths)
     .flatMap((methods) => Object.values(methods))
     .filter(({ requestBody }) => isOpen(requestBody));
-  // `checkIssuer` refuses the unknown fields of an issuer, and those of a patch are the user's data.
+  // `checkIssuer` rejects the unknown fields of an issuer, and the fields of a patch are the user's data.
   expect(open.map(({ operationId }) => operationId)).toEqual([
     "patchRetained",
     "applyAccess",

@@ -1,4 +1,4 @@
-/** What a topic has kept: paging, limits, formats, trimmed history, the retained message. */
+/** Tests reading a topic's stored messages: paging, limits, formats, trimmed history and the retained message. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { callsTo, publishMessage } from "../../support/http-calls.js";
@@ -22,7 +22,7 @@ beforeAll(async () => {
 afterAll(() => host.close());
 
 describe("history", () => {
-  it("is the topic's messages, oldest first, as records", async () => {
+  it("returns the topic's messages as records, oldest first", async () => {
     const response = await get("/topics/h%2Fa/messages");
     expect(response.headers.get("content-type")).toMatch(/^application\/json/);
     const { messages, next } = await jsonOf(response);
@@ -38,7 +38,7 @@ describe("history", () => {
     expect(next).toBeNull();
   });
 
-  it("pages on from `next`, and the Link header says the same", async () => {
+  it("is paged with `next`, which matches the Link header", async () => {
     const offsets: number[] = [];
     let path: string | undefined = "/topics/h%2Fa/messages?limit=2";
     while (path !== undefined) {
@@ -57,7 +57,7 @@ describe("history", () => {
     expect(messages.map(({ payload }) => payload)).toEqual(["m3", "m4"]);
   });
 
-  it("is lines when lines are asked for", async () => {
+  it("is returned as NDJSON if the Accept header asks for it", async () => {
     const response = await get("/topics/h%2Fa/messages?limit=2", { accept: "application/x-ndjson" });
     expect(response.headers.get("content-type")).toMatch(/^application\/x-ndjson/);
     expect(response.headers.get("link")).toContain(`after=${ids[1]}`);
@@ -76,7 +76,7 @@ describe("history", () => {
     expect(await (await get("/topics/none/messages", { accept: "application/x-ndjson" })).text()).toBe("");
   });
 
-  it("tells of what retention took, when it is asked to go on from a place", async () => {
+  it("reports a gap when retention has removed messages after the cursor", async () => {
     const first = await publish("trimmed", "a");
     await publish("trimmed", "b");
     await publish("trimmed", "c");
@@ -103,25 +103,25 @@ describe("history", () => {
     ["after=9007199254740993-0-test", "invalid_cursor"],
     ["after=-1-0-test", "invalid_cursor"],
     ["after=1-0-test&after=2-0-test", "invalid_request"],
-  ])("?%s is 400 %s", async (query, code) => {
+  ])("?%s returns 400 %s", async (query, code) => {
     await expectProblem(await get(`/topics/h%2Fa/messages?${query}`), 400, code);
   });
 
-  it("of a topic that is not there is 404, in a type that is not ours 406", async () => {
+  it("returns 404 for an unknown topic, and 406 for an unsupported Accept type", async () => {
     await expectProblem(await get("/topics/nowhere/messages"), 404, "topic_not_found");
     await expectProblem(await get("/topics/h%2Fa/messages", { accept: "text/html" }), 406, "not_acceptable");
   });
 });
 
 describe("the retained message", () => {
-  it("is the last that was retained, as a record", async () => {
+  it("is the last message published with retain, returned as a record", async () => {
     await publish("kept", "old", "?retain=true");
     const id = await publish("kept", "new", "?retain=true");
     await publish("kept", "passing");
     expect(await jsonOf(await get("/topics/kept/retained"))).toMatchObject({ id, payload: "new" });
   });
 
-  it("is gone after an empty one, and after its time", async () => {
+  it("is removed by an empty retained message, and when it expires", async () => {
     await publish("cleared", "x", "?retain=true");
     await publish("cleared", "", "?retain=true");
     await expectProblem(await get("/topics/cleared/retained"), 404, "retained_not_found");
@@ -131,7 +131,7 @@ describe("the retained message", () => {
     await expectProblem(await get("/topics/brief/retained"), 404, "retained_not_found");
   });
 
-  it("of a topic that is not there is 404", async () => {
+  it("of an unknown topic returns 404", async () => {
     await expectProblem(await get("/topics/nowhere/retained"), 404, "topic_not_found");
   });
 });

@@ -1,4 +1,4 @@
-/** Idempotency-Key: a publish that is sent again is done once, and answered alike. */
+/** Tests Idempotency-Key: a repeated publish is stored once and gets the same response. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { callsTo } from "../../support/http-calls.js";
@@ -19,7 +19,7 @@ const storedOf = (topic: string) =>
 describe("Idempotency-Key", () => {
   const key = (value: string) => ({ "idempotency-key": value });
 
-  it("a repeat gives the first answer, word for word, and appends nothing", async () => {
+  it("a retry gets an identical response and appends nothing", async () => {
     const first = await post("idem", "x", "", key("k1"));
     const answer = await first.text();
     const again = await post("idem", "x", "", key("k1"));
@@ -39,15 +39,18 @@ describe("Idempotency-Key", () => {
     ["body", "idem2", "y", {}, ""],
     ["content type", "idem2", "x", { "content-type": "a/b" }, ""],
     ["option", "idem2", "x", {}, "?retain=true"],
-  ])("with another %s is 409 and appends nothing", async (name, topic, body, headers, query) => {
-    await post("idem2", "x", "", key(`c-${name}`));
-    const before = host.broker.head;
-    const response = await post(topic, body, query, { ...headers, ...key(`c-${name}`) });
-    await expectProblem(response, 409, "idempotency_conflict");
-    expect(host.broker.head).toBe(before);
-  });
+  ])(
+    "reusing a key with a different %s gets a 409 and appends nothing",
+    async (name, topic, body, headers, query) => {
+      await post("idem2", "x", "", key(`c-${name}`));
+      const before = host.broker.head;
+      const response = await post(topic, body, query, { ...headers, ...key(`c-${name}`) });
+      await expectProblem(response, 409, "idempotency_conflict");
+      expect(host.broker.head).toBe(before);
+    },
+  );
 
-  it("is a topic's own: two topics may have the same", async () => {
+  it("is scoped to a topic, so two topics may use the same key", async () => {
     const offsets = [await post("idem4", "x", "", key("k4")), await post("idem5", "y", "", key("k4"))];
     expect(offsets.map(({ status }) => status)).toEqual([201, 201]);
   });
@@ -55,7 +58,7 @@ describe("Idempotency-Key", () => {
   it.each([
     ["empty", ""],
     ["too long", "k".repeat(256)],
-  ])("%s is 400", async (_name, value) => {
+  ])("a key that is %s gets a 400", async (_name, value) => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead(
       "POST /topics/a/messages HTTP/1.1",
@@ -68,9 +71,9 @@ describe("Idempotency-Key", () => {
   });
 
   it.each([
-    ["given twice is 400: which one would count?", ["a", "b"], 400],
-    ["given twice alike is 400 as well", ["a", "a"], 400],
-    ["may have a comma", ["a, b"], 201],
+    ["sent twice with different values gets a 400", ["a", "b"], 400],
+    ["sent twice with the same value gets a 400", ["a", "a"], 400],
+    ["may contain a comma", ["a, b"], 201],
   ])("%s", async (_name, keys, status) => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead(

@@ -1,4 +1,4 @@
-/** The document at /openapi.json: OpenAPI 3.1, complete, and true to the routes. */
+/** Tests that /openapi.json is complete OpenAPI 3.1 and matches the routes. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
@@ -48,7 +48,7 @@ const operations = (): [string, string, Operation][] =>
     ]),
   );
 
-/** Every value of a key, at any depth. */
+/** Returns every value of a key, at any depth. */
 function valuesOf(key: string, value: unknown): unknown[] {
   if (typeof value !== "object" || value === null) return [];
   return Object.entries(value).flatMap(([name, inner]) => [
@@ -57,7 +57,7 @@ function valuesOf(key: string, value: unknown): unknown[] {
   ]);
 }
 
-it("has every route of the contract", () => {
+it("the document lists every route of the API", () => {
   expect(document.openapi).toBe("3.1.0");
   expect(
     operations()
@@ -146,7 +146,7 @@ it("has every route of the contract", () => {
   );
 });
 
-it("names every operation once and says what it answers", () => {
+it("every operation has a unique id, a summary, its path parameters and its responses", () => {
   const ids = operations().map(([, , { operationId }]) => operationId);
   expect(new Set(ids).size).toBe(ids.length);
   for (const [method, path, { summary, tags, responses, parameters = [] }] of operations()) {
@@ -168,7 +168,7 @@ it("names every operation once and says what it answers", () => {
   }
 });
 
-it("has no reference that leads nowhere and no name that JSON Schema does not know", () => {
+it("the document has no dangling $ref, and uses neither nullable nor $id", () => {
   const references = valuesOf("$ref", document).map(String);
   expect(references.length).toBeGreaterThan(20);
   for (const reference of references) {
@@ -181,7 +181,7 @@ it("has no reference that leads nowhere and no name that JSON Schema does not kn
 });
 
 describe("a publish", () => {
-  it("has its options, headers and bodies", () => {
+  it("is documented with its parameters, headers, bodies and statuses", () => {
     const publish = document.paths["/topics/{topic}/messages"]?.["post"];
     const parameters = publish?.parameters?.map(({ name, in: place }) => `${place} ${name}`).sort();
     expect(parameters).toEqual(
@@ -223,7 +223,7 @@ describe("a publish", () => {
   });
 });
 
-it("has everything of a topic with the topic in the query too", () => {
+it("every /topics/{topic} operation has an equivalent with the topic in the query", () => {
   for (const [path, methods] of Object.entries(document.paths)) {
     if (!path.startsWith("/topics/{topic}")) continue;
     const others = document.paths[path.replace("/topics/{topic}", "/topic")] ?? {};
@@ -236,7 +236,7 @@ it("has everything of a topic with the topic in the query too", () => {
   }
 });
 
-it("is about the node that it comes from, wherever a proxy has put that", () => {
+it("the server URL is relative, so that it works behind a proxy", () => {
   expect(document.servers).toEqual([{ url: "." }]);
 });
 
@@ -247,7 +247,7 @@ function operationOf(method: string, path: string): Operation {
   return found;
 }
 
-it("says which reads may be local", () => {
+it("the document lists the reads that take ?consistency", () => {
   const readsWith = operations().filter(([, , { parameters = [] }]) =>
     parameters.some(({ name, in: place }) => name === "consistency" && place === "query"),
   );
@@ -278,7 +278,7 @@ it("says which reads may be local", () => {
   for (const [, , { responses }] of readsWith) expect(responses["503"]?.description).toContain("no_leader");
 });
 
-it("says which answers tell their position", () => {
+it("the document lists the responses that have a Jangada-Position header", () => {
   const telling = operations().filter(([, , { responses }]) =>
     valuesOf("Jangada-Position", responses["200"]).some((header) => typeof header === "object"),
   );
@@ -300,7 +300,7 @@ it("says which answers tell their position", () => {
   ]);
 });
 
-it("says that strangers are refused: by name everywhere, by origin what changes something", () => {
+it("every operation documents a 421 for an unknown host, and every write a 403", () => {
   for (const [method, path, { responses }] of operations()) {
     const where = `${method} ${path}`;
     expect([where, responses["421"]?.description]).toEqual([where, "`misdirected_request`"]);
@@ -310,7 +310,7 @@ it("says that strangers are refused: by name everywhere, by origin what changes 
   expect(operationOf("get", "/topics").responses).not.toHaveProperty("403");
 });
 
-it("says what changes of the group are refused with", () => {
+it("membership and leadership changes document their error codes", () => {
   const codes = (method: string, path: string): string =>
     Object.values(operationOf(method, path).responses)
       .map(({ description }) => description)
@@ -327,7 +327,7 @@ it("says what changes of the group are refused with", () => {
   expect(operationOf("post", "/topics/{topic}/messages").responses).toHaveProperty("504");
 });
 
-it("says of bodies what the routes insist on: known fields only, and a name", () => {
+it("body schemas forbid unknown fields and mark the required ones", () => {
   const { NewTopic, TopicChange, Retention } = document.components.schemas;
   expect(NewTopic).toMatchObject({ additionalProperties: false, properties: { name: { minLength: 1 } } });
   expect(TopicChange).toMatchObject({
@@ -340,7 +340,7 @@ it("says of bodies what the routes insist on: known fields only, and a name", ()
   expect(NewLeader).toMatchObject({ additionalProperties: false, required: [] });
 });
 
-it("the answers are of the shapes that it describes", async () => {
+it("actual responses have the fields of their schemas", async () => {
   const shape = (name: string): Json => document.components.schemas[name] as Json;
   const keysOf = (name: string): string[] => Object.keys(shape(name)["properties"] ?? {}).sort();
   const properties = {
@@ -376,11 +376,11 @@ it("the answers are of the shapes that it describes", async () => {
   expect([...(await keys(await fetch(`${host.url}/nope`))), ...only412].sort()).toEqual(keysOf("Problem"));
 });
 
-describe("for generators of clients", () => {
+describe("for client generators", () => {
   const objectsIn = (value: unknown): Record<string, unknown>[] =>
     value instanceof Object ? [value as never, ...Object.values(value).flatMap(objectsIn)] : [];
 
-  it("every JSON body with fields has a name", () => {
+  it("every JSON body with fields is a named schema", () => {
     const unnamed = operations().filter(([, , { requestBody, responses }]) =>
       valuesOf("properties", [requestBody, responses]).some((fields) => Object.keys(fields!).length > 0),
     );
@@ -395,7 +395,7 @@ describe("for generators of clients", () => {
     expect(large.filter(({ format }) => format !== "double" && format !== "int64")).toEqual([]);
   });
 
-  it("a flag with an alias has no default, which they would send", () => {
+  it("a flag with an alias has no default, which generated clients would send", () => {
     const flags = operations().flatMap(([, , { parameters = [] }]) =>
       parameters.filter(({ name }) => valuesOf("x-alias-of", parameters).includes(name)),
     );

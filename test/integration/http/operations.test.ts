@@ -18,13 +18,13 @@ afterEach(async () => {
 });
 
 describe("health and readiness", () => {
-  it("a node that serves is alive and ready", async () => {
+  it("a running node is healthy and ready", async () => {
     const { url } = await host();
     expect(await (await fetch(`${url}/healthz`)).json()).toEqual({ status: "ok" });
     expect(await (await fetch(`${url}/readyz`)).json()).toEqual({ status: "ready" });
   });
 
-  it("a node that does not serve is alive, says why, and takes no stream", async () => {
+  it("a stopping node is healthy but not ready, gives the reason, and rejects new streams", async () => {
     const { url, broker } = await host();
     broker.ready = { ready: false, reason: "the node is stopping", canRead: false };
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
@@ -39,7 +39,7 @@ describe("health and readiness", () => {
     await expectProblem(await fetch(`${url}/topics/a/stream`), 503, "not_ready");
   });
 
-  it("a node without a leader is not ready, and serves streams: a browser that is refused one gives up", async () => {
+  it("a node without a leader is not ready but accepts streams, because a rejected EventSource never retries", async () => {
     const { url, broker } = await host();
     broker.ready = { ready: false, reason: "the cluster has no leader", canRead: true };
     expect((await fetch(`${url}/readyz`)).status).toBe(503);
@@ -58,7 +58,7 @@ it("metrics are Prometheus text", async () => {
 });
 
 describe("clients", () => {
-  it("are listed with what they follow and how far behind they are", async () => {
+  it("are listed with their subscriptions and lag", async () => {
     const { url } = await host();
     const stream = await StreamClient.open(`${url}/stream?topic=a&topic=b%2F%23`);
     expect(await (await fetch(`${url}/clients`)).json()).toEqual({
@@ -84,7 +84,7 @@ describe("clients", () => {
     await expect.poll(async () => (await jsonOf(await fetch(`${url}/clients`))).clients).toEqual([]);
   });
 
-  it("can be disconnected; one that is not there is 404", async () => {
+  it("can be disconnected, and an unknown id gets a 404", async () => {
     const { url } = await host();
     const stream = await StreamClient.open(`${url}/topics/a/stream`);
     const [client] = (await jsonOf(await fetch(`${url}/clients`))).clients;
@@ -96,7 +96,7 @@ describe("clients", () => {
     await expectProblem(await fetch(`${url}/clients/%zz`, { method: "DELETE" }), 400, "invalid_request");
   });
 
-  it("of other protocol servers are reached as well", async () => {
+  it("of other protocols can be disconnected too", async () => {
     const kicked: string[] = [];
     const { url } = await host({ clients: () => [], kick: (id) => kicked.push(id) > 0 });
     expect((await fetch(`${url}/clients/sensor%2F1%23`, { method: "DELETE" })).status).toBe(204);
@@ -104,10 +104,10 @@ describe("clients", () => {
   });
 });
 
-describe("pages of other origins", () => {
+describe("cross-origin requests", () => {
   const from = (origin: string) => ({ headers: { origin } });
 
-  it("may read every kind of answer when they are on the list", async () => {
+  it("from an allowed origin get CORS headers on successes, errors and streams", async () => {
     const { url } = await host({ corsOrigins: ["https://a.example"] });
     const publish = { method: "POST", body: "x" };
     const paths: [string, RequestInit][] = [
@@ -133,7 +133,7 @@ describe("pages of other origins", () => {
     }
   });
 
-  it("may change nothing when they are not on the list, also by what a browser sends unasked", async () => {
+  it("from other origins cannot publish, even without a preflight", async () => {
     const { url, broker } = await host({ corsOrigins: ["https://a.example"] });
     const post = (origin: string): Promise<Response> =>
       fetch(`${url}/topics/csrf/messages`, { method: "POST", body: "x", ...from(origin) });
@@ -147,15 +147,11 @@ describe("pages of other origins", () => {
   });
 
   it.each([
-    ["is on its way", [], Buffer.alloc(5_000_000)],
-    ["has no end", [], Buffer.alloc(100)],
-    [
-      "was asked about (100-continue), and comes all the same",
-      ["Expect: 100-continue"],
-      Buffer.alloc(5_000_000),
-    ],
+    ["is still being sent", [], Buffer.alloc(5_000_000)],
+    ["is never completed", [], Buffer.alloc(100)],
+    ["is sent without waiting for 100 Continue", ["Expect: 100-continue"], Buffer.alloc(5_000_000)],
   ])(
-    "are refused before a body is read: one that %s, and the connection closes",
+    "from other origins get a 403 and a closed connection while the body %s",
     async (_what, expects, body) => {
       const { port } = await host();
       const raw = await RawConnection.open(port);
@@ -168,7 +164,7 @@ describe("pages of other origins", () => {
     },
   );
 
-  it("ask first, and are told", async () => {
+  it("get a preflight response that allows only the listed origins", async () => {
     const { url } = await host({ corsOrigins: ["https://a.example"] });
     const ask = (origin: string) =>
       fetch(`${url}/topics/a/messages`, {
@@ -183,7 +179,7 @@ describe("pages of other origins", () => {
     expect((await ask("https://b.example")).headers.get("access-control-allow-origin")).toBeNull();
   });
 
-  it("get nothing by default", async () => {
+  it("get no CORS headers by default", async () => {
     const { url } = await host();
     const response = await fetch(`${url}/topics`, from("https://a.example"));
     expect(response.headers.get("access-control-allow-origin")).toBeNull();
@@ -191,7 +187,7 @@ describe("pages of other origins", () => {
   });
 });
 
-it("a fault of our own is 500, tells nothing, and is in the log", async () => {
+it("an internal error gets a 500 without details, and is logged", async () => {
   const broken = new HttpTestBroker();
   broken.submit = broken.topics.page = () => {
     throw new Error("/etc/secret");
@@ -206,7 +202,7 @@ it("a fault of our own is 500, tells nothing, and is in the log", async () => {
 });
 
 describe("starting and stopping", () => {
-  it("a port that is taken is one clear error", async () => {
+  it("a port in use fails with port_taken, and a non-local address with listen_failed", async () => {
     const taken = createServer();
     await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
     const address = taken.address();
@@ -216,7 +212,7 @@ describe("starting and stopping", () => {
     taken.close();
   });
 
-  it("a server that stops accepting goes on answering", async () => {
+  it("a server that stops accepting connections still completes pending requests", async () => {
     const { port, httpServer, broker } = await host();
     const raw = await RawConnection.open(port);
     const commit = broker.holdCommits();
@@ -228,7 +224,7 @@ describe("starting and stopping", () => {
     expect(await raw.closed()).toMatch(/^HTTP\/1\.1 201[\s\S]*Connection: close/);
   });
 
-  it("streams end in order, idle connections are closed, and stopping is done", async () => {
+  it("stop() ends streams cleanly and closes idle connections", async () => {
     const { url, port, httpServer } = await host();
     const stream = await RawConnection.open(port);
     await stream
@@ -246,7 +242,7 @@ describe("starting and stopping", () => {
     await expect(fetch(url)).rejects.toThrow();
   });
 
-  it("stops although a reader does not read", async () => {
+  it("stop() completes even if a subscriber does not read", async () => {
     const { port, httpServer, broker } = await host();
     const raw = await RawConnection.open(port);
     await raw.sendHead("GET /topics/a/stream HTTP/1.1", "Host: x").until((text) => text.includes("retry:"));
@@ -257,7 +253,7 @@ describe("starting and stopping", () => {
     raw.close();
   });
 
-  it("may be stopped before it was started", async () => {
+  it("stop() can be called twice", async () => {
     const { httpServer } = await host();
     await httpServer.stop();
     await httpServer.stop();

@@ -1,4 +1,4 @@
-/** What ordinary clients send without being asked to: defaults of programs, marks of editors, slashes of addresses that were put together. */
+/** Tests the quirks of ordinary clients: default content types, byte order marks and extra slashes in URLs. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -19,34 +19,39 @@ const post = (path: string, body: string | Uint8Array, type?: string): Promise<R
 const payloads = (): string[] =>
   host.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
 
-describe("a setting in JSON", () => {
+describe("a JSON request body", () => {
   it.each([
     ["curl -d", "application/x-www-form-urlencoded", Buffer.from('{"name":"curl"}'), "curl"],
-    ["a page's fetch of a text", "text/plain;charset=UTF-8", Buffer.from('{"name":"page"}'), "page"],
-    ["a client that says nothing", undefined, Buffer.from('{"name":"silent"}'), "silent"],
-    ["an editor that marks UTF-8", "application/json", Buffer.from('\ufeff{"name":"marked"}'), "marked"],
+    ["a browser's fetch() as text/plain", "text/plain;charset=UTF-8", Buffer.from('{"name":"page"}'), "page"],
+    ["a client that sends no Content-Type", undefined, Buffer.from('{"name":"silent"}'), "silent"],
     [
-      "Latin-1 that is called so",
+      "an editor that adds a byte order mark",
+      "application/json",
+      Buffer.from('\ufeff{"name":"marked"}'),
+      "marked",
+    ],
+    [
+      "a client that declares Latin-1",
       "application/json; charset=ISO-8859-1",
       Buffer.from('{"name":"ü"}', "latin1"),
       "ü",
     ],
     [
-      "UTF-16 that is called so",
+      "a client that declares UTF-16",
       'application/json; charset="utf-16le"',
       Buffer.from('{"name":"é"}', "utf16le"),
       "é",
     ],
-  ])("of %s is taken", async (_name, type, body, name) => {
+  ])("from %s is accepted", async (_name, type, body, name) => {
     const answer = await post("/topics", body, type);
     expect([answer.status, await answer.json()]).toEqual([201, expect.objectContaining({ name })]);
   });
 
   it.each([
-    ["Latin-1 that is called nothing", Buffer.from('{"name":"ü"}', "latin1"), "not UTF-8"],
-    ["what a shell has left of the quotes", Buffer.from("{name:a}"), "not JSON: "],
-    ["nothing", Buffer.from(""), "not JSON: "],
-  ])("%s is refused, with the reason", async (_name, body, reason) => {
+    ["in undeclared Latin-1", Buffer.from('{"name":"ü"}', "latin1"), "not UTF-8"],
+    ["whose quotes a shell has removed", Buffer.from("{name:a}"), "not JSON: "],
+    ["that is empty", Buffer.from(""), "not JSON: "],
+  ])("%s is rejected with the reason", async (_name, body, reason) => {
     const answer = await post("/topics", body, "application/json");
     expect((await jsonOf(answer.clone())).detail).toContain(reason);
     await expectProblem(answer, 400, "invalid_request");
@@ -54,7 +59,7 @@ describe("a setting in JSON", () => {
 });
 
 describe("a batch", () => {
-  it("saved on Windows begins with its first line", async () => {
+  it("with a byte order mark and CRLF line ends is stored without them", async () => {
     expect((await post("/topics/a/messages", "\ufeffone\r\ntwo\r\n", "application/x-ndjson")).status).toBe(
       201,
     );
@@ -62,7 +67,7 @@ describe("a batch", () => {
   });
 
   it.each(["\xff\xfeo\0n\0e\0\n\0", "\xfe\xff\0o\0n\0e\0\n"])(
-    "in UTF-16 is refused, and says so",
+    "in UTF-16 is rejected with an error that names the encoding",
     async (text) => {
       const before = payloads().length;
       const answer = await post("/topics/a/messages", Buffer.from(text, "latin1"), "application/x-ndjson");
@@ -73,7 +78,7 @@ describe("a batch", () => {
   );
 });
 
-describe("a refusal says what would do", () => {
+describe("an error names the remedy", () => {
   it.each([
     ["PUT", "/topics", undefined, "this path takes DELETE, GET, HEAD, OPTIONS, POST"],
     ["GET", "/topics/a/messages", { accept: "text/html" }, "application/x-ndjson"],
@@ -85,13 +90,13 @@ describe("a refusal says what would do", () => {
     expect((await jsonOf(answer)).detail).toContain(remedy);
   });
 
-  it("to a program that speaks TLS, or MQTT, too", async () => {
+  it("for a TLS or MQTT client on the HTTP port", async () => {
     const raw = await RawConnection.open(host.port);
     raw.send(Buffer.from([0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0]));
     expect(await raw.closed()).toContain("--mqtt-port");
   });
 
-  it("of a line that is too long says which", async () => {
+  it("for an oversized batch line, by giving the line's number", async () => {
     const lines = `short\n${"x".repeat(2 * 1024 * 1024)}\n`;
     const answer = await post("/topics/a/messages", lines, "application/x-ndjson");
     expect((await jsonOf(answer.clone())).detail).toContain("line 2: ");
@@ -99,24 +104,24 @@ describe("a refusal says what would do", () => {
   });
 });
 
-describe("an address with a slash too many", () => {
+describe("a URL with an extra slash", () => {
   it.each(["/topics/", "/cluster/?consistency=local", "//topics", "//healthz/", "/openapi.json/"])(
-    "%s is the one without it",
+    "%s is served as if the slash were absent",
     async (path) => {
-      // As it is: URLs would take what follows two slashes for a host.
+      // Send the path raw, because a URL parser would treat the text after two slashes as a host.
       const raw = await RawConnection.open(host.port);
       raw.sendHead(`GET ${path} HTTP/1.1`, "Host: x", "Connection: close");
       expect(await raw.closed()).toMatch(/^HTTP\/1\.1 200 /);
     },
   );
 
-  it("of a page leads to the page, below any path", async () => {
+  it("after /docs gets a relative redirect, which works under any path prefix", async () => {
     const answer = await fetch(`${host.url}/docs/?x`, { redirect: "manual" });
     expect([answer.status, answer.headers.get("location")]).toEqual([308, "../docs"]);
     expect((await fetch(`${host.url}/docs/`)).url).toBe(`${host.url}/docs`);
   });
 
-  it("of a topic may be the end of its name: nothing is done", async () => {
+  it("after a topic gets a 404, because the slash could be part of the topic's name", async () => {
     await post("/topics/a/messages", "x");
     await expectProblem(await fetch(`${host.url}/topics/a/`, { method: "DELETE" }), 404, "not_found");
     await expectProblem(await post("/topics/a/messages/", "x"), 404, "not_found");

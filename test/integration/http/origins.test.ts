@@ -1,4 +1,4 @@
-/** Pages and apps that the operator has let in: whatever they ask for is allowed, also on a WebSocket, and to nobody else. */
+/** Tests --cors-origins: listed origins may send any request and open WebSockets, and other origins may not. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -35,7 +35,7 @@ describe.each([
   "http://localhost:5173",
   "http://localhost",
 ])("%s", (origin) => {
-  it("may publish, and reads the answer, with what a proxy in front knows of its user", async () => {
+  it("may publish and read the response, also with credentials", async () => {
     const { status, headers } = await publish(origin);
     expect([status, headers.get("access-control-allow-origin"), headers.get("vary")]).toEqual([
       201,
@@ -68,33 +68,33 @@ it.each([
   "http://localhost.evil.example:80",
   "capacitor://elsewhere",
   "null",
-])("%s is another origin", async (origin) => {
+])("the unlisted origin %s can neither publish nor open a WebSocket", async (origin) => {
   const refused = await publish(origin);
   expect([refused.status, refused.headers.get("access-control-allow-origin")]).toEqual([403, null]);
   expect((await preflight(origin)).headers.get("access-control-allow-headers")).toBeNull();
   expect((await answerTo(host, { Host: `127.0.0.1:${host.port}`, Origin: origin })).status).toBe(403);
 });
 
-it("headers that are none are not sent back", async () => {
+it("malformed header names in a preflight are not echoed", async () => {
   const { headers } = await preflight("https://app.example", {
     "access-control-request-headers": "a;b, <x>",
   });
   expect(headers.get("access-control-allow-headers")).toContain("Idempotency-Key");
 });
 
-it("a page from the internet may call a node at home", async () => {
+it("a preflight for private network access is allowed", async () => {
   const asked = { "access-control-request-private-network": "true" };
   const { headers } = await preflight("https://app.example", asked);
   expect(headers.get("access-control-allow-private-network")).toBe("true");
 });
 
-it("names of web origins are names of the node, those of apps are not", async () => {
+it("the host of a listed web origin is accepted in Host, but that of an app origin is not", async () => {
   const statusOf = async (name: string): Promise<number> => (await answerTo(host, { Host: name })).status;
   expect(await statusOf("shop.example.org")).toBe(101);
   expect(await statusOf("abcdefghijklmnop")).toBe(421);
 });
 
-it("the node's own page may publish where a proxy has put another name into Host", async () => {
+it("a same-origin page may publish when a proxy has rewritten Host", async () => {
   const own = { origin: "https://broker.example", "sec-fetch-site": "same-origin" };
   const url = `${host.url}/topics/a/messages`;
   expect((await fetch(url, { method: "POST", body: "x", headers: own })).status).toBe(201);

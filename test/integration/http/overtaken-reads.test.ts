@@ -1,4 +1,4 @@
-/** A topic keeps only its newest message, and retention removes the old one while a reader is on its way to it. */
+/** Tests reads that race with retention, which removes a topic's old message just before the store is read. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { jsonOf } from "../../support/answers.js";
 import { callsTo } from "../../support/http-calls.js";
@@ -12,7 +12,7 @@ afterAll(() => host.close());
 
 const { publish } = callsTo(() => host.url);
 
-/** Stores 1, and replaces it by 2 before the first read of the store. `path` is given the id of 1. */
+/** Stores message 1, and replaces it with 2 just before the first read of the store. `path` receives the id of 1. */
 async function overtaken(path: (id: string) => string) {
   const { broker } = host;
   const oldId = await publish("car/7", "1");
@@ -46,24 +46,24 @@ it.each(
   ["/topic/messages?topic=car/7", "/messages?topic=car/%2B"].flatMap((route) =>
     ["", "&last=1", "&last=200", "&since=1h", "&before=now"].map((range) => route + range),
   ),
-)("%s has the new message", async (path) => {
+)("when retention races with the read, %s returns the new message", async (path) => {
   const { body, position, newId } = await overtaken(() => path);
   expect(body).toMatchObject({ messages: [{ id: newId }], next: null });
   expect(position).toBe(newId);
 });
 
-it("a series has the new value", async () => {
+it("when retention races with the read, a series has the new value", async () => {
   const { body, position, newId } = await overtaken(() => "/topic/series?topic=car/7&last=1");
   expect(body).toMatchObject({ points: [{ count: 1, last: 2 }] });
   expect(position).toBe(newId);
 });
 
-it("a range that ends in the past stays empty", async () => {
+it("when retention races with the read, a range that ends before the new message is empty", async () => {
   const { body } = await overtaken((id) => `/topic/messages?topic=car/7&before=${id}`);
   expect(body.messages).toEqual([]);
 });
 
-it("a reader with a cursor is told of the gap", async () => {
+it("when retention races with the read, a reader with a cursor gets a gap", async () => {
   const after = await publish("car/7", "0");
   const { body, oldId } = await overtaken(() => `/topic/messages?topic=car/7&after=${after}`);
   expect(body).toMatchObject({ gap: { after, resumedAt: oldId } });

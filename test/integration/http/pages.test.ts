@@ -1,4 +1,4 @@
-/** The pages of the node: all that they name is there, they load nothing from elsewhere, and browsers ask for little twice. */
+/** Tests the node's web pages: every referenced file is served, nothing is loaded from other hosts, and caching works. */
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RawConnection } from "../../support/raw-http.js";
@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-/** Everything that a page or a module names as a file. */
+/** Returns the files that a page or module references. */
 function namedIn(text: string): string[] {
   const named = text.matchAll(
     /(?:href|src)="(assets\/[^"]+)"|"(\.\/assets\/[^"]+)"|from ?"(\.{1,2}\/[^"]+)"/g,
@@ -20,7 +20,7 @@ function namedIn(text: string): string[] {
   return [...named].map(([, attribute, mapped, imported]) => attribute ?? mapped ?? imported ?? "");
 }
 
-it("every file that the dashboard needs is served, as what it is", async () => {
+it("every file that the dashboard needs is served with the right content type", async () => {
   const waiting = namedIn(html).map((name) => new URL(name, `${node.url}/`).href);
   const seen = new Set<string>();
   for (let url = waiting.pop(); url !== undefined; url = waiting.pop()) {
@@ -37,7 +37,7 @@ it("every file that the dashboard needs is served, as what it is", async () => {
 });
 
 describe("the page at /", () => {
-  it("may load its own files alone, and run no script that was put into it", async () => {
+  it("has a Content-Security-Policy that allows only its own scripts, and names no other host", async () => {
     const policy = (await fetch(node.url)).headers.get("content-security-policy") ?? "";
     const script = /<script type="importmap">([\s\S]*?)<\/script>/.exec(html)?.[1] ?? "";
     const hash = createHash("sha256").update(script).digest("base64");
@@ -46,20 +46,20 @@ describe("the page at /", () => {
     expect(html).not.toMatch(/https?:\/\/(?!www\.w3\.org)/);
   });
 
-  it("is not sent again as long as it is the same", async () => {
+  it("returns 304 for a matching ETag", async () => {
     const etag = (await fetch(node.url)).headers.get("etag") ?? "";
     const again = await fetch(node.url, { headers: { "if-none-match": etag } });
     expect([again.status, await again.text()]).toEqual([304, ""]);
   });
 
-  it("takes no other method", async () => {
+  it("rejects POST with a 405", async () => {
     const answer = await fetch(node.url, { method: "POST" });
     expect([answer.status, answer.headers.get("allow")]).toEqual([405, "GET, HEAD, OPTIONS"]);
   });
 });
 
 it.each(["/assets/../../../package.json", "/assets/%2e%2e/%2e%2e/package.json", "/assets/", "/package.json"])(
-  "%s leads nowhere",
+  "%s returns 404",
   async (path) => {
     const connection = await RawConnection.open(node.httpPort);
     const answer = await connection

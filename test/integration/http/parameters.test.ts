@@ -1,4 +1,4 @@
-/** Both spellings of "retain", and parameters that a route does not know. */
+/** Tests both spellings of "retain", and unknown query parameters. */
 import { once } from "node:events";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
@@ -37,17 +37,20 @@ describe.each(["retain", "retained"])("?%s=true", (name) => {
     expect([host.broker.publishes[0]?.messages[0]?.retain, lines]).toEqual([true, []]);
   });
 
-  it.each(["/topics/a/stream?", "/stream?topic=a&"])("gives %s the retained message first", async (path) => {
-    const { host, ask, lines } = await begin();
-    await postMessage(host.url, "a", "kept", "?retain=true");
-    const stream = await StreamClient.open(`${host.url}${path}${name}=true`);
-    await ask("POST /topics/a/messages");
-    expect([(await stream.count(1)).data[0], lines]).toEqual([expect.stringContaining("kept"), []]);
-    stream.close();
-  });
+  it.each(["/topics/a/stream?", "/stream?topic=a&"])(
+    "makes %s start with the retained message",
+    async (path) => {
+      const { host, ask, lines } = await begin();
+      await postMessage(host.url, "a", "kept", "?retain=true");
+      const stream = await StreamClient.open(`${host.url}${path}${name}=true`);
+      await ask("POST /topics/a/messages");
+      expect([(await stream.count(1)).data[0], lines]).toEqual([expect.stringContaining("kept"), []]);
+      stream.close();
+    },
+  );
 });
 
-it("the route's own spelling wins, and no value of the other is refused", async () => {
+it("the route's own spelling takes precedence, and an invalid value of the alias is only reported", async () => {
   const { host, ask } = await begin();
   await ask("POST /topics/a/messages?retain=false&retained=true");
   const { status, headers } = await ask("POST /topics/a/messages?retained=2");
@@ -75,14 +78,14 @@ it.each([
   ["GET /topics?_=1&t=2&cb=3&nocache=4&cacheBuster=5&_dc=6&1700000000&0.25", 200, null],
   ["GET /session?id=a&consistency=local", 404, null],
   ["GET /?utm_source=mail", 200, null],
-])("%s is answered with %i and names %j", async (line, status, named) => {
+])("%s returns %i and reports the unknown parameters %j", async (line, status, named) => {
   const { ask, lines } = await begin();
   const response = await ask(line);
   expect([response.status, response.headers.get(HEADER)]).toEqual([status, named]);
   expect(lines).toHaveLength(named?.split(", ").length ?? 0);
 });
 
-it("every route names an unknown parameter, and none of those that it describes", async () => {
+it("every route reports an unknown parameter, and none of its documented ones", async () => {
   const { host, ask } = await begin();
   type Paths = Record<string, Record<string, { parameters?: { name: string; in: string }[] }>>;
   const { paths } = (await (await fetch(`${host.url}/openapi.json`)).json()) as { paths: Paths };
@@ -95,7 +98,7 @@ it("every route names an unknown parameter, and none of those that it describes"
   }
 });
 
-it("a WebSocket's handshake names it too", async () => {
+it("a WebSocket handshake reports an unknown parameter", async () => {
   const { host } = await begin();
   const socket = new WebSocket(`ws://127.0.0.1:${host.port}/mqtt?token=x`, "mqtt").on(
     "error",
@@ -105,13 +108,13 @@ it("a WebSocket's handshake names it too", async () => {
   socket.terminate();
 });
 
-it("a page of another origin may read the header", async () => {
+it("the unknown-parameters header is exposed to allowed origins", async () => {
   const { ask } = await begin();
   const { headers } = await ask("POST /topics/a/messages?ttl=5", { origin: "https://app.example" });
   expect(headers.get("access-control-expose-headers")?.toLowerCase().split(", ")).toContain(HEADER);
 });
 
-it("the log has one line a minute for a mistake, without its value", async () => {
+it("an unknown parameter is logged once a minute, without its value", async () => {
   const { ask, clock, lines } = await begin();
   for (const topic of "abc") await ask(`POST /topics/${topic}/messages?ttl=5`);
   const line = { route: "publish", parameter: "ttl", nearest: "expires", from: "127.0.0.1" };
@@ -120,7 +123,7 @@ it("the log has one line a minute for a mistake, without its value", async () =>
   expect(lines).toEqual([line, { ...line, more: 2 }]);
 });
 
-it("invented names fill neither the header nor the log", async () => {
+it("a flood of unknown parameters is capped in the header and in the log", async () => {
   const { ask, lines } = await begin();
   for (let round = 0; round < 20; round += 1) {
     const names = Array.from({ length: 20 }, (_, nth) => `n${round}-${nth}${"x".repeat(100)}`);

@@ -1,4 +1,4 @@
-/** `last`, `since` and `before` on history, and the messages and retained messages of filters. */
+/** Tests `last`, `since` and `before` on history, and reading messages and retained messages by filter. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
 import { callsTo } from "../../support/http-calls.js";
@@ -8,12 +8,12 @@ import { as, closedHost, grant, revoke } from "./access/closed-host.js";
 const NDJSON = { accept: "application/x-ndjson" };
 const MINUTE_MS = 60_000;
 let host: HttpHost;
-/** The time of `a0`; each of the five rounds is a minute after the one before, and the last was a minute ago. */
+/** The time of `a0`. The five rounds of publishes are a minute apart, and the last was a minute ago. */
 let firstMs: number;
 
 const { get, publish } = callsTo(() => host.url);
 
-/** The payloads of each page, by the `Link` header. */
+/** Follows the `Link` header and returns the payloads of each page. */
 async function pages(path: string, headers = {}): Promise<string[]> {
   const found: string[] = [];
   for (let url: URL | null = new URL(path, host.url); url !== null; ) {
@@ -78,7 +78,7 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
       expect(await pages(`${route}${query}`, NDJSON)).toEqual(expected);
     });
 
-    it("takes a time, which is included", async () => {
+    it("accepts an inclusive timestamp for since", async () => {
       const ms = firstMs + 3 * MINUTE_MS;
       const inLisbon = new Date(ms + 60 * MINUTE_MS).toISOString().replace("Z", "+01:00");
       for (const since of [ms, new Date(ms).toISOString(), inLisbon])
@@ -86,7 +86,7 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
       expect(await pages(`${route}since=${ms + 1}`)).toEqual(["a4"]);
     });
 
-    it("goes on from an `after` that is added to the first page's address", async () => {
+    it("continues from an `after` that is added to the first page's URL", async () => {
       const first = `${route}last=3&limit=1`;
       const { next } = await jsonOf(await get(first));
       expect((await jsonOf(await get(`${first}&after=${next}`))).messages).toMatchObject([{ payload: "a3" }]);
@@ -115,7 +115,7 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
       });
     });
 
-    it("names `last` for the word of other programs", async () => {
+    it("suggests `last` for the unknown parameter `tail`", async () => {
       expect((await get(`${route}tail=1`)).headers.get("jangada-unknown-parameters")).toBe(
         "tail; nearest=last",
       );
@@ -123,8 +123,8 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
   },
 );
 
-describe("the last messages", () => {
-  it("are not the expired or the trimmed ones, and come in one page", async () => {
+describe("?last=", () => {
+  it("skips expired and trimmed messages, and returns one page", async () => {
     for (const body of ["trimmed", "k1", "k2"]) await publish("brief", body);
     host.broker.store.trim(host.broker.topics.get("brief")!.id, host.broker.head - 2);
     for (let i = 0; i < 3; i += 1) await publish("brief", "expired", "?expires=1");
@@ -134,7 +134,7 @@ describe("the last messages", () => {
     expect(await pages("/messages?topic=brief&last=4")).toEqual(["k1 k2 k3"]);
   });
 
-  it("fill a page beyond the usual limit", async () => {
+  it("raises the default page size, up to 1,000 messages", async () => {
     await publish("long", "1\n".repeat(1_200), "", { "content-type": "application/x-ndjson" });
     const counts = async (last: number) =>
       (await pages(`/topics/long/messages?last=${last}`)).map((page) => page.split(" ").length);
@@ -142,8 +142,8 @@ describe("the last messages", () => {
   });
 });
 
-describe("before", () => {
-  /** The offsets of each page, by the `Link` header. `meanwhile` runs between the pages. */
+describe("?before=", () => {
+  /** Follows the `Link` header backwards and returns the offsets of each page. `meanwhile` runs between pages. */
   async function backwards(path: string, meanwhile = (): unknown => null): Promise<number[][]> {
     const response = await get(path);
     const page = await jsonOf(response);
@@ -157,18 +157,21 @@ describe("before", () => {
   it.each([
     ["back/a", "/topic/messages?topic=back/a&limit=2"],
     ["back/b/c", "/messages?topic=back/b/+&last=2"],
-  ])("pages %s backwards through one millisecond, while more is published", async (topic, route) => {
-    for (let i = 0; i < 6; i += 1) for (const name of [topic, "other"]) await publish(name, "x");
-    const found = await backwards(`${route}&before=now`, () => publish(topic, "new"));
-    expect(found.join(" ")).toBe("4,5 2,3 0,1");
-  });
+  ])(
+    "pages %s backwards through messages with equal timestamps, while more are published",
+    async (topic, route) => {
+      for (let i = 0; i < 6; i += 1) for (const name of [topic, "other"]) await publish(name, "x");
+      const found = await backwards(`${route}&before=now`, () => publish(topic, "new"));
+      expect(found.join(" ")).toBe("4,5 2,3 0,1");
+    },
+  );
 
-  it("leaves no gap when a page ends at its bytes", async () => {
+  it("skips no message when a page reaches its byte limit", async () => {
     for (let i = 0; i < 5; i += 1) await publish("back/big", "x".repeat(1_000_000));
     expect((await backwards("/topic/messages?topic=back/big&before=now")).join(" ")).toBe("3,4 1,2 0");
   });
 
-  it("leaves out both ids of a range, and tells of no gap beyond its end", async () => {
+  it("excludes both bounds of an id range, and reports no gap past the range's end", async () => {
     const { broker } = host;
     const { head } = broker;
     for (const body of "1234") await publish("range", body);
@@ -183,8 +186,8 @@ describe("before", () => {
   });
 });
 
-describe("the messages of filters", () => {
-  it("are in the order of the stream, each once", async () => {
+describe("messages read by filter", () => {
+  it("are in stream order, without duplicates from overlapping filters", async () => {
     expect(await pages("/messages?topic=p/+&topic=p/%23&limit=4")).toEqual([
       "a0 b0 a1 b1",
       "a2 b2 a3 b3",
@@ -194,7 +197,7 @@ describe("the messages of filters", () => {
     expect(await pages("/messages?topic=nowhere&topic=no/+&last=3")).toEqual([""]);
   });
 
-  it("tell of a gap after an id", async () => {
+  it("report a gap when messages after the cursor were trimmed", async () => {
     await publish("cut/a", "1");
     const after = host.broker.eventId(host.broker.head);
     await publish("cut/a", "2");
@@ -207,7 +210,7 @@ describe("the messages of filters", () => {
     });
   });
 
-  it("end at the position in the header, whatever is published during the search", async () => {
+  it("end at the Jangada-Position header, even if a message is published during the read", async () => {
     await publish("race", "before");
     const { store } = host.broker;
     const search = store.startOfHistory.bind(store);
@@ -223,8 +226,8 @@ describe("the messages of filters", () => {
   });
 });
 
-describe("the retained messages of filters", () => {
-  it("come by topic, in pages, without cleared and expired ones", async () => {
+describe("retained messages read by filter", () => {
+  it("are sorted by topic and paged, without cleared and expired ones", async () => {
     for (const name of ["r/c/x", "r/a/x", "r/b/x", "r/b/y", "r", "r/gone/x", "rest"])
       await publish(name, name, "?retain=true");
     await publish("r/gone/x", "", "?retain=true");
@@ -241,12 +244,12 @@ describe("the retained messages of filters", () => {
     expect(await jsonOf(response)).toEqual({ messages: [], next: null });
   });
 
-  it("end a page at its bytes", async () => {
+  it("are split into pages at the byte limit", async () => {
     for (const name of "abc") await publish(`big/${name}`, name.repeat(600_000), "?retain=true");
     expect((await pages("/retained?topic=big/+")).map(({ length }) => length)).toEqual([1_200_001, 600_000]);
   });
 
-  it("cost a page's worth of topics, wherever the page is", async () => {
+  it("need only one page's worth of topic lookups for each page", async () => {
     await publish("fleet/0", "x", "?retain=true");
     const model = host.broker.publishes.at(-1)!;
     for (let i = 1; i < 3_000; i += 1) host.broker.performElsewhere("2", { ...model, topic: `fleet/${i}` });
@@ -255,7 +258,7 @@ describe("the retained messages of filters", () => {
       Array(6).fill(999),
     );
     expect(looks.mock.calls.length).toBe(3_005);
-    // More topics than one turn looks at.
+    // This filter has to scan more topics than fit into one event loop turn.
     expect(await pages("/retained?topic=+/999")).toEqual(["x"]);
   });
 });
@@ -297,14 +300,14 @@ describe.each([
     return { host, read, revokeDuringRead };
   }
 
-  it("counts and gives only what the reader may read", async () => {
+  it("counts and returns only the topics that the user may read", async () => {
     const { host, read } = await closed();
     expect(await read("%23")).toEqual([["s/a", "s/b"], null]);
     expect([await read("s/c"), await read("s/a&topic=t/+")]).toEqual(["not_authorized", "not_authorized"]);
     expect(await host.outcome(`GET ${route}s/a`)).toBe("login_required");
   });
 
-  it("gives nothing of a right that is revoked during the read", async () => {
+  it("omits a topic whose permission is revoked during the read", async () => {
     const { read, revokeDuringRead } = await closed();
     revokeDuringRead("s/b");
     expect(await read("s/+")).toEqual([["s/a"], null]);

@@ -1,11 +1,11 @@
-/** /pins on a real node, whose machine has to take the topic. */
+/** Tests /pins on a real node, because the state machine has to accept the reserved topic. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { basicAuth, sendJson } from "../../support/http-calls.js";
 import { startTestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
 
-it("keeps each user's pins apart, needs no grant, and lets nobody else write them", async () => {
+it("pins are stored per user and need no grant, and cannot be published to directly or read by others", async () => {
   const node = await autoClose(startTestNode());
   const ask = (route: string, login?: { user: string; password: string }, body?: object) =>
     sendJson(node.url, route, body, login && basicAuth(login.user, login.password));
@@ -32,7 +32,7 @@ it("keeps each user's pins apart, needs no grant, and lets nobody else write the
   expect(await pinsOf(ana)).toEqual({ pins: ["a#b"] });
 });
 
-it("keeps only the latest pins, and deletes them with their user", async () => {
+it("only a user's latest pins are stored, and they are deleted with the user", async () => {
   const node = await autoClose(startTestNode());
   const admin = await Admin.close(node.url);
   const root = basicAuth(admin.account.user, admin.account.password);

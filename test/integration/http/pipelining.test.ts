@@ -1,6 +1,6 @@
 /**
- * Requests that come without waiting for answers (RFC 9112, 9.3.2): answered in their order, begun when it is their turn, and not
- * without end. A thousand requests of one packet must not become a thousand answers in memory.
+ * Tests pipelined requests (RFC 9112, 9.3.2). They are started and answered in order, and their number is limited, so
+ * that a thousand requests in one packet do not put a thousand responses in memory.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -8,10 +8,10 @@ import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 
-/** Lets a test see and hold back the reading of history. */
+/** Lets a test count and delay history reads. */
 class WatchedBroker extends HttpTestBroker {
   histories = 0;
-  /** What the next pages wait for. */
+  /** History reads wait for this promise. */
   gate: Promise<void> = Promise.resolve();
 
   constructor() {
@@ -52,13 +52,13 @@ function heldHistory(): () => void {
   return open;
 }
 
-/** Waits until the server has read what was sent before on other connections. */
+/** Waits until the server has read the data that was already sent on other connections. */
 async function isRead(): Promise<void> {
   for (let i = 0; i < 3; i += 1) await fetch(`${host.url}/healthz`);
 }
 
-describe("on one connection", () => {
-  it("a page is read when it is its turn to be answered, not before", async () => {
+describe("pipelined requests on one connection", () => {
+  it("a history read starts only after the requests before it are answered", async () => {
     const open = heldHistory();
     const raw = await RawConnection.open(host.port);
     raw.send(HISTORY.repeat(500));
@@ -71,7 +71,7 @@ describe("on one connection", () => {
     raw.close();
   });
 
-  it("publishes behind publishes are committed together", async () => {
+  it("consecutive publishes are submitted without waiting for each other's commit", async () => {
     const commit = broker.holdCommits();
     const raw = await RawConnection.open(host.port);
     raw.send(PUBLISH.repeat(200));
@@ -82,7 +82,7 @@ describe("on one connection", () => {
     raw.close();
   });
 
-  it("a publish does not overtake what it was sent behind", async () => {
+  it("a publish does not overtake an earlier read or deletion", async () => {
     const open = heldHistory();
     const raw = await RawConnection.open(host.port);
     raw.send(PUBLISH + HISTORY + DELETE + PUBLISH);
@@ -100,14 +100,14 @@ describe("on one connection", () => {
     raw.close();
   });
 
-  it("what comes behind a refusal is done, and answered", async () => {
+  it("requests after a rejected one are still processed", async () => {
     const raw = await RawConnection.open(host.port);
     raw.send(PUBLISH.replace("messages", "messages?qos=9") + PUBLISH + PUBLISH);
     expect(statuses(await raw.until((text) => statuses(text).length === 3))).toEqual(["400", "201", "201"]);
     raw.close();
   });
 
-  it("what is wrong with a body is not the answer to the publish before it", async () => {
+  it("a malformed body closes the connection without an error that the earlier publish could be blamed for", async () => {
     const commit = broker.holdCommits();
     const raw = await RawConnection.open(host.port);
     const head = "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -116,10 +116,10 @@ describe("on one connection", () => {
     commit();
   });
 
-  it("more than may wait are refused, and the connection ends behind the answers", async () => {
+  it("a request over the pipelining limit gets a 503 after the earlier responses, and the connection closes", async () => {
     const open = heldHistory();
     const raw = await RawConnection.open(host.port);
-    // More than one read takes in: a socket that is closed with the rest unread is reset, and answers on their way are lost.
+    // Send more than one read can take. Closing a socket with unread data resets it, which loses the responses in flight.
     raw.send(HISTORY.repeat(limits.httpPipelinedMax + 3_000));
     await isRead();
     open();
@@ -130,7 +130,7 @@ describe("on one connection", () => {
   });
 });
 
-it("what waits on a connection that ends is forgotten", async () => {
+it("the limit across all connections is enforced, and closed connections free their part of it", async () => {
   const connections = limits.httpPipelinedHeldMax / limits.httpPipelinedMax;
   for (let round = 0; round < 2; round += 1) {
     const open = heldHistory();

@@ -1,4 +1,4 @@
-/** MQTT 5 properties over HTTP: what a publish's headers say is in the record, the stream and the retained message. */
+/** Tests MQTT 5 properties over HTTP: the headers of a publish appear in history, streams and the retained message. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -41,8 +41,8 @@ const publish = (
 };
 const get = (path: string) => fetch(`${host.url}/topics/${path}`);
 
-describe("what the headers of a publish say", () => {
-  it("is in history", async () => {
+describe("properties in the headers of a publish", () => {
+  it("appear in history", async () => {
     await publish("record", "x");
     await publish("record", "bare", []);
     const { messages } = await jsonOf(await get("record/messages"));
@@ -57,7 +57,7 @@ describe("what the headers of a publish say", () => {
     ]);
   });
 
-  it("is in every message of a batch", async () => {
+  it("appear in every message of a batch", async () => {
     await publish("batch", "1\n2\n", [...HEADERS, ["Content-Type", "application/x-ndjson"]]);
     const { messages } = await jsonOf(await get("batch/messages"));
     expect(messages).toMatchObject([
@@ -66,7 +66,7 @@ describe("what the headers of a publish say", () => {
     ]);
   });
 
-  it("is in the retained message, as fields and as headers", async () => {
+  it("appear in the retained message, as fields and as headers", async () => {
     await publish("kept", "x", HEADERS, "?retain=true");
     const response = await get("kept/retained");
     expect(response.headers.get("jangada-user-property")).toBe("unit=%C2%B0C, sensor=7, unit=K");
@@ -75,7 +75,7 @@ describe("what the headers of a publish say", () => {
     expect(await jsonOf(response)).toMatchObject({ payload: "x", ...FIELDS });
   });
 
-  it("is in the records of a stream, and nothing of it in the bare payload", async () => {
+  it("appear in a JSON stream, and not in a raw one", async () => {
     const records = await StreamClient.open(`${host.url}/topics/live/stream?format=json`);
     const bare = await StreamClient.open(`${host.url}/topics/live/stream`);
     await publish("live", "x");
@@ -86,7 +86,7 @@ describe("what the headers of a publish say", () => {
     bare.close();
   });
 
-  it("counts for Idempotency-Key like everything else of the request", async () => {
+  it("are compared when an Idempotency-Key is reused", async () => {
     const key = ["Idempotency-Key", "k"] as const;
     const answers: number[] = [];
     for (const headers of [HEADERS, HEADERS, [], HEADERS.slice(1)]) {
@@ -100,13 +100,13 @@ describe("what the headers of a publish say", () => {
     ["Jangada-User-Property", "no-value"],
     ["Jangada-Response-Topic", "a/%23"],
     ["Jangada-Correlation-Data", "%"],
-  ])("is refused when it is none: %s: %s", async (...header) => {
+  ])("get a 400 if malformed: %s: %s", async (...header) => {
     await expectProblem(await publish("refused", "x", [header]), 400, "invalid_request");
   });
 });
 
-describe("pages of other origins", () => {
-  it("may send and read these headers where they may publish", async () => {
+describe("allowed origins", () => {
+  it("may send and read the property headers", async () => {
     const open = await startHttpHost({ corsOrigins: ["https://app.example"] });
     const response = await fetch(`${open.url}/topics/a/messages`, {
       method: "OPTIONS",

@@ -24,8 +24,8 @@ const storedOf = (topic: string) =>
 
 const ndjson = { "content-type": "application/x-ndjson" };
 
-describe("one message", () => {
-  it("is answered with its place once it is committed", async () => {
+describe("a single publish", () => {
+  it("gets a 201 with its id, offset and timestamp", async () => {
     const before = await post("one", "first");
     const response = await post("one", "second");
     expect(response.status).toBe(201);
@@ -40,7 +40,7 @@ describe("one message", () => {
     expect((await jsonOf(before)).offset).toBe(0);
   });
 
-  it("is not answered before", async () => {
+  it("gets no response before it is committed", async () => {
     const commit = host.broker.holdCommits();
     let isAnswered = false;
     const answer = post("held", "x").then((response) => {
@@ -55,20 +55,20 @@ describe("one message", () => {
     expect((await answer).status).toBe(201);
   });
 
-  it("is kept byte for byte with its content type", async () => {
+  it("is stored byte for byte with its content type", async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
     await post("bytes", bytes, "", { "content-type": "image/x-odd; a=b" });
     expect(storedOf("bytes")).toMatchObject([{ contentType: "image/x-odd; a=b" }]);
     expect(Buffer.from(storedOf("bytes")[0]!.payload).equals(bytes)).toBe(true);
   });
 
-  it("may have a tab in its content type, which is kept as a space: MQTT has no place for control characters", async () => {
+  it("has a tab in its content type stored as a space, because MQTT forbids control characters", async () => {
     await post("tab", "x", "", { "content-type": "text/plain;\tcharset=utf-8" });
     expect(storedOf("tab")).toMatchObject([{ contentType: "text/plain; charset=utf-8" }]);
     await expectProblem(await post("tab", "x", "", { "content-type": "a/b\x85" }), 400, "invalid_request");
   });
 
-  it("may have letters beyond ASCII in its content type: in UTF-8, or else in Latin-1", async () => {
+  it("may have a non-ASCII content type, read as UTF-8 or else as Latin-1", async () => {
     const utf8 = Buffer.from("text/praça; é=✓").toString("latin1");
     await post("letters", "x", "", { "content-type": utf8 });
     await post("letters", "x", "", { "content-type": "text/praça" });
@@ -82,7 +82,7 @@ describe("one message", () => {
     expect(storedOf("empty")[0]?.payload.length).toBe(0);
   });
 
-  it("may be empty in chunks as well", async () => {
+  it("may have an empty chunked body", async () => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead("POST /topics/wiped/messages?retain=true HTTP/1.1", "Host: x", "Transfer-Encoding: chunked");
     await raw.send("0\r\n\r\n").until((text) => text.includes("HTTP/1.1 201"));
@@ -90,7 +90,7 @@ describe("one message", () => {
     raw.close();
   });
 
-  it("of any size up to the ceiling arrives whole, also in pieces", async () => {
+  it("is stored intact at the size limit, and when its body arrives in pieces", async () => {
     const body = Buffer.alloc(100_000, "abcdefghijk");
     expect((await post("big", body)).status).toBe(201);
     expect(Buffer.from(storedOf("big")[0]!.payload).equals(body)).toBe(true);
@@ -103,7 +103,7 @@ describe("one message", () => {
     raw.close();
   });
 
-  it("takes the options to the broker", async () => {
+  it("passes retain, expires and qos to the broker", async () => {
     await post("options", "x", "?retain=true&expires=60&qos=2");
     expect(lastPublish()).toMatchObject({
       topic: "options",
@@ -117,12 +117,12 @@ describe("one message", () => {
     expect(lastPublish()).toMatchObject({ messages: [{ qos: 1, retain: false, expiresAtMs: 0 }] });
   });
 
-  it("with a topic that JSON has to escape is answered in JSON", async () => {
+  it("to a topic that needs JSON escaping gets valid JSON back", async () => {
     const answer = await jsonOf(await post('pra"ça\\⛵', "x"));
     expect(answer.topic).toBe('pra"ça\\⛵');
   });
 
-  it("many at once on one connection are answered in their order", async () => {
+  it("is answered in order when several are pipelined", async () => {
     const raw = await RawConnection.open(host.port);
     const request = (body: string) =>
       `POST /topics/line/messages HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
@@ -136,7 +136,7 @@ describe("one message", () => {
 });
 
 describe("?ack=none", () => {
-  it("is answered 202 while the commit is still to come", async () => {
+  it("returns 202 before the commit", async () => {
     const commit = host.broker.holdCommits();
     const response = await post("queued", "x", "?ack=none");
     expect([response.status, await response.text()]).toEqual([202, ""]);
@@ -145,7 +145,7 @@ describe("?ack=none", () => {
     expect(storedOf("queued")).toHaveLength(1);
   });
 
-  it("is refused like others when it was not taken", async () => {
+  it("still returns an error if the broker rejects the publish", async () => {
     host.broker.refusal = "overloaded";
     const response = await post("queued", "x", "?ack=none");
     host.broker.refusal = null;
@@ -153,8 +153,8 @@ describe("?ack=none", () => {
   });
 });
 
-describe("a batch of lines", () => {
-  it("is committed together: one message a line, blank lines skipped", async () => {
+describe("an NDJSON batch", () => {
+  it("is committed at once, with one message per line and blank lines skipped", async () => {
     const response = await post("lines", '{"a":1}\r\n\n  \n"b"\n3', "", ndjson);
     expect(response.status).toBe(201);
     const head = host.broker.head;
@@ -171,7 +171,7 @@ describe("a batch of lines", () => {
     expect(kept).toEqual(['{"a":1}', '"b"', "3"]);
   });
 
-  it("holds any payloads, JSON or not, so none is given a content type", async () => {
+  it("may contain lines that are not JSON, and its messages get no content type", async () => {
     const lines = ['{"a":1}', "not json", '{"b":', "\xff\xfe"];
     const body = Uint8Array.from(Buffer.from(lines.join("\n"), "latin1"));
     expect((await post("any", body, "", ndjson)).status).toBe(201);
@@ -182,24 +182,24 @@ describe("a batch of lines", () => {
     expect(kept).toEqual(lines.map((line) => [line, ""]));
   });
 
-  it("may be larger than one payload", async () => {
+  it("may be larger than the payload limit", async () => {
     const line = `"${"x".repeat(60_000)}"`;
     expect((await post("wide", `${line}\n${line}\n${line}`, "", ndjson)).status).toBe(201);
   });
 
   it.each([
-    ["nothing", "", 400, "invalid_request"],
+    ["zero bytes", "", 400, "invalid_request"],
     ["blank lines", "\n \r\n\n", 400, "invalid_request"],
-    ["a line above the payload ceiling", `"${"x".repeat(100_000)}"`, 413, "payload_too_large"],
+    ["a line above the payload limit", `"${"x".repeat(100_000)}"`, 413, "payload_too_large"],
     ["10,001 lines", "1\n".repeat(10_001), 413, "batch_too_large"],
     ["more than 8 MiB", "1".repeat(8 * 1024 * 1024 + 1), 413, "payload_too_large"],
-  ])("of %s is refused, all of it", async (_name, body, status, code) => {
+  ])("of %s is rejected as a whole", async (_name, body, status, code) => {
     const before = host.broker.head;
     await expectProblem(await post("refused", body, "", ndjson), status, code);
     expect(host.broker.head).toBe(before);
   });
 
-  it("of 10,000 lines is taken", async () => {
+  it("of 10,000 lines is accepted", async () => {
     const response = await post("full", "1\n".repeat(10_000), "", {
       "content-type": "Application/X-NDJSON; x=y",
     });
@@ -207,19 +207,19 @@ describe("a batch of lines", () => {
   });
 });
 
-describe("refusals", () => {
+describe("rejected publishes", () => {
   it.each([
-    ["a filter", "a/#", "", 400, "invalid_topic"],
-    ["one level of a filter", "+", "", 400, "invalid_topic"],
-    ["a topic of the broker's own", "$SYS/uptime", "", 400, "invalid_topic"],
-    ["NUL", "a\0b", "", 400, "invalid_topic"],
-    ["QoS 3, which is none", "a", "?qos=3", 400, "invalid_request"],
-    ["an escape that is none", "a", "?qos=%zz", 400, "invalid_request"],
-  ])("%s", async (_name, topic, query, status, code) => {
+    ["a topic with a wildcard", "a/#", "", 400, "invalid_topic"],
+    ["a topic that is only +", "+", "", 400, "invalid_topic"],
+    ["a reserved topic", "$SYS/uptime", "", 400, "invalid_topic"],
+    ["a topic with NUL", "a\0b", "", 400, "invalid_topic"],
+    ["QoS 3", "a", "?qos=3", 400, "invalid_request"],
+    ["a malformed percent escape", "a", "?qos=%zz", 400, "invalid_request"],
+  ])("%s gets a 400", async (_name, topic, query, status, code) => {
     await expectProblem(await post(topic, "x", query), status, code);
   });
 
-  it("an empty topic is no topic", async () => {
+  it("an empty topic gets a 400", async () => {
     const response = await fetch(`${host.url}/topics//messages`, { method: "POST", body: "x" });
     await expectProblem(response, 400, "invalid_topic");
   });
@@ -230,33 +230,36 @@ describe("refusals", () => {
     ["/topics/a%20b/c/d/stream", "/topics/a%20b%2Fc%2Fd/stream"],
     ["/topics/room/1", "/topics/room%2F1"],
     [`/topics/${"x/".repeat(1_000)}messages`, "/topics/room%2F1/messages"],
-  ])("a slash that is not encoded is 404 and told how to write it: %s", async (path, example) => {
+  ])("an unencoded slash in the topic gets a 404 that shows the encoded form: %s", async (path, example) => {
     const response = await fetch(`${host.url}${path}`, { method: "POST", body: "x" });
     expect((await jsonOf(response.clone())).detail).toContain(`: ${example};`);
     await expectProblem(response, 404, "not_found");
   });
 
-  it("a content type that never ends is 400", async () => {
+  it("an overlong content type gets a 400", async () => {
     const response = await post("a", "x", "", { "content-type": `a/${"b".repeat(300)}` });
     await expectProblem(response, 400, "invalid_request");
   });
 
-  it.each(Object.keys(ERROR_CODES) as ErrorCode[])("%s of the broker has its status", async (code) => {
-    host.broker.refusal = code;
-    const response = await post("a", "x");
-    host.broker.refusal = null;
-    expect(response.headers.get("retry-after") !== null).toBe([429, 503].includes(response.status));
-    await expectProblem(response, STATUS_BY_CODE[code], code);
-  });
+  it.each(Object.keys(ERROR_CODES) as ErrorCode[])(
+    "the broker error %s maps to its HTTP status",
+    async (code) => {
+      host.broker.refusal = code;
+      const response = await post("a", "x");
+      host.broker.refusal = null;
+      expect(response.headers.get("retry-after") !== null).toBe([429, 503].includes(response.status));
+      await expectProblem(response, STATUS_BY_CODE[code], code);
+    },
+  );
 
-  it("without auto-create a missing topic is 404", async () => {
+  it("an unknown topic gets a 404 when auto-creation is off", async () => {
     const strict = await startHttpHost({ autoCreate: false });
     const response = await postMessage(strict.url, "a", "x");
     await expectProblem(response, 404, "topic_not_found");
     await strict.close();
   });
 
-  it("are counted by code, and messages by number and bytes", async () => {
+  it("metrics count rejections by code, and accepted messages by number and bytes", async () => {
     const counted = await startHttpHost();
     const { post } = callsTo(() => counted.url);
     await post("#", "x");
@@ -265,15 +268,15 @@ describe("refusals", () => {
     expect(text).toContain('jangada_refused_total{edge="http",code="invalid_topic"} 1');
     expect(text).toContain('jangada_messages_received_total{edge="http"} 1');
     expect(text).toContain('jangada_message_received_bytes_total{edge="http"} 5');
-    // Line ends and empty lines are no payload.
+    // Line endings and empty lines do not count as payload bytes.
     await post("a", "1\n\r\n22\r\n333\n", "", { "content-type": "application/x-ndjson" });
     expect(await counted.metrics()).toContain('jangada_message_received_bytes_total{edge="http"} 11');
     await counted.close();
   });
 });
 
-describe("too large a body", () => {
-  it("that is announced is refused before it is sent", async () => {
+describe("an oversized body", () => {
+  it("is rejected by its Content-Length, before it is sent", async () => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead("POST /topics/a/messages HTTP/1.1", "Host: x", "Content-Length: 100001");
     const { status, headers } = parsedResponse(await raw.closed());
@@ -281,7 +284,7 @@ describe("too large a body", () => {
     expect(problemCodeIn(raw.text)).toBe("payload_too_large");
   });
 
-  it("that was asked about is refused instead of asked for (100-continue)", async () => {
+  it("with Expect: 100-continue gets a 413 instead of a 100", async () => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead(
       "POST /topics/a/messages HTTP/1.1",
@@ -302,7 +305,7 @@ describe("too large a body", () => {
     small.close();
   });
 
-  it("that comes in chunks without end is cut off", async () => {
+  it("in chunked encoding gets a 413 once it passes the limit", async () => {
     const raw = await RawConnection.open(host.port);
     raw.sendHead("POST /topics/a/messages HTTP/1.1", "Host: x", "Transfer-Encoding: chunked");
     const chunk = `8000\r\n${"x".repeat(0x8000)}\r\n`;
@@ -315,17 +318,17 @@ describe("too large a body", () => {
     ["a payload", "x".repeat(100_001), {}, "a payload is at most 100000 bytes (--max-payload-bytes)"],
     ["a line", "1".repeat(100_001), ndjson, "a payload is at most 100000 bytes (--max-payload-bytes)"],
     ["a batch", "1".repeat(8 * 1024 ** 2 + 1), ndjson, "a batch is at most 8388608 bytes; send several"],
-  ])("is told how large %s may be", async (_name, body, headers, detail) => {
+  ])("gets an error that states the size limit of %s", async (_name, body, headers, detail) => {
     expect(await (await post("a", body, "", headers)).json()).toMatchObject({ status: 413, detail });
   });
 
-  it("is read to its end by the server, so that a client that sends first gets the answer", async () => {
+  it("is drained, so that a client that sends everything before reading gets the 413", async () => {
     const response = await post("a", new Uint8Array(8 * 1024 * 1024));
     await expectProblem(response, 413, "payload_too_large");
   });
 });
 
-it("bodies that do not end share one budget: past it the next is 503, and what is let go of is free again", async () => {
+it("when unfinished bodies fill the shared memory budget, the next gets a 503 until they are closed", async () => {
   const head = [
     "POST /topics/a/messages HTTP/1.1",
     "Host: x",
@@ -348,7 +351,7 @@ it("bodies that do not end share one budget: past it the next is 503, and what i
   await expect.poll(async () => (await batch()).status, { timeout: 10_000 }).toBe(201);
 });
 
-it("when a compressed publish has another pipelined behind it, submits them in order", async () => {
+it("a compressed publish and a plain one pipelined after it are submitted in order", async () => {
   const request = (topic: string, coding: string, body: Buffer): Buffer[] => [
     Buffer.from(
       `POST /topics/${topic}/messages HTTP/1.1\r\nHost: x\r\nContent-Encoding: ${coding}\r\nContent-Length: ${body.length}\r\n\r\n`,
@@ -368,7 +371,7 @@ it("when a compressed publish has another pipelined behind it, submits them in o
   expect(host.broker.commands.slice(before)).toMatchObject([{ topic: "first" }, { topic: "second" }]);
 });
 
-it("a client that goes away in the middle of a body leaves nothing behind", async () => {
+it("a client that disconnects in the middle of a body publishes nothing", async () => {
   const before = host.broker.commands.length;
   const raw = await RawConnection.open(host.port);
   raw.sendHead("POST /topics/a/messages HTTP/1.1", "Host: x", "Content-Length: 10").send("abc");
@@ -380,7 +383,7 @@ it("a client that goes away in the middle of a body leaves nothing behind", asyn
   expect(host.broker.commands.length).toBe(before);
 });
 
-it("checks method, origin and content type anew for a URL that has published before", async () => {
+it("method, origin and content type are checked again for a URL that has already been published to", async () => {
   expect((await post("again", "x")).status).toBe(201);
   expect((await fetch(`${host.url}/topics/again/messages`, { method: "PUT", body: "x" })).status).toBe(405);
   expect((await post("again", "x", "", { origin: "https://other.example" })).status).toBe(403);

@@ -1,4 +1,4 @@
-/** A topic's retained message as its bare payload. */
+/** Tests reading a retained message as a raw payload. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -17,7 +17,7 @@ async function retain(body: string | Buffer, headers: Record<string, string>): P
 
 const read = (headers = {}) => fetch(`${host.url}/topic/retained/payload?topic=hall/state`, { headers });
 
-it("has the bytes, the type, the properties and the version of its publish", async () => {
+it("the raw retained payload has the published bytes, content type and properties, and an ETag", async () => {
   const bytes = Buffer.from([0, 0xff, 0x0d, 0x0a]);
   const id = await retain(bytes, { "Content-Type": "image/png", "Jangada-User-Property": "a=b" });
   for (const answer of [await read(), await fetch(`${host.url}/topics/hall%2Fstate/retained/payload`)]) {
@@ -40,24 +40,27 @@ it.each([
   ["no type", "application/octet-stream"],
   ["Text/JavaScript", "text/plain"],
   ["text/plain; a=b, application/ecmascript", "text/plain"],
-])("of the type %j comes as %s, and no browser may run it", async (given, answered) => {
-  await retain("<script>1</script>", { "Content-Type": given });
-  expect(Object.fromEntries((await read()).headers)).toMatchObject({
-    "content-type": answered,
-    "content-security-policy": "sandbox; default-src 'none'",
-    "x-content-type-options": "nosniff",
-    "cross-origin-resource-policy": "same-origin",
-  });
-});
+])(
+  "a payload of type %j is served as %s, with headers that stop browsers from running it",
+  async (given, answered) => {
+    await retain("<script>1</script>", { "Content-Type": given });
+    expect(Object.fromEntries((await read()).headers)).toMatchObject({
+      "content-type": answered,
+      "content-security-policy": "sandbox; default-src 'none'",
+      "x-content-type-options": "nosniff",
+      "cross-origin-resource-policy": "same-origin",
+    });
+  },
+);
 
-it("is not found once it is cleared", async () => {
+it("a cleared retained payload returns 404", async () => {
   await retain("on", {});
   await retain("", {});
   await expectProblem(await read(), 404, "retained_not_found");
 });
 
 it.each(["*/*", "text/html", "application/octet-stream"])(
-  "leaves the record to Accept: %s",
+  "/topic/retained still returns the JSON record for Accept: %s",
   async (accept) => {
     const id = await retain("<b>on</b>", { "Content-Type": "text/html" });
     const answer = await fetch(`${host.url}/topic/retained?topic=hall/state`, { headers: { accept } });

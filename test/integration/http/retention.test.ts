@@ -1,9 +1,9 @@
-/** The routes of retention rules, at a real node and through its edge. */
+/** Tests the routes for retention rules, on a real node and through its edge. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { edgeOf, started } from "../edge/stage.js";
 
-it("sets, explains and removes rules, and a dry run changes nothing", async () => {
+it("retention rules can be set, explained and removed, and a dry run changes nothing", async () => {
   const member = await started();
   const client = new Jangada((await edgeOf([member])).url);
   const { retention, topics } = client;
@@ -38,7 +38,7 @@ it("sets, explains and removes rules, and a dry run changes nothing", async () =
   expect(audit[1]).toMatch(/PUT \/retention.*"done".*"set retention .*dev\/\+\/position.*removes /);
 });
 
-it("names the cause of each refusal", async () => {
+it("an invalid retention rule gets a 400 that names the cause", async () => {
   const { url } = await started();
   const put = async (query: string, body: object) =>
     (await fetch(`${url}/retention?${query}`, { method: "PUT", body: JSON.stringify(body) })).json();

@@ -1,4 +1,4 @@
-/** What the devices of a house send, and what a series makes of it. */
+/** Tests how a series interprets typical data from home automation devices. */
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Jangada, type Series, type SeriesOptions } from "../../../clients/js/src/index.js";
@@ -17,7 +17,7 @@ beforeEach(async () => {
 });
 afterEach(() => client.close().then(() => host.close()));
 
-/** Takes the minutes from the start, and the payload. */
+/** Publishes each report, given as the minutes since the start and the payload. */
 async function report(topic: string, ...reports: (readonly [number, unknown])[]): Promise<void> {
   for (const [minutes, payload] of reports) {
     host.broker.timeMs = START_MS + minutes * MINUTE_MS;
@@ -33,7 +33,7 @@ const timed = (topic: string, time: string, body: string) =>
 const figure = async (name: string, topic: string, options: SeriesOptions) =>
   (await client.series(topic, options)).points.map((point) => point[name as "last"]);
 
-it("puts the backlog of a device that was offline at its own times", async () => {
+it("readings that an offline device sends late are placed at their own timestamps", async () => {
   const backlog = [3, 2, 1].map((days) => ({ t: days, at: (START_MS - days * DAY_MS) / 1_000 }));
   await client.publishBatch("late", [
     { t: 0, at: START_MS },
@@ -49,7 +49,7 @@ it("puts the backlog of a device that was offline at its own times", async () =>
   expect(await figure("last", "late", { ...options, since: "50h", before: "1h" })).toEqual([2, 1]);
 });
 
-it("takes the time from the property, also one that lies ahead, unless it is told not to", async () => {
+it("the jangada-time property sets a reading's time, even in the future, unless time=(stored)", async () => {
   await timed("p", "2030-03-28 01:30", "1");
   await timed("p", "2030-03-31T10:00:00+02:00", "2");
   expect(await figure("time", "p", { step: "1m", zone: "Europe/Berlin" })).toEqual(
@@ -60,7 +60,7 @@ it("takes the time from the property, also one that lies ahead, unless it is tol
   expect(await figure("count", "p", { time: "(stored)" })).toEqual([2]);
 });
 
-it("weighs a kettle by time, and gives its quiet hour a point", async () => {
+it("a state series is weighted by time, and has a point for an hour without messages", async () => {
   await report("plug", [0, 2_000], [6, 0]);
   host.broker.timeMs = START_MS + 2 * HOUR_MS;
   expect((await client.series("plug", { kind: "state", step: "1h" })).points).toEqual([
@@ -69,7 +69,7 @@ it("weighs a kettle by time, and gives its quiet hour a point", async () => {
   ]);
 });
 
-it("holds a state from before the range, for no longer than it is told", async () => {
+it("a state from before the range carries over, for at most the hold duration", async () => {
   await report("heater", [0, 100], [1, "unavailable"]);
   host.broker.timeMs = START_MS + 4 * HOUR_MS;
   const options = { kind: "state", step: "1h", since: "210m" } as const;
@@ -77,7 +77,7 @@ it("holds a state from before the range, for no longer than it is told", async (
   expect(await figure("integral", "heater", { ...options, hold: "75m" })).toEqual([50, 25]);
 });
 
-it("counts a meter across a reset, a correction and the ends of ranges", async () => {
+it("a counter's increase is correct across a reset, a correction and range boundaries", async () => {
   await report("meter", [0, 100], [50, 103], [70, 0], [130, 2], [190, 1.9], [200, 2.1]);
   const increases = (range = {}) => figure("increase", "meter", { kind: "counter", step: "1h", ...range });
   expect(await increases()).toEqual([3, 0, 2, 0.1]);
@@ -88,7 +88,7 @@ it("counts a meter across a reset, a correction and the ends of ranges", async (
   ]);
 });
 
-it("has local days, weeks, months and years", async () => {
+it("steps of days, weeks, months and years follow the time zone", async () => {
   await report("lamp", [-1, 1]);
   host.broker.timeMs = Date.parse("2030-04-01T22:00:00Z");
   const csv = async (step: string) => {
@@ -105,7 +105,7 @@ it("has local days, weeks, months and years", async () => {
   expect(await csv("1y")).toEqual(["2030-01-01+01:00 70"]);
 });
 
-it("picks a sensor from a shared topic, drops its spikes, and finds an element by its name", async () => {
+it("`where` selects one sensor of a shared topic and drops spikes, and a path finds an array element by name", async () => {
   await client.publishBatch(
     "rtl",
     [21, -18, 400, 23].map((t) => ({ id: t < 0 ? 8 : 7, t })),
@@ -124,7 +124,7 @@ it("picks a sensor from a shared topic, drops its spikes, and finds an element b
   ]);
 });
 
-it("reads what firmware prints, and names what it cannot read", async () => {
+it("values such as OPEN, 3,7 and 238 V are parsed, and an ambiguous one gives a warning", async () => {
   await report("blind", [0, "OPEN"], [1, "CLOSE"]);
   await report("odd", [2, "0"], [3, "3,7"], [4, "238 V"], [5, "1,234"]);
   expect(await figure("last", "blind", {})).toEqual([1, 0]);
@@ -134,7 +134,7 @@ it("reads what firmware prints, and names what it cannot read", async () => {
   });
 });
 
-it("counts expired messages, and includes them on request", async () => {
+it("expired messages are counted but left out, unless expired=true", async () => {
   await fetch(`${host.url}/topic/messages?topic=e&retain=true&expires=60`, { method: "POST", body: "5" });
   expect(await client.series("e")).not.toHaveProperty("expired");
   host.broker.timeMs += HOUR_MS;
@@ -142,7 +142,7 @@ it("counts expired messages, and includes them on request", async () => {
   expect(await figure("last", "e", { since: "1d", expired: true })).toEqual([5]);
 });
 
-it("says where its data begins when retention has cut the range", async () => {
+it("a series reports keptSince when retention has removed part of the range", async () => {
   await report("cut", [0, 1], [60, 2], [120, 3]);
   expect(await client.series("cut", { since: "1d" })).not.toHaveProperty("keptSince");
   host.broker.store.trim(host.broker.topics.get("cut")!.id, 1);
@@ -153,14 +153,14 @@ it("says where its data begins when retention has cut the range", async () => {
   expect(await client.series("cut", { since: "30m" })).not.toHaveProperty("keptSince");
 });
 
-it("ignores a cache buster that is named time", async () => {
+it("a cache buster named time is ignored", async () => {
   await report("b", [0, 1]);
   expect(await jsonOf(await fetch(`${host.url}/topic/series?topic=b&time=${Date.now()}`))).toEqual(
     await client.series("b"),
   );
 });
 
-it("gives a line for each topic and field, all with one step", async () => {
+it("a series list has one series per topic and field, all with the same step", async () => {
   await report("z/a", [0, { t: 20, h: 40 }], [1, { t: 21, h: 41 }]);
   await report("z/b", [2, { t: 5 }], [600, { t: 6 }]);
   await report("z/b/set", [601, { t: 7 }]);
@@ -179,7 +179,7 @@ it("gives a line for each topic and field, all with one step", async () => {
   expect(series[0]?.hint).toBe("the topic does not exist");
 });
 
-/** As the plugin's source makes it: Grafana fills in its variables, and the plugin sorts and encodes the query anew. */
+/** Sends a request as Grafana's Infinity plugin does: Grafana fills in the variables, and the plugin sorts and re-encodes the query. */
 async function asInfinity(recipe: string, interval: string): Promise<Record<string, string>[]> {
   const filled = recipe
     .replace(/\$\{__timeFrom\}/, String(START_MS - DAY_MS))
@@ -198,7 +198,7 @@ async function asInfinity(recipe: string, interval: string): Promise<Record<stri
   return rows.map((row) => Object.fromEntries(head.map((name, at) => [name, row[at]!])));
 }
 
-it("answers the requests of the manual's recipe for Grafana", async () => {
+it("the requests in the manual's Grafana recipe return the expected rows", async () => {
   const manual = readFileSync(new URL("../../../docs/history.md", import.meta.url), "utf8");
   const [rooms = "", meter = ""] = manual.match(/^\/series.*__timeFrom.*$/gm) ?? [];
   await report("dev/7/telemetry", [0, { temperature: 21 }]);
@@ -216,7 +216,7 @@ it("answers the requests of the manual's recipe for Grafana", async () => {
   ]);
 });
 
-it("counts a meter's reading at midnight for the day before with closed=end, also when the clocks change", async () => {
+it("with closed=end, a meter reading at midnight counts for the previous day, also across a DST change", async () => {
   await report("meter", [0, 1_000], [24 * 60, 1_001], [47 * 60, 1_003], [71 * 60, 1_007]);
   const url = `${host.url}/topic/series?topic=meter&since=${START_MS}&before=${START_MS + 47 * HOUR_MS}`;
   const increases = async (query: string) => {
@@ -229,14 +229,14 @@ it("counts a meter's reading at midnight for the day before with closed=end, als
   expect(await (await fetch(`${url}&closed=end`)).text()).toContain("add kind=counter");
 });
 
-it("keeps names as text in CSV", async () => {
+it("a topic name that looks like a formula is escaped in CSV", async () => {
   await report('=cmd("a,b")', [0, 1]);
   expect(await (await fetch(`${host.url}/series?topic=%2B&format=csv`)).text()).toBe(
     `topic,field,time,count,min,max,mean,last\n"'=cmd(""a,b"")",(value),2030-03-30T00:00:00.000Z,1,1,1,1,1\n`,
   );
 });
 
-it("refuses too many lines, and too many points in all", async () => {
+it("a request for too many series, or too many points in total, is rejected", async () => {
   for (let nth = 0; nth < 11; nth += 1) await client.publish(`m/${nth}`, "1");
   const field = Array.from({ length: 100 }, (_, nth) => `f${nth}`);
   await expect(client.seriesList("m/#", { field })).rejects.toThrow(/too many lines.*at most 1000/);
@@ -250,7 +250,7 @@ it("refuses too many lines, and too many points in all", async () => {
   await expect(client.seriesList("wide", wide)).rejects.toThrow(/too many points.*ask for a longer step/);
 });
 
-it("has only the lines that its caller may read", async () => {
+it("a series list has only the topics that the user may read", async () => {
   const closed = await closedHost([grant("ann", "read", "home/ann/#")]);
   for (const user of ["ann", "bob"]) await closed.admin(`POST /topic/messages?topic=home/${user}/t`, "1");
   const ask = (filter: string) => fetch(`${closed.url}/series?topic=${filter}`, { headers: as("ann") });

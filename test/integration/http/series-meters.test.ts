@@ -1,11 +1,11 @@
-/** A meter's total is right, or the response says why it may not be. */
+/** Tests that a meter's total is correct, or that the response warns why it may not be. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Jangada, type Series } from "../../../clients/js/src/index.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 const MINUTE_MS = 60_000;
 const START_MS = Date.parse("2030-03-30T00:00:00Z");
-/** When the clocks in Berlin went back from 03:00 to 02:00. */
+/** The moment when the clocks in Berlin went back from 03:00 to 02:00. */
 const CHANGE_MS = Date.parse("2029-10-28T01:00:00Z");
 const IN_BERLIN = { kind: "counter", field: "v", time: "at", zone: "Europe/Berlin", step: "1m" } as const;
 let host: HttpHost;
@@ -34,30 +34,33 @@ it.each([
   [9000, 9001, 6001, 9002, 9003],
   [500, 501, 5010, 502, 503],
   [0.25, 0.5, 3.4e38, 2.75, 3.25],
-])("counts 3 for %d, %d, %d, %d, %d with any step and in any two ranges", async (...values) => {
-  await report("m", values);
-  const ask = (options = {}) => client.series("m", { kind: "counter", ...options });
-  const glitch = { time: START_MS + 2 * MINUTE_MS, from: values[1], to: values[2], increase: 0 };
-  expect(await ask()).toMatchObject({
-    glitches: { count: 1, latest: [glitch] },
-    warnings: [expect.stringContaining("jump and come back")],
-  });
-  for (const step of ["1m", "2m", "3m", "1d"]) expect(totalOf(await ask({ step }))).toBe(3);
-  for (const time of [undefined, "(stored)"])
-    for (const split of [1, 2, 3, 4].map((minutes) => START_MS + minutes * MINUTE_MS))
-      expect(totalOf(await ask({ time, before: split })) + totalOf(await ask({ time, since: split }))).toBe(
-        3,
-      );
-});
+])(
+  "the readings %d, %d, %d, %d, %d, with one glitch, total 3 for any step and any split of the range",
+  async (...values) => {
+    await report("m", values);
+    const ask = (options = {}) => client.series("m", { kind: "counter", ...options });
+    const glitch = { time: START_MS + 2 * MINUTE_MS, from: values[1], to: values[2], increase: 0 };
+    expect(await ask()).toMatchObject({
+      glitches: { count: 1, latest: [glitch] },
+      warnings: [expect.stringContaining("jump and come back")],
+    });
+    for (const step of ["1m", "2m", "3m", "1d"]) expect(totalOf(await ask({ step }))).toBe(3);
+    for (const time of [undefined, "(stored)"])
+      for (const split of [1, 2, 3, 4].map((minutes) => START_MS + minutes * MINUTE_MS))
+        expect(totalOf(await ask({ time, before: split })) + totalOf(await ask({ time, since: split }))).toBe(
+          3,
+        );
+  },
+);
 
-it("counts today for a total that has read zero since last night", async () => {
+it("a meter that reads zero for a long time and then recovers counts only the real increase", async () => {
   await report("m", [8000, 8001]);
   await client.publishBatch("m", Array(3_000).fill("0"));
   await report("m", [0, 0, 8001, 8002]);
   expect(totalOf(await client.series("m", { kind: "counter", since: "3m" }))).toBe(1);
 });
 
-it("lists a reset without a warning, and a replaced meter with one", async () => {
+it("a meter reset is listed without a warning, and a replaced meter with one", async () => {
   await report("m/daily", [7, 8, 0, 1]);
   await report("m/replaced", [9000, 9001, 250, 251]);
   const [daily, replaced] = (await client.seriesList("m/+", { kind: "counter" })).series;
@@ -66,7 +69,7 @@ it("lists a reset without a warning, and a replaced meter with one", async () =>
   expect(replaced?.warnings).toEqual([expect.stringContaining("the total may be wrong")]);
 });
 
-it("has the first warnings of many meters in the header of CSV", async () => {
+it("a CSV response for many meters has the first warnings in a header", async () => {
   for (const name of "abcde") await report(`m/${name}`, [500, 501, 5010]);
   const response = await fetch(`${host.url}/series?topic=m/%2B&kind=counter&format=csv`);
   await response.text();
@@ -76,12 +79,12 @@ it("has the first warnings of many meters in the header of CSV", async () => {
 it.each([
   [10, 10, 21],
   [60, 10, 21],
-  // A page of 1,000 messages ends in the first pass of the hour, between the two, and in the second.
+  // A page of 1,000 messages ends in the first pass of the repeated hour, between the passes, and in the second pass.
   [1, 1_020, 1_100],
   [1, 1_000, 1_100],
   [1, 980, 1_100],
 ])(
-  "orders a backlog in local time over the clock change (%d minutes, %d before)",
+  "readings in local time stay in order across a DST change (every %d minutes, %d before it)",
   async (every, before, length) => {
     const times = Array.from({ length }, (_, at) => CHANGE_MS + (at - before) * every * MINUTE_MS);
     await client.publishBatch(
@@ -96,7 +99,7 @@ it.each([
   },
 );
 
-it("warns if nothing tells the two passes of the repeated hour apart", async () => {
+it("a reading that could belong to either pass of the repeated DST hour gives a warning", async () => {
   await client.publishBatch(
     "m",
     ["01:00", "02:30", "04:00"].map((time, v) => ({ v, at: `2029-10-28 ${time}` })),
@@ -106,7 +109,7 @@ it("warns if nothing tells the two passes of the repeated hour apart", async () 
   ]);
 });
 
-it("warns of a SenML pack with several values under one name, also in CSV", async () => {
+it("a SenML pack with several values under one name gives a warning, also in CSV", async () => {
   await client.publishBatch("温度", [[...[20, 95, 21].map((v) => ({ n: "t", v })), { n: "rh", v: 40 }]]);
   const warning = expect.stringContaining("several values in some messages (1)");
   expect((await client.series("温度", { field: "[n=t].v" })).warnings).toEqual([warning]);
@@ -118,7 +121,7 @@ it("warns of a SenML pack with several values under one name, also in CSV", asyn
   }
 });
 
-it("begins a year on 1 January without a zone, and sums amounts per interval", async () => {
+it("without a zone, a yearly step begins on 1 January, and sum=true adds up the values", async () => {
   await client.publishBatch("m", ["3", "5", "2"]);
   expect((await client.series("m", { step: "1y", sum: true })).points).toMatchObject([
     { time: Date.parse("2030-01-01"), sum: 10 },

@@ -1,4 +1,4 @@
-/** A real node builds summaries by itself, charts from them after a restart, and erases them. */
+/** Tests that a real node builds summaries in the background, serves charts from them after a restart, and erases them. */
 import { readdirSync } from "node:fs";
 import { expect, it, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -14,7 +14,9 @@ const READINGS = 40_000;
 const chartOf = async ({ url }: { url: string }) =>
   (await fetch(`${url}/topics/meter/series?field=wh&time=time&kind=counter&step=1d`)).json();
 
-it("charts from summaries what an edge computes from the messages", { timeout: 90_000 }, async () => {
+it("a series from summaries equals the one that an edge computes from the messages", {
+  timeout: 90_000,
+}, async () => {
   const first = await autoClose(startTestNode());
   const { dataDir } = first;
   const files = () => readdirSync(dataDir, { recursive: true }).filter((name) => name.includes(".summary"));

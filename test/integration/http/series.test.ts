@@ -62,7 +62,7 @@ function sumsOver(records: readonly RecordAnswer[], stepMs: number): Series {
   return { stepMs, points, skipped };
 }
 
-it("equals the same sums over the history", async () => {
+it("a series equals the aggregates computed directly from the history", async () => {
   // Sums of eighths are exact in any order.
   const reading = fc.integer({ min: -9_999, max: 9_999 }).map((eighths) => `{"a":[{"b":${eighths / 8}}]}`);
   const junk = fc.constantFrom("7", '{"a":[{"b":null}]}', '{"a":[{"b":"warm"}]}', '{"a":[]}', '{"a":[{"b":1');
@@ -127,7 +127,7 @@ it("equals the same sums over the history", async () => {
   expect(mostRecords).toBeGreaterThan(1_000);
 });
 
-it("finds each field by the path that the dashboard and the hint give it", () => {
+it("every field path that the dashboard or a hint offers resolves to the field's value", () => {
   fc.assert(
     fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (json) => {
       const text = JSON.stringify(json);
@@ -162,11 +162,11 @@ it.each([
   ['{"e":[{"n":"rh","v":40},{"v":21,"n":"air temp"}]}', 'e[n="air temp"].v', 21],
   ['[{"ch":1,"v":5},{"ch":2.0,"v":6}]', "[ch=2].v", 6],
   ['[{"n":"rh","v":40},7]', "[n=temp].v", null],
-])("reads %j at %s as %s", (payload, field, number) => {
+])("the payload %j with the field %s is read as %s", (payload, field, number) => {
   expect(numberAt(Buffer.from(payload), fieldPathOf(field))).toBe(number);
 });
 
-it("has a finite mean of the largest numbers, and the exact mean of equal ones", async () => {
+it("the mean of huge numbers is finite, and the mean of equal numbers is exact", async () => {
   await publish("huge", ["1e308", "1.5e308"]);
   await publish("flat", ["0.1", "0.1", "0.1"]);
   expect((await series("topic=huge")).points).toMatchObject([{ mean: 1.25e308 }]);
@@ -179,7 +179,7 @@ it.each([
   [24, 300_000],
   [30 * 24, 3 * HOUR_MS],
   [365 * 24, 24 * HOUR_MS],
-])("gives values over %d hours a step of %d ms", async (hours, stepMs) => {
+])("values that span %d hours get a default step of %d ms", async (hours, stepMs) => {
   const topic = `span/${topics++}`;
   await publish(topic, "1");
   host.broker.timeMs += hours * HOUR_MS;
@@ -190,7 +190,7 @@ it.each([
   });
 });
 
-it("comes as CSV, with the skipped messages in a header", async () => {
+it("a series is available as CSV, with the number of skipped messages in a header", async () => {
   host.broker.timeMs = Date.parse("2030-01-31T18:20:00Z");
   await publish("csv", ["3", "=cmd()", "-2"]);
   const accepted = await get("topic=csv&step=1h", { headers: { accept: "text/csv" } });
@@ -215,7 +215,7 @@ it.each([
   ["&field=t", "neither a number nor JSON", "[".repeat(200_000)],
   ["&field=t", 'it has "1,234" in this one', '{"t":"1,234","h":2}'],
   ["&field=t", "larger than the 256KiB", '{"t":1}'.padEnd(300_000)],
-])("with nothing at %j, hints at %j", async (query, hint, payload) => {
+])("when the query %j finds no number, the hint contains %j", async (query, hint, payload) => {
   const topic = `hint/${topics++}`;
   await publish(topic, payload);
   expect(await series(`topic=${topic}${query}`)).toMatchObject({
@@ -267,7 +267,7 @@ it.each([
   });
 });
 
-it("stops at the first point too many when the range has no beginning", async () => {
+it("a range without a start is rejected as soon as it has one point too many", async () => {
   const readings = Array.from({ length: POINTS_MAX + 1 }, (_, at) => `[${1.7e12 + at},1]`);
   await publish("many", readings.slice(1, 6_000));
   await publish("many", readings.slice(6_000));
@@ -287,7 +287,7 @@ function duringRead({ broker }: Pick<HttpHost, "broker">, deed: () => unknown) {
   });
 }
 
-it("reads no further page when its caller has left", async () => {
+it("no further page is read after the client disconnects", async () => {
   await publish("left", Array(5_000).fill("1"));
   const leaving = new AbortController();
   const [turns, lines] = [vi.spyOn(HistoryReads.prototype, "run"), vi.spyOn(LineReader.prototype, "read")];
@@ -300,13 +300,13 @@ it("reads no further page when its caller has left", async () => {
   expect(reads).toHaveBeenCalledOnce();
 });
 
-it("gives no part of a topic that is deleted meanwhile", async () => {
+it("a topic that is deleted during the read gives a 404, not a partial series", async () => {
   await publish("gone", Array(2_000).fill("1"));
   duringRead(host, () => host.broker.perform({ kind: "delete-topic", topic: "gone" }));
   await expectProblem(await get("topic=gone"), 404, "topic_not_found");
 });
 
-it("needs the right to read until it is answered", async () => {
+it("a series is refused if the read permission is missing, or is revoked during the read", async () => {
   const closed = await closedHost([grant("ann", "read", "a")]);
   await closed.admin("POST /topic/messages?topic=a", "1");
   const outcome = async (topic: string) =>

@@ -1,4 +1,4 @@
-/** MQTT sessions over HTTP: listed, shown, forgotten; clients disconnected wherever they are. */
+/** Tests listing, showing and deleting MQTT sessions over HTTP, and disconnecting clients on any node. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
 import type { ConnectedClient } from "../../../src/protocols/protocol-server.js";
 import type {
@@ -57,7 +57,7 @@ async function opened(clientId: string, change: Partial<OpenSessionCommand> = {}
   return (await host.broker.perform(openSession(clientId, change))) as Opened;
 }
 
-/** Applies a command that came in on another node. */
+/** Applies a command as if node 2 had received it. */
 function onNode2(command: SessionCommand): CommandResult {
   const { machine } = host.broker;
   const sequence = machine.origins.lastOf("2").sequence + 1;
@@ -99,7 +99,7 @@ async function pageAt(path: string): Promise<Page> {
 const idsOf = ({ sessions }: Page): string[] => sessions.map(({ clientId }) => clientId);
 
 describe("a session", () => {
-  it("is shown with what the group knows of it", async () => {
+  it("is shown with its replicated state and subscriptions", async () => {
     const session = await opened("sensor/1", { will: WILL });
     await subscribed(
       session,
@@ -152,13 +152,13 @@ describe("a session", () => {
     });
   });
 
-  it("that is offline says when it ends", async () => {
+  it("that is offline shows when it expires", async () => {
     await closed(await opened("gone"));
     const shown = (await (await get("/sessions/gone")).json()) as { readonly since: number };
     expect(shown).toMatchObject({ connected: false, node: null, endsAt: shown.since + 60_000 });
   });
 
-  it("that never ends has no expiry", async () => {
+  it("that never expires has a null expiry", async () => {
     await closed(await opened("for-ever", { expirySeconds: SESSION_NEVER_EXPIRES }));
     expect(await (await get("/sessions/for-ever")).json()).toMatchObject({
       expirySeconds: null,
@@ -166,14 +166,14 @@ describe("a session", () => {
     });
   });
 
-  it("that is not kept has its subscriptions and its lag elsewhere", async () => {
+  it("that is not persistent shows no subscriptions and no lag", async () => {
     await opened("brief", { expirySeconds: 0 });
     await publish("a", "x");
     const shown = await (await get("/sessions/brief")).json();
     expect(shown).toMatchObject({ kept: false, expirySeconds: 0, subscriptions: 0, lag: 0, filters: [] });
   });
 
-  it("does not show what was unsubscribed", async () => {
+  it("does not show a filter that was unsubscribed", async () => {
     const session = await opened("changed");
     await subscribed(session, subscription("a"), subscription("b"));
     const filters = [{ filter: "a", share: "" }];
@@ -194,14 +194,14 @@ describe("a session", () => {
     expect(await (await get("/sessions/elsewhere")).json()).toMatchObject({ connected: true, node: "2" });
   });
 
-  it("that is not there is 404", async () => {
+  it("that does not exist returns 404", async () => {
     await expectProblem(await get("/sessions/nobody"), 404, "session_not_found");
     await expectProblem(await get("/sessions/%zz"), 400, "invalid_request");
   });
 });
 
-describe("the list", () => {
-  it("is in the order in which sessions began, in pages that repeat and skip nothing", async () => {
+describe("the session list", () => {
+  it("is in creation order, and its pages neither repeat nor skip a session", async () => {
     for (const id of ["c", "a", "e", "b", "d"]) await opened(id);
     expect(idsOf(await pageAt("/sessions"))).toEqual(["c", "a", "e", "b", "d"]);
     const first = await pageAt("/sessions?limit=2");
@@ -213,7 +213,7 @@ describe("the list", () => {
     expect([idsOf(last), last.next]).toEqual([["d"], null]);
   });
 
-  it("has what a session shows but its filters", async () => {
+  it("has the same fields as a single session, except the filters", async () => {
     await subscribed(await opened("one"), subscription("a"));
     const { filters: _filters, ...shown } = (await (await get("/sessions/one")).json()) as Record<
       string,
@@ -237,7 +237,7 @@ describe("the list", () => {
 });
 
 describe.each(["/sessions", "/sessions/late"])("%s", (path) => {
-  it("waits until this node has caught up, unless it is told not to", async () => {
+  it("waits until this node has caught up, unless ?consistency=local", async () => {
     host.cluster.onBarrier = async () => void (await opened("late"));
     expect(await (await get(path)).text()).toContain("late");
     expect(host.cluster.calls).toEqual([["readBarrier"]]);
@@ -248,7 +248,7 @@ describe.each(["/sessions", "/sessions/late"])("%s", (path) => {
   });
 });
 
-describe("forgetting", () => {
+describe("DELETE /sessions/{id}", () => {
   it("ends a session, disconnects its client and publishes its will", async () => {
     await opened("sensor", { will: WILL });
     expect((await remove("/sessions/sensor")).status).toBe(204);
@@ -257,22 +257,22 @@ describe("forgetting", () => {
     expect(host.broker.store.messages.map(({ topic }) => topic.name)).toEqual(["last/words"]);
   });
 
-  it("ends one that is offline", async () => {
+  it("ends an offline session", async () => {
     await closed(await opened("offline"));
     expect((await remove("/sessions/offline")).status).toBe(204);
     expect(displaced).toEqual([]);
     await expectProblem(await remove("/sessions/offline"), 404, "session_not_found");
   });
 
-  it("is refused while nothing can be committed", async () => {
+  it("returns 503 when there is no leader", async () => {
     await opened("stays");
     host.broker.refusal = "no_leader";
     await expectProblem(await remove("/sessions/stays"), 503, "no_leader");
   });
 });
 
-describe("disconnecting", () => {
-  it("reaches a client on another node, and leaves it its session", async () => {
+describe("DELETE /clients/{id}", () => {
+  it("disconnects a client on another node, and keeps its session", async () => {
     onNode2(openSession("elsewhere"));
     expect((await remove("/clients/elsewhere")).status).toBe(204);
     expect(host.broker.commands.at(-1)).toEqual({
@@ -284,7 +284,7 @@ describe("disconnecting", () => {
     await expectProblem(await remove("/clients/elsewhere"), 404, "not_found");
   });
 
-  it("a client of this node takes no commit", async () => {
+  it("disconnects a local client without a commit", async () => {
     const kicked: string[] = [];
     const own = await startHttpHost({ kick: (id) => kicked.push(id) > 0 });
     own.cluster.refusal = "no_leader";
@@ -293,7 +293,7 @@ describe("disconnecting", () => {
     await own.close();
   });
 
-  it("looks at what the group knows before it says that there is none", async () => {
+  it("catches up with the leader before it reports an unknown client", async () => {
     host.cluster.onBarrier = () => void onNode2(openSession("just-now"));
     expect((await remove("/clients/just-now")).status).toBe(204);
     host.cluster.refusal = "no_leader";
@@ -315,7 +315,7 @@ describe("the clients of a node", () => {
   });
   let viewed = 0;
 
-  it("come in pages, in the order of their ids", async () => {
+  it("are paged in the order of their ids", async () => {
     const clients = [client("b"), client("sse-1", "sse"), client("ç"), client("a"), client("sse-1")];
     const many = await startHttpHost({ clients: () => clients });
     const found: string[] = [];
@@ -327,7 +327,7 @@ describe("the clients of a node", () => {
       cursor = page.next ?? "end";
       expect(pages).toBeLessThan(4);
     }
-    // Whoever is on no page is not looked at.
+    // A client's view is built only for the page that lists it.
     expect(viewed).toBe(clients.length);
     expect(found).toEqual(["mqtt a", "mqtt b", "mqtt sse-1", "sse sse-1", "mqtt ç"]);
     await many.close();

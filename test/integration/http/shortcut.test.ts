@@ -1,4 +1,4 @@
-/** Later publishes on a kept connection pass Node's HTTP server by. A client must not notice. */
+/** Tests the publish shortcut: later publishes on a keep-alive connection bypass Node's HTTP server, and clients must see no difference. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
@@ -46,7 +46,7 @@ async function connectTo({ port }: { port: number }) {
   return { raw, answers, ask, way: async (request: string) => (await ask(request)).way };
 }
 
-/** A host, and a connection to it that has published once. */
+/** Starts a host, and opens a connection to it that has published once. */
 async function begin(overrides: Partial<HttpServerOptions> = {}) {
   const host = await startHttpHost(overrides);
   const client = await connectTo(host);
@@ -63,12 +63,12 @@ it.each([
   ["a message", {}, PATH],
   ["the topic in the query", {}, "/topic/messages?topic=b/%C3%A4"],
   ["a delay", {}, `${PATH}?delay=10m&key=k`],
-  ["a name and an end", {}, `${PATH}?event=done&end=true`],
+  ["an event name and an end marker", {}, `${PATH}?event=done&end=true`],
   ["no acknowledgement", {}, `${PATH}?ack=none`],
   ["a batch", { "Content-Type": "application/x-ndjson" }, PATH],
-  ["a page of an allowed origin", { Origin: "https://app.example" }, PATH],
+  ["an allowed origin", { Origin: "https://app.example" }, PATH],
   ["properties", { "Jangada-User-Property": "a=b,c=d", "Content-Type": "text/plain" }, PATH],
-])("%s: the same command and the same answer as through Node", async (_name, headers, path) => {
+])("%s: the shortcut gives the same command and response as Node's server", async (_name, headers, path) => {
   const { host } = await begin({ corsOrigins: ["https://app.example"] });
   const { ask } = await connectTo(host);
   const [long, short] = [await ask(post("x", headers, path)), await ask(post("x", headers, path))];
@@ -93,7 +93,7 @@ it("an idempotency key is honoured, also with a comma", async () => {
   expect((await ask(post("y", key))).way).toBe("idempotency_conflict shortcut");
 });
 
-it("every refusal holds, and the connection goes on", async () => {
+it("invalid publishes are still rejected after a valid one, and the connection stays usable", async () => {
   const { host, way, payloads } = await begin({ httpHosts: [], payloadBytesMax: 10 });
   expect(await way(post("x", { Host: "rebound.example" }))).toBe("misdirected_request node");
   expect(await way(post("x", { Origin: "https://foreign.example" }))).toBe("forbidden node");
@@ -107,7 +107,7 @@ it("every refusal holds, and the connection goes on", async () => {
   expect(await way(post("x"))).toBe("disk_full shortcut");
 });
 
-it("each request has its own login, its present rights and its user's rate", async () => {
+it("each request is checked against its own credentials, current permissions and rate limit", async () => {
   const host = await closedHost([grant("ann", "write", "a")]);
   const { way } = await connectTo(host);
   const [ann, bob] = [post("x", as("ann")), post("x", as("bob"))];
@@ -122,7 +122,7 @@ it("each request has its own login, its present rights and its user's rate", asy
   expect(await way(ann)).toBe("not_authorized node");
 });
 
-it("a body that comes after its head is a body, even if it looks like a publish", async () => {
+it("a body that arrives after its headers is not parsed as a request, even if it looks like one", async () => {
   const { host, raw, answers, payloads } = await begin();
   const inner = post("inner");
   raw.send(post(inner).slice(0, -inner.length));
@@ -145,7 +145,7 @@ it("requests behind a publish that waits for its commit keep their order", async
   expect(payloads()).toEqual(["first", "second", "third"]);
 });
 
-it("a publish does not overtake one that Node has not answered yet", async () => {
+it("a publish through the shortcut does not overtake one that Node's server has not answered yet", async () => {
   const { host, raw, answers, payloads } = await begin({ payloadBytesMax: 8 });
   const commit = host.broker.holdCommits();
   // The shortcut leaves a body above the limit of one payload to Node.
@@ -160,8 +160,8 @@ it("a publish does not overtake one that Node has not answered yet", async () =>
 const CHUNKED = `POST ${PATH} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nc\r\n0\r\n\r\n`;
 
 it.each([
-  ["a body, then none", [post("b"), post("")], ["b", ""]],
-  ["chunks, then a length", [CHUNKED, post("b")], ["c", "b"]],
+  ["a body, then an empty one", [post("b"), post("")], ["b", ""]],
+  ["chunked, then Content-Length", [CHUNKED, post("b")], ["c", "b"]],
   ["all three", [post("a"), CHUNKED, post(""), post("b"), post("")], ["a", "c", "", "b", ""]],
 ])("publishes in one packet are stored in their order: %s", async (_name, requests, expected) => {
   const { raw, answers, payloads } = await begin();
@@ -170,7 +170,7 @@ it.each([
   expect(payloads().slice(1)).toEqual(expected);
 });
 
-it("a publish that is answered at once gets its answer before the malformed bytes behind it", async () => {
+it("a publish with ack=none gets its response even if malformed bytes follow it", async () => {
   const { raw, ask } = await begin();
   const publish = post("x", {}, `${PATH}?ack=none`);
   await ask(publish);
@@ -178,7 +178,7 @@ it("a publish that is answered at once gets its answer before the malformed byte
   expect(parsedResponse(text).status).toBe(202);
 });
 
-it("a client that closes its side while its answers wait unread gets them all", async () => {
+it("a client that half-closes with unread responses still gets them all", async () => {
   const { host, raw } = await begin();
   const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
   const isRead = async () => {
@@ -193,7 +193,7 @@ it("a client that closes its side while its answers wait unread gets them all", 
   expect((await raw.closed()).match(/HTTP\/1\.1 200 /g)).toHaveLength(51);
 });
 
-it("a server that stops answers the publish that it has taken, and then closes", async () => {
+it("a stopping server responds to a publish that it has accepted, and then closes the connection", async () => {
   const { host, raw, payloads } = await begin();
   const commit = host.broker.holdCommits();
   raw.send(post("second"));
@@ -204,7 +204,7 @@ it("a server that stops answers the publish that it has taken, and then closes",
   await stopped;
 });
 
-it("a client that leaves before its answer is forgotten", async () => {
+it("a client that disconnects before its response is cleaned up without an error", async () => {
   const { host, raw, payloads } = await begin();
   const commit = host.broker.holdCommits();
   raw.send(post("second"));
@@ -216,7 +216,7 @@ it("a client that leaves before its answer is forgotten", async () => {
   expect(host.errors).toEqual([]);
 });
 
-it("takes a publish to a topic that it has not seen, and leaves a bad address to the router", async () => {
+it("the shortcut handles a publish to a new topic, and leaves a malformed URL to the router", async () => {
   const { way, host } = await begin();
   expect(await way(post("x", {}, "/topics/new%2F1/messages?qos=2"))).toBe("201 shortcut");
   expect(await way(post("x", {}, "/topic/messages?topic=new/2"))).toBe("201 shortcut");
@@ -226,7 +226,7 @@ it("takes a publish to a topic that it has not seen, and leaves a bad address to
   expect(await way(post("x", {}, "/topics/a/messagesx"))).toBe("not_found node");
 });
 
-it("a guard that a publish cannot obey is refused on a kept connection too, also for a known URL", async () => {
+it("an unsupported dry run or precondition is rejected on a keep-alive connection too, also for a cached URL", async () => {
   const { way, payloads } = await begin();
   const guarded = [post("no", {}, `${PATH}?dryRun=true`), post("no", { "If-Unmodified-Since": "yesterday" })];
   for (const request of [...guarded, ...guarded]) expect(await way(request)).toBe("invalid_request node");

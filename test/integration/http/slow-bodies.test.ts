@@ -1,4 +1,4 @@
-/** Bodies on slow lines: what counts is that bytes keep coming, not how long all of them take. Time passes only as the tests have it. */
+/** Tests slow request bodies: the timeout applies to progress, not to the total duration. The tests use a manual clock. */
 import { afterEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -6,7 +6,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 
 const PATIENCE_MS = 5_000;
-/** As much as has to come in that time. */
+/** The minimum data that must arrive within one timeout. */
 const PIECE = "x".repeat((limits.httpBodyBytesPerSecondMin * PATIENCE_MS) / 1_000);
 
 let host: HttpHost;
@@ -18,7 +18,7 @@ async function start(): Promise<void> {
   host = await startHttpHost({ clock, headersTimeoutMs: PATIENCE_MS, requestTimeoutMs: PATIENCE_MS });
 }
 
-/** So many pieces, each read before time goes on. */
+/** Sends the pieces, and lets the server read each one before the clock advances. */
 async function sendSlowly(raw: RawConnection, pieces: number, piece = PIECE): Promise<void> {
   for (let sent = 0; sent < pieces; sent += 1) {
     raw.send(piece);
@@ -31,14 +31,14 @@ const ROUTES: readonly (readonly [string, string, string, number])[] = [
   ["a message", "POST /topics/a/messages", "", 201],
   ["a batch", "POST /topics/a/messages", "Content-Type: application/x-ndjson\r\n", 201],
   ["a request that is refused", "POST /topics/%23/messages", "", 400],
-  ["a setting", "POST /topics", "Content-Type: application/json\r\n", 400],
+  ["a management request", "POST /topics", "Content-Type: application/json\r\n", 400],
 ];
 
 describe.each(ROUTES)("%s", (_name, line, headers, status) => {
   const head = (bytes: number): string =>
     `${line} HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${bytes}\r\n\r\n`;
 
-  it("that keeps coming arrives, however long it takes", async () => {
+  it("whose body keeps arriving is not timed out, however long it takes", async () => {
     await start();
     const raw = await RawConnection.open(host.port);
     raw.send(head(20 * PIECE.length));
@@ -48,7 +48,7 @@ describe.each(ROUTES)("%s", (_name, line, headers, status) => {
     raw.close();
   });
 
-  it("that comes to a halt is told so, and closed", async () => {
+  it("whose body stalls gets a 408 and a closed connection", async () => {
     await start();
     const raw = await RawConnection.open(host.port);
     await sendSlowly(raw.send(head(20 * PIECE.length)), 3);
@@ -57,7 +57,7 @@ describe.each(ROUTES)("%s", (_name, line, headers, status) => {
     expect(raw.text).toContain("the rest of the body did not come");
   });
 
-  it("that trickles is no better", async () => {
+  it("whose body trickles below the minimum rate gets a 408", async () => {
     await start();
     const raw = await RawConnection.open(host.port);
     await sendSlowly(raw.send(head(20 * PIECE.length)), 5, "x");
@@ -65,7 +65,7 @@ describe.each(ROUTES)("%s", (_name, line, headers, status) => {
   });
 });
 
-it("an idle connection outlives what proxies keep, so that it is they who close", async () => {
+it("the keep-alive timeout is longer than that of common proxies, so that the proxy closes first", async () => {
   await start();
   const raw = await RawConnection.open(host.port);
   raw.sendHead("GET /healthz HTTP/1.1", "Host: x");

@@ -1,4 +1,4 @@
-/** A node that waits for others: whoever asks over HTTP is told that it lives and does not serve yet; then it serves, at the same port. */
+/** Tests a node that waits for its peers: over HTTP it is healthy but not ready, and later it serves on the same port. */
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
 import type { Child } from "../../../load/lib/children.js";
@@ -19,7 +19,7 @@ afterEach(async () => {
   removeDirectory(root);
 });
 
-it("says so until the others are there", async () => {
+it("a node that waits for its peers returns 503 not_ready until they start", async () => {
   const peers = [await freePort(), await freePort(), await freePort()];
   const members = peers.map((port, at) => `${at + 1}=127.0.0.1:${port}`).join(",");
   const start = async (id: number): Promise<string> => {
@@ -44,13 +44,13 @@ it("says so until the others are there", async () => {
     });
   }
 
-  // For its first write a group waits for all who found it.
+  // A new cluster waits for all of its initial members before its first write.
   await Promise.all([start(2), start(3)]);
   expect(await waitUntil(() => isReady(first), PATIENCE_MS)).toBe(true);
   expect((await fetch(`${first}/topics/a/messages`, publish)).status).toBe(201);
 });
 
-it("ends when it is told to", async () => {
+it("a node that waits for its peers exits with 0 when it is stopped", async () => {
   const httpPort = await freePort();
   const members = `1=127.0.0.1:${await freePort()},2=127.0.0.1:${await freePort()}`;
   const flags = ["--node-id", "1", "--initial-cluster", members];

@@ -1,4 +1,4 @@
-/** Streams with `until=end` whose messages retention has removed. The cluster's time is simulated, so that topics end. */
+/** Tests streams with `until=end` whose messages retention has removed. Time is simulated, so that empty topics expire. */
 import { expect, it, vi } from "vitest";
 import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
 import { autoClose } from "../../support/cleanup.js";
@@ -7,58 +7,61 @@ import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 import { StagedCluster } from "../promises/staged-cluster.js";
 
-it.each(["a member", "an edge"])("%s reports the gap, also after the topic has ended", async (where) => {
-  const cluster = await new StagedCluster({
-    retentionAgeMs: 3_000,
-    retentionPeriodMs: 200,
-    topicEmptyMs: 4_000,
-  }).found();
-  const life = where === "an edge" ? cluster.edge : cluster.follower.life!;
-  const { broker } = life;
-  const host = await autoClose(startHttpHost({ broker }));
-  const read = async (query: string, until: string, headers = {}): Promise<StreamClient> => {
-    let stream: StreamClient | undefined;
-    const opened = StreamClient.open(`${host.url}/stream?${query}`, headers).then((it) => {
-      stream = it;
-      return it;
-    });
-    await expect.poll(() => cluster.pass(10).then(() => stream?.text)).toContain(until);
-    stream?.close();
-    return opened;
-  };
-  const publish = (topic: string, word: string) => cluster.request(life, publishOf(topic, word));
-  await publish("answer", "first");
-  const gap = { after: broker.eventId(0), resumedAt: broker.eventId(1) };
-  const reportsAll = async (): Promise<void> => {
-    for (const start of ["from=earliest", "last=5", "since=1d", `from=${gap.after}`]) {
-      const { events } = await read(`topic=answer&until=end&${start}`, "resumedAt");
-      expect(events.map(({ event, data }) => [event, JSON.parse(data)])).toEqual([
-        ["gap", { ...gap, nothingLeft: true }],
-      ]);
-    }
-    const { lines } = await read("topic=answer&until=end&from=earliest", "gap", {
-      accept: "application/x-ndjson",
-    });
-    expect(lines).toEqual([{ gap: { ...gap, nothingLeft: true } }]);
-  };
-  await cluster.pass(3_600);
-  expect(broker.topics.get("answer")).toBeDefined();
-  await reportsAll();
-  await cluster.until(() => broker.topics.get("answer") === undefined);
-  await reportsAll();
+it.each(["a member", "an edge"])(
+  "%s reports a gap for removed messages, also after the empty topic has expired",
+  async (where) => {
+    const cluster = await new StagedCluster({
+      retentionAgeMs: 3_000,
+      retentionPeriodMs: 200,
+      topicEmptyMs: 4_000,
+    }).found();
+    const life = where === "an edge" ? cluster.edge : cluster.follower.life!;
+    const { broker } = life;
+    const host = await autoClose(startHttpHost({ broker }));
+    const read = async (query: string, until: string, headers = {}): Promise<StreamClient> => {
+      let stream: StreamClient | undefined;
+      const opened = StreamClient.open(`${host.url}/stream?${query}`, headers).then((it) => {
+        stream = it;
+        return it;
+      });
+      await expect.poll(() => cluster.pass(10).then(() => stream?.text)).toContain(until);
+      stream?.close();
+      return opened;
+    };
+    const publish = (topic: string, word: string) => cluster.request(life, publishOf(topic, word));
+    await publish("answer", "first");
+    const gap = { after: broker.eventId(0), resumedAt: broker.eventId(1) };
+    const reportsAll = async (): Promise<void> => {
+      for (const start of ["from=earliest", "last=5", "since=1d", `from=${gap.after}`]) {
+        const { events } = await read(`topic=answer&until=end&${start}`, "resumedAt");
+        expect(events.map(({ event, data }) => [event, JSON.parse(data)])).toEqual([
+          ["gap", { ...gap, nothingLeft: true }],
+        ]);
+      }
+      const { lines } = await read("topic=answer&until=end&from=earliest", "gap", {
+        accept: "application/x-ndjson",
+      });
+      expect(lines).toEqual([{ gap: { ...gap, nothingLeft: true } }]);
+    };
+    await cluster.pass(3_600);
+    expect(broker.topics.get("answer")).toBeDefined();
+    await reportsAll();
+    await cluster.until(() => broker.topics.get("answer") === undefined);
+    await reportsAll();
 
-  await publish("answer", "second");
-  const dataOf = async (query: string) => (await read(`${query}&format=raw&from=earliest`, "second")).data;
-  expect(await dataOf("topic=answer&until=end")).toEqual([JSON.stringify(gap), "second"]);
-  expect(await dataOf("topic=answer")).toEqual(["second"]);
+    await publish("answer", "second");
+    const dataOf = async (query: string) => (await read(`${query}&format=raw&from=earliest`, "second")).data;
+    expect(await dataOf("topic=answer&until=end")).toEqual([JSON.stringify(gap), "second"]);
+    expect(await dataOf("topic=answer")).toEqual(["second"]);
 
-  // The node has forgotten the names of ended topics, so a new one might have been among them.
-  vi.spyOn(life.replica.machine.pastTopics, "forgottenThrough", "get").mockReturnValue(1);
-  await publish("new", "second");
-  expect(await dataOf("topic=new&until=end")).toEqual(["second"]);
-});
+    // The node has forgotten the names of some expired topics, so it cannot tell whether a new name was among them.
+    vi.spyOn(life.replica.machine.pastTopics, "forgottenThrough", "get").mockReturnValue(1);
+    await publish("new", "second");
+    expect(await dataOf("topic=new&until=end")).toEqual(["second"]);
+  },
+);
 
-it("the gap comes also when the topic's name is forgotten, and not for a new topic", async () => {
+it("an expired topic whose name is forgotten still reports a gap, and a new topic does not", async () => {
   const host = await autoClose(startHttpHost());
   const { broker } = host;
   const names = Array.from({ length: PAST_TOPICS_MAX + 1 }, (_, nth) => `answers/${nth}`);

@@ -1,6 +1,6 @@
 /**
- * The topic in the query, for everything that a topic has, and what comes of paths that a proxy has changed. nginx decodes them and merges their slashes
- * where `proxy_pass` ends with a path, Apache where it lets `%2F` through.
+ * Tests ?topic= on every topic route, and paths that a proxy has rewritten. nginx decodes a path and merges its
+ * slashes if `proxy_pass` ends with a path, and Apache does so if it allows `%2F`.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
@@ -24,7 +24,7 @@ const topicsThere = async (): Promise<string[]> => {
 describe.each(["room/1", "/a", "a//b", "a/", "..", "é & ü/%2F?"])("the topic %s", (topic) => {
   const query = `?topic=${encodeURIComponent(topic).replaceAll("%2F", "/")}`;
 
-  it("is published to, read, followed, changed and deleted", async () => {
+  it("can be published to, read, streamed, changed and deleted through ?topic=", async () => {
     const published = await ask("POST", `/topic/messages${query}&retain=true`, "hello");
     expect([published.status, await published.json()]).toEqual([201, expect.objectContaining({ topic })]);
     expect(await topicsThere()).toEqual([topic]);
@@ -45,7 +45,7 @@ describe.each(["room/1", "/a", "a//b", "a/", "..", "é & ü/%2F?"])("the topic %
   });
 });
 
-it("pages of history lead on by their query alone, which is good below any path", async () => {
+it("the link to the next history page is only a query string, so it works under any path prefix", async () => {
   for (const payload of ["1", "2", "3"]) await ask("POST", "/topic/messages?topic=paged/a", payload);
   const payloads: string[] = [];
   let url = `${host.url}/topic/messages?topic=paged/a&limit=2`;
@@ -63,10 +63,10 @@ it("pages of history lead on by their query alone, which is good below any path"
 describe("a path that a proxy has changed", () => {
   it.each([
     ["decoded", "/topics/room/1/messages", "room/1"],
-    ["merged", "/topics/a/messages", "/a"],
-    ["merged within", "/topics/a/b/messages", "a//b"],
-    ["without its dots", "/topics/b/messages", "a/../b"],
-  ])("and %s is still the topic that its query has", async (_name, path, topic) => {
+    ["with a leading slash merged", "/topics/a/messages", "/a"],
+    ["with inner slashes merged", "/topics/a/b/messages", "a//b"],
+    ["with its dot segments removed", "/topics/b/messages", "a/../b"],
+  ])("(%s) still reaches the topic in ?topic=", async (_name, path, topic) => {
     const answer = await ask("POST", `${path}?topic=${encodeURIComponent(topic)}`, "x");
     expect([answer.status, await answer.json()]).toEqual([201, expect.objectContaining({ topic })]);
     expect(await topicsThere()).toEqual([topic]);
@@ -78,7 +78,7 @@ describe("a path that a proxy has changed", () => {
     ["POST", "/topics//a/messages", "/topic/messages?topic=/a"],
     ["GET", "/topics/room/1", "/topic?topic=room/1"],
     ["DELETE", "/topics/a/", "/topic?topic=a/"],
-  ])("is refused without one: %s %s is told of %s", async (method, path, spelling) => {
+  ])("gets a 404 without ?topic=: for %s %s the error suggests %s", async (method, path, spelling) => {
     const answer = await ask(method, path);
     expect(((await answer.clone().json()) as { detail: string }).detail).toContain(spelling);
     await expectProblem(answer, 404, "not_found");
@@ -86,7 +86,7 @@ describe("a path that a proxy has changed", () => {
   });
 });
 
-it("a proxy that says which prefix it takes off gets addresses below it", async () => {
+it("Location and Link start with X-Forwarded-Prefix, unless the prefix is invalid", async () => {
   const asked = async (prefix: string): Promise<(string | null)[]> => {
     const headers = { "x-forwarded-prefix": prefix, "content-type": "application/json" };
     const made = await fetch(`${host.url}/topics`, { method: "POST", headers, body: '{"name":"below/it"}' });
@@ -104,13 +104,13 @@ it("a proxy that says which prefix it takes off gets addresses below it", async 
   }
 });
 
-it("a topic that is missing is asked for", async () => {
+it("a missing ?topic= gets a 400 that names the parameter", async () => {
   const answer = await ask("POST", "/topic/messages", "x");
   expect(((await answer.clone().json()) as { detail: string }).detail).toContain("?topic= is missing");
   await expectProblem(answer, 400, "invalid_request");
 });
 
-it("a page of another origin may ask for it too", async () => {
+it("a CORS preflight for /topic/messages succeeds", async () => {
   const other = await startHttpHost({ corsOrigins: ["https://app.example"] });
   const { status, headers } = await fetch(`${other.url}/topic/messages?topic=a/b`, {
     method: "OPTIONS",

@@ -1,11 +1,11 @@
-/** The cluster's own topics leave `--max-topics` to devices. */
+/** Tests that the broker's own topics do not count towards `--max-topics`. */
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode } from "../../support/test-node.js";
 import { clientAt } from "../edge/stage.js";
 
-it("raised alarms do not lock out new topics", async () => {
+it("the topics of raised alarms do not count towards the topic limit", async () => {
   const node = await startTestNode({ topicsMax: 10 });
   onTestFinished(() => node.close());
   const client = new Jangada(node.url);

@@ -12,14 +12,14 @@ afterAll(() => host.close());
 
 const { send } = callsTo(() => host.url);
 
-it("a path with an escaped letter before the topic names no other topic", async () => {
+it("a path with a percent-encoded letter in /topics gets a 404 and deletes no other topic", async () => {
   await send("POST", "/topics", { name: "s" });
   await expectProblem(await send("DELETE", "/%74opics/a"), 404, "not_found");
   expect((await send("GET", "/topics/s")).status).toBe(200);
 });
 
-describe("creating", () => {
-  it("answers 201 with the topic and where it is", async () => {
+describe("creating a topic", () => {
+  it("returns 201 with the topic and its Location", async () => {
     const response = await send("POST", "/topics", { name: "made/a b", retention: { ageMs: 60_000 } });
     expect(response.status).toBe(201);
     expect(response.headers.get("location")).toBe("/topics/made%2Fa%20b");
@@ -45,25 +45,25 @@ describe("creating", () => {
     });
   });
 
-  it("a second time is 409", async () => {
+  it("that already exists returns 409", async () => {
     await send("POST", "/topics", { name: "twice" });
     await expectProblem(await send("POST", "/topics", { name: "twice" }), 409, "topic_exists");
   });
 
   it.each([
-    ["no JSON", "{", 400, "invalid_request"],
-    ["nothing", "", 400, "invalid_request"],
+    ["malformed JSON", "{", 400, "invalid_request"],
+    ["an empty body", "", 400, "invalid_request"],
     ["no name", {}, 400, "invalid_request"],
-    ["a name that is no text", { name: 1 }, 400, "invalid_request"],
-    ["a field that is not ours", { name: "x", retenion: {} }, 400, "invalid_request"],
-    ["retention of nothing", { name: "x", retention: { bytes: 0 } }, 400, "invalid_request"],
-    ["retention beyond numbers", { name: "x", retention: { ageMs: 1e300 } }, 400, "invalid_request"],
-    ["retention by halves", { name: "x", retention: { ageMs: 1.5 } }, 400, "invalid_request"],
+    ["a name that is not a string", { name: 1 }, 400, "invalid_request"],
+    ["an unknown field", { name: "x", retenion: {} }, 400, "invalid_request"],
+    ["a retention of 0 bytes", { name: "x", retention: { bytes: 0 } }, 400, "invalid_request"],
+    ["a retention age of 1e300", { name: "x", retention: { ageMs: 1e300 } }, 400, "invalid_request"],
+    ["a fractional retention age", { name: "x", retention: { ageMs: 1.5 } }, 400, "invalid_request"],
     ["an empty name", { name: "" }, 400, "invalid_topic"],
     ["a wildcard", { name: "a/#" }, 400, "invalid_topic"],
     ["NUL", { name: "a\0" }, 400, "invalid_topic"],
-    ["half a character", { name: "\ud800" }, 400, "invalid_topic"],
-    ["a name of the broker's own", { name: "$SYS/x" }, 400, "invalid_topic"],
+    ["a lone surrogate", { name: "\ud800" }, 400, "invalid_topic"],
+    ["a reserved name", { name: "$SYS/x" }, 400, "invalid_topic"],
     ["too deep a name", { name: "/".repeat(128) }, 400, "invalid_topic"],
     ["too long a name", { name: "x".repeat(1025) }, 400, "invalid_topic"],
     ["too long a body", { name: "x".repeat(70_000) }, 413, "payload_too_large"],
@@ -71,7 +71,7 @@ describe("creating", () => {
     await expectProblem(await send("POST", "/topics", body), status, code);
   });
 
-  it("takes JSON and nothing else", async () => {
+  it("returns 415 for a body that is not JSON", async () => {
     const response = await send("POST", "/topics", "name=x", { "content-type": "text/plain" });
     await expectProblem(response, 415, "unsupported_media_type");
     const bare = await send("POST", "/topics", '{"name":"x"}', {
@@ -80,14 +80,14 @@ describe("creating", () => {
     expect(bare.status).toBe(201);
   });
 
-  it("names the wrong field", async () => {
+  it("with an invalid field names it in the error", async () => {
     const response = await send("POST", "/topics", { name: "x", retention: { ageMs: "1h" } });
     expect((await jsonOf(response)).detail).toContain("retention.ageMs");
   });
 });
 
-describe("showing, changing, deleting", () => {
-  it("shows what it holds", async () => {
+describe("an existing topic", () => {
+  it("is shown with its message count, size and newest id", async () => {
     const body = Buffer.from("12345");
     const published = await send("POST", "/topics/shown/messages", body.toString());
     const topic = await jsonOf(await send("GET", "/topics/shown"));
@@ -99,7 +99,7 @@ describe("showing, changing, deleting", () => {
     });
   });
 
-  it("changes the retention field by field; null goes back to the default", async () => {
+  it("has its retention patched field by field, and null restores the default", async () => {
     await send("POST", "/topics", { name: "changed", retention: { ageMs: 1000 } });
     const first = await send("PATCH", "/topics/changed", { retention: { bytes: 5000 } });
     expect((await jsonOf(first)).retention).toEqual({ ageMs: 1000, bytes: 5000 });
@@ -107,7 +107,7 @@ describe("showing, changing, deleting", () => {
     expect((await jsonOf(second)).retention).toEqual({ bytes: 5000 });
   });
 
-  it("deletes, and is gone", async () => {
+  it("returns 404 after it is deleted", async () => {
     await send("POST", "/topics", { name: "gone" });
     const response = await send("DELETE", "/topics/gone");
     expect([response.status, await response.text()]).toEqual([204, ""]);
@@ -125,7 +125,7 @@ describe("showing, changing, deleting", () => {
     await expectProblem(await send(method, path), 400, code);
   });
 
-  it("a percent sign, a slash and two dots are parts of a name like others", async () => {
+  it("may have percent signs, slashes and dots in its name", async () => {
     for (const name of ["100%", "a%2Fb", "a/b", "../../etc/passwd", "..%2f..", "a?b&c;d", "a b"]) {
       await send("POST", "/topics", { name });
       const topic = await jsonOf(await send("GET", `/topics/${encodeURIComponent(name)}`));
@@ -134,7 +134,7 @@ describe("showing, changing, deleting", () => {
   });
 });
 
-describe("listing", () => {
+describe("listing topics", () => {
   beforeAll(async () => {
     for (let i = 0; i < 7; i += 1) await send("POST", "/topics", { name: `list/${i}` });
   });
@@ -174,7 +174,7 @@ describe("listing", () => {
   });
 });
 
-describe("what is not there", () => {
+describe("unknown paths and methods", () => {
   it.each(["/nope", "/topics/a/b", "/topics/a/messages/1", "/topics/../etc/passwd", "/a//topics", "/TOPICS"])(
     "%s is 404",
     async (path) => {
@@ -198,19 +198,19 @@ describe("what is not there", () => {
     ["QUERY", "/topics/a", null, {}],
     ["PUT", "/topics", "x", { "content-type": "garbage" }],
     ["POST", "/metrics", "x", { "content-type": "/" }],
-  ])("%s %s is 405 before anything else is wrong with it", async (method, path, body, headers) => {
+  ])("%s %s is 405 even if the body or content type is invalid too", async (method, path, body, headers) => {
     const response = await fetch(`${host.url}${path}`, { method, body, headers });
     expect(response.headers.get("allow")).toContain("OPTIONS");
     await expectProblem(response, 405, "method_not_allowed");
   });
 
-  it("what is wrong with a body does not hide that there is nothing at the path", async () => {
+  it("an unknown path is 404 even with an invalid content type", async () => {
     const headers = { "content-type": "garbage" };
     const response = await fetch(`${host.url}/nowhere`, { method: "POST", body: "x", headers });
     await expectProblem(response, 404, "not_found");
   });
 
-  it("OPTIONS tells the methods, HEAD the head", async () => {
+  it("OPTIONS lists the allowed methods, and HEAD returns only the headers", async () => {
     const options = await send("OPTIONS", "/topics/a");
     expect([options.status, options.headers.get("allow")]).toEqual([
       204,

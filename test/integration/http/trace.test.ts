@@ -27,24 +27,27 @@ it.each([
   ["later", "POST /topic/messages?topic=later&delay=10ms", "x", 1],
   ["patched", "PATCH /topic/retained?topic=patched", '{"a":1}', 1],
   ["part", "POST /transactions", '{"publish":[{"topic":"part","payload":"x"}]}', 1],
-])("%s has it, and a retry in another span is a repeat", async (topic, line, body, count) => {
-  const headers = {
-    ...trace,
-    "idempotency-key": topic,
-    ...(count > 1 && { "content-type": "application/x-ndjson" }),
-  };
-  await ask(url, line, headers, body);
-  const retry = await ask(
-    url,
-    line,
-    { ...headers, traceparent: trace.traceparent.replace("b2", "c3") },
-    body,
-  );
-  expect(retry.headers.get("idempotent-replayed")).toBe("true");
-  await expect.poll(() => propertiesIn(topic)).toEqual(Array(count).fill(pairs));
-});
+])(
+  "the publish to %s stores the trace context, and a retry from another span is deduplicated",
+  async (topic, line, body, count) => {
+    const headers = {
+      ...trace,
+      "idempotency-key": topic,
+      ...(count > 1 && { "content-type": "application/x-ndjson" }),
+    };
+    await ask(url, line, headers, body);
+    const retry = await ask(
+      url,
+      line,
+      { ...headers, traceparent: trace.traceparent.replace("b2", "c3") },
+      body,
+    );
+    expect(retry.headers.get("idempotent-replayed")).toBe("true");
+    await expect.poll(() => propertiesIn(topic)).toEqual(Array(count).fill(pairs));
+  },
+);
 
-it("comes over HTTP/2 and through the shortcut, and a malformed one refuses nothing", async () => {
+it("the trace context is stored over HTTP/2 and through the shortcut, and a malformed one is ignored", async () => {
   await ask2(await sessionAt(https), "POST /topics/ways/messages", trace, "x");
   const socket = connect(Number(new URL(url).port), "127.0.0.1");
   onTestFinished(() => void socket.destroy());
@@ -56,7 +59,7 @@ it("comes over HTTP/2 and through the shortcut, and a malformed one refuses noth
   expect(await propertiesIn("ways")).toEqual([pairs, pairs, undefined]);
 });
 
-it("reaches a subscriber, a worker and webhooks, unless a webhook has a header of its own", async () => {
+it("the trace context reaches a subscriber, a worker and webhooks, unless a webhook sets that header itself", async () => {
   const { url: to, calls } = await receiver();
   const consumers = {
     worker: {},
@@ -81,7 +84,7 @@ it("reaches a subscriber, a worker and webhooks, unless a webhook has a header o
     .toMatchObject({ record: trace, payload: trace, own: { traceparent: "own" } });
 });
 
-it("a page of an allowed origin may send a trace and conditions, and read the ETag", async () => {
+it("an allowed origin may send trace and conditional headers, and read the ETag", async () => {
   const names = "if-match, if-none-match, traceparent, tracestate";
   for (const asked of [names, ""]) {
     const preflight = {

@@ -27,7 +27,7 @@ async function hostWith(...topics: string[]): Promise<Host> {
 const tree = async (host: Host, query = "", login: Headers = {}) =>
   (await host.ask(`GET /tree?${query}`, login)).json;
 
-/** Each row as its indented label, with the count of a branch. */
+/** Returns each row as its indented label, with the topic count if it is a branch. */
 async function lines(host: Host, query = "", login: Headers = {}): Promise<string[]> {
   const rows: { depth: number; label: string; topics: number }[] = (await tree(host, query, login)).rows;
   return rows.map(
@@ -69,7 +69,7 @@ it("lists a branch by pages, with counts, and joins levels that have one child",
   ]);
 });
 
-it("leaves discovery topics folded under any prefix, and gives their room to the values", async () => {
+it("discovery topics stay folded under any prefix, which leaves the row budget to other topics", async () => {
   const eight = (name: string): string[] =>
     Array.from({ length: 8 }, (_, at) => name.replace("N", String(at)));
   const discovery = [
@@ -91,7 +91,7 @@ it("leaves discovery topics folded under any prefix, and gives their room to the
 });
 
 it.each(["", "&retain=true"])(
-  "previews the fields that change first, and keeps their order (%s)",
+  "a JSON preview lists the changing fields first, in a stable order (%s)",
   async (options) => {
     const host = await openHost();
     const send = (co2: number, voc: number): Promise<void> =>
@@ -119,20 +119,20 @@ it.each(["", "&retain=true"])(
   },
 );
 
-it("names the format of a raster image", async () => {
+it("an image payload is previewed with its format", async () => {
   const host = await openHost();
   await publish(host, "camera", Buffer.from("ffd8ffe0", "hex"));
   expect((await tree(host)).rows[0].value).toMatchObject({ image: "jpeg", hex: "ffd8ffe0" });
 });
 
-it("keeps empty levels apart", async () => {
+it("empty topic levels get rows of their own", async () => {
   const host = await hostWith("/a", "/b", "a", "a/", "a//b");
   expect(await lines(host, "unfold=10")).toEqual([" (2)", "  a", "  b", "a (2)", "   (1)", "    b"]);
   expect(await lines(host, "branch=")).toEqual(["a", "b"]);
   expect(await lines(host, "open=")).toEqual([" (2)", "  a", "  b", "a (2)"]);
 });
 
-it("unfolds small branches but not the node's own, and finds the page of a name", async () => {
+it("`unfold` opens small branches except system ones, and `around` finds the page of a topic", async () => {
   const many = Array.from({ length: 9 }, (_, n) => `fleet/${n}`);
   const host = await hostWith(
     "$SYS/broker/connection/a/state",
@@ -199,7 +199,7 @@ it("searches for parts of names in any case, or by a filter", async () => {
   });
 });
 
-it("tells a user no name, count or value beyond the grants", async () => {
+it("a user sees no name, count or value outside their grants", async () => {
   const host = await closedHost([grant("ann", "read", "home/+/lamp"), grant("ann", "write", "#")]);
   for (const topic of ["home/a/lamp", "home/b/lamp"]) await publish(host, topic, "on", "", as("root"));
   const queries = [
@@ -222,7 +222,7 @@ it("tells a user no name, count or value beyond the grants", async () => {
   expect(await host.outcome("GET /tree")).toBe("login_required");
 });
 
-it("leaves out what was revoked while a value was read", async () => {
+it("a topic whose permission is revoked while its value is read is left out", async () => {
   const host = await closedHost([grant("ann", "read", "a")]);
   await publish(host, "a", "x", "", as("root"));
   host.broker.store.recentAbove = Number.POSITIVE_INFINITY;

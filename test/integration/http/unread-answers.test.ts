@@ -1,4 +1,4 @@
-/** Clients that ask for pages and read none of them: what stands for all of them together is bounded, and others get theirs in turn. */
+/** Tests clients that request pages and do not read them: the memory of all pending responses is bounded, and other clients queue. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -9,10 +9,10 @@ import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
 const MIB = 1024 * 1024;
-/** For what comes over sockets, megabytes of it. */
+/** The timeout for transferring megabytes over sockets. */
 const SOON = { timeout: 10_000 };
 
-/** A response on a socket; what matters is its end. */
+/** Creates a response on a socket. The tests only care about when it closes. */
 function response(): ServerResponse {
   const answer = new ServerResponse(new IncomingMessage(new Socket()));
   answer.assignSocket(new Socket());
@@ -21,7 +21,7 @@ function response(): ServerResponse {
 
 const isOverloaded = expect.objectContaining({ code: "overloaded" });
 
-describe("the budget", () => {
+describe("the response budget", () => {
   let clock: ManualClock;
   let budget: ResponseBudget;
   beforeEach(() => {
@@ -29,7 +29,7 @@ describe("the budget", () => {
     budget = new ResponseBudget(clock, 100 * MIB);
   });
 
-  /** Asks for room; `made` is the list of those that got it, `done` ends the making. */
+  /** Requests capacity. `made` lists the sizes that were admitted, and `done` finishes building the response. */
   function ask(mib: number, made: number[], answer = response()) {
     let done: () => void = () => undefined;
     const gate = new Promise<void>((resolve) => {
@@ -43,7 +43,7 @@ describe("the budget", () => {
     return { answer, outcome, done };
   }
 
-  it("has room up to its ceiling, again when an answer was read, and always for one by itself", () => {
+  it("rejects a response over the limit until another closes, but always admits a single one", () => {
     const [first, second] = [response(), response()];
     budget.count(first, 150 * MIB);
     expect(() => budget.count(second, MIB)).toThrow(isOverloaded);
@@ -52,7 +52,7 @@ describe("the budget", () => {
     expect(budget.bytes).toBe(60 * MIB);
   });
 
-  it("does not count small answers, nor one whose client has gone", () => {
+  it("does not count small responses, or those whose client has disconnected", () => {
     const gone = response();
     gone.destroy();
     budget.count(gone, 50 * MIB);
@@ -60,7 +60,7 @@ describe("the budget", () => {
     expect(budget.bytes).toBe(0);
   });
 
-  it("takes the place of an answer that has stood for long, the oldest first", () => {
+  it("evicts the oldest response that has stalled for too long, to admit a new one", () => {
     const [old, newer, next] = [response(), response(), response()];
     budget.count(old, 60 * MIB);
     clock.advance(9_000);
@@ -75,7 +75,7 @@ describe("the budget", () => {
     expect(budget.bytes).toBe(90 * MIB);
   });
 
-  it("lets in whoever waits in turn, as room comes", async () => {
+  it("admits waiting requests in order as capacity becomes free", async () => {
     const made: number[] = [];
     const first = ask(80, made);
     const second = ask(70, made);
@@ -92,7 +92,7 @@ describe("the budget", () => {
     expect(budget.bytes).toBe(0);
   });
 
-  it("keeps the room of an answer that is being made although its client goes away", async () => {
+  it("keeps a reservation until the response is built, even if its client disconnects", async () => {
     const { answer, outcome, done } = ask(80, []);
     answer.destroy();
     expect(budget.bytes).toBe(80 * MIB);
@@ -101,7 +101,7 @@ describe("the budget", () => {
     expect(budget.bytes).toBe(0);
   });
 
-  it("refuses whoever has waited for long, and lets in those behind that fit", async () => {
+  it("rejects a request that has waited too long, and admits the later ones that fit", async () => {
     const made: number[] = [];
     budget.count(response(), 80 * MIB);
     const large = ask(30, made);
@@ -114,7 +114,7 @@ describe("the budget", () => {
     await small.outcome;
   });
 
-  it("gives whoever waits the place of an answer that came long before", async () => {
+  it("evicts a stalled response for a waiting request", async () => {
     const made: number[] = [];
     const old = response();
     budget.count(old, 80 * MIB);
@@ -127,7 +127,7 @@ describe("the budget", () => {
     expect([await outcome, old.socket?.destroyed]).toEqual([30, true]);
   });
 
-  it("gives each place to whoever waits at the moment when its answer has stood for long", async () => {
+  it("admits each waiting request at the moment when a stalled response times out", async () => {
     const made: number[] = [];
     budget.count(response(), 60 * MIB);
     clock.advance(1_000);
@@ -143,7 +143,7 @@ describe("the budget", () => {
     await Promise.all(waiting.map(({ outcome }) => outcome));
   });
 
-  it("forgets whoever goes away while he waits", async () => {
+  it("drops a waiting request whose client disconnects", async () => {
     const made: number[] = [];
     const standing = response();
     budget.count(standing, 100 * MIB);
@@ -156,13 +156,13 @@ describe("the budget", () => {
   });
 });
 
-/** Gives as much in a page as a node does, when the test lets it. */
+/** A broker whose history pages are as large as a real node's, and which a test can delay. */
 class RoomyBroker extends HttpTestBroker {
-  /** How often a topic was looked up. */
+  /** The number of topic lookups. */
   lookUps = 0;
-  /** What pages wait for. */
+  /** History reads wait for this promise. */
   gate: Promise<void> = Promise.resolve();
-  /** What every topic is said to hold. */
+  /** The size that every topic reports, or null for the real size. */
   topicBytes: number | null = null;
 
   constructor() {
@@ -181,7 +181,7 @@ class RoomyBroker extends HttpTestBroker {
     };
   }
 
-  /** Holds pages back until the function given back is called. */
+  /** Delays history reads until the returned function is called. */
   hold(): () => void {
     let open: () => void = () => undefined;
     this.gate = new Promise((resolve) => {
@@ -196,7 +196,7 @@ async function fill(url: string): Promise<void> {
 }
 
 it.each([1, 1_000])(
-  "pages of a large topic that are asked for at once are all given (limit=%i)",
+  "concurrent requests for pages of a large topic all succeed (limit=%i)",
   async (limit) => {
     const broker = new RoomyBroker();
     const host = await startHttpHost({}, broker);
@@ -213,7 +213,7 @@ it.each([1, 1_000])(
   },
 );
 
-it("clients that go away while their pages are read take nobody's room", async () => {
+it("clients that disconnect while their pages are read release their part of the budget", async () => {
   const broker = new RoomyBroker();
   const host = await startHttpHost({}, broker);
   const url = `${host.url}/topics/large/messages`;
@@ -235,7 +235,7 @@ it("clients that go away while their pages are read take nobody's room", async (
   await host.close();
 });
 
-it("pages that nobody reads: past the ceiling the next waits, then is 503, others go on, and a reader makes room", async () => {
+it("when unread pages fill the budget, the next page waits and gets a 503, and small requests still work", async () => {
   const clock = new ManualClock();
   const broker = new RoomyBroker();
   const host = await startHttpHost({ clock }, broker);
@@ -272,7 +272,7 @@ it("pages that nobody reads: past the ceiling the next waits, then is 503, other
   await host.close();
 });
 
-it("an answer that is being read goes out whole though the node stops", async () => {
+it("a response that is being sent is completed although the node stops", async () => {
   const host = await startHttpHost({}, new RoomyBroker());
   await fill(`${host.url}/topics/large/messages`);
   const raw = await RawConnection.open(host.port);
@@ -280,7 +280,7 @@ it("an answer that is being read goes out whole though the node stops", async ()
   await raw.until((text) => text !== "");
   raw.socket.pause();
   const closing = host.close();
-  // As long as it takes the server to look for connections that nobody uses.
+  // Wait long enough for the server to check for idle connections.
   await new Promise((resolve) => setTimeout(resolve, 100));
   raw.socket.resume();
   const { headers, body } = parsedResponse(await raw.closed());

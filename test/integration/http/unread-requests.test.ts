@@ -1,6 +1,7 @@
 /**
- * Refusals of what nobody reads: a node that is starting, or has no room for the connection. The answer arrives all the same, though closing a
- * socket with unread bytes resets it. No time passes here, so that whoever refuses reads on for as long as it takes.
+ * Tests rejections of requests whose body the server does not read, for example at a starting node or over the
+ * connection limit. The response must arrive, although closing a socket with unread data resets it. The clock never
+ * advances, so the server drains the body for as long as it takes.
  */
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -12,7 +13,7 @@ import { startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
-/** More than what sockets hold. */
+/** Larger than the socket buffers. */
 const LARGE = Buffer.alloc(8 * 1024 * 1024, "x");
 const LARGE_PUBLISH = [
   "POST /topics/a/messages HTTP/1.1",
@@ -30,7 +31,7 @@ const HANDSHAKE = [
   "Sec-WebSocket-Protocol: mqtt",
 ];
 
-/** Status and code of the answer to a head and a body, looked for once all of it is sent. */
+/** Sends the headers and the whole body, and only then reads the response's status and error code. */
 async function answerTo(
   port: number,
   head: readonly string[],
@@ -59,21 +60,21 @@ async function startingNode(): Promise<number> {
 it.each([
   ["a large publish", LARGE_PUBLISH, LARGE],
   ["a WebSocket for MQTT", HANDSHAKE, new Uint8Array(0)],
-])("%s at a node that is starting is told so", async (_, head, body) => {
+])("%s to a starting node gets 503 not_ready", async (_, head, body) => {
   expect(await answerTo(await startingNode(), head, body)).toEqual([503, "not_ready"]);
 });
 
 it.each([
   ["topic whose slash is not escaped", "POST /topics/a/b/messages HTTP/1.1", 404, "not_found"],
   ["route that takes small bodies", "POST /topics HTTP/1.1", 413, "payload_too_large"],
-  ["path that has other methods", "POST /topics/a HTTP/1.1", 405, "method_not_allowed"],
-])("a large body for a %s is told so", async (_, line, status, code) => {
+  ["path that does not allow POST", "POST /topics/a HTTP/1.1", 405, "method_not_allowed"],
+])("a large body for a %s still gets its error response", async (_, line, status, code) => {
   const host = await autoClose(startHttpHost({ clock: new ManualClock() }));
   const [, ...headers] = LARGE_PUBLISH;
   expect(await answerTo(host.port, [line, ...headers], LARGE)).toEqual([status, code]);
 });
 
-it("a refusal of a body that was read leaves the connection open", async () => {
+it("a request that is rejected after its body was read leaves the connection open", async () => {
   const host = await autoClose(startHttpHost({ clock: new ManualClock() }));
   const raw = await RawConnection.open(host.port);
   for (let i = 1; i <= 2; i += 1) {
@@ -90,7 +91,7 @@ it("a refusal of a body that was read leaves the connection open", async () => {
   raw.close();
 });
 
-it("a body that is refused is not asked for", async () => {
+it("an oversized request with Expect: 100-continue gets a 413 instead of a 100", async () => {
   const host = await autoClose(startHttpHost());
   const raw = await RawConnection.open(host.port);
   const [, ...headers] = LARGE_PUBLISH;
@@ -98,7 +99,7 @@ it("a body that is refused is not asked for", async () => {
   expect(await raw.closed()).toMatch(/^HTTP\/1\.1 413 /);
 });
 
-it("a large publish on a connection too many is told so", async () => {
+it("a large publish over the connection limit still gets its 503", async () => {
   const host = await autoClose(startHttpHost({ connectionsMax: 1, clock: new ManualClock() }));
   const inside = await RawConnection.open(host.port);
   await inside.sendHead("GET /healthz HTTP/1.1", "Host: x").until((text) => text.includes("200 OK"));

@@ -1,4 +1,4 @@
-/** Strangers on a WebSocket send anything: frames of every kind, cut, merged and spoilt. Nobody else is harmed, and nothing is left behind. */
+/** Fuzzes the WebSocket endpoint with split, merged and corrupt frames. The server must stay healthy and leak no connection. */
 import fc from "fast-check";
 import { afterEach, expect, it } from "vitest";
 import { clientFrame } from "../../support/websocket-frames.js";
@@ -27,14 +27,14 @@ const conversation = fc.record({
       maxLength: 12,
     },
   ),
-  /** Bytes a write. */
+  /** The number of bytes per write. */
   piece: fc.integer({ min: 1, max: 700 }),
-  /** Whether the server talks as well. */
+  /** Whether the server writes too. */
   talks: fc.boolean(),
   end: fc.constantFrom("reset", "end"),
 });
 
-it("any conversation ends with its connection", async () => {
+it("any sequence of frames leaves no open connection and no error", async () => {
   const { host, streams } = await startServing();
   await fc.assert(
     fc.asyncProperty(conversation, async ({ frames, piece, talks, end }) => {

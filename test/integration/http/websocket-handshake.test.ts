@@ -1,4 +1,4 @@
-/** The opening handshake of a WebSocket, at /mqtt and elsewhere: who may open a WebSocket, and what requests get that ask for something else. */
+/** Tests the WebSocket opening handshake at /mqtt and other paths, and requests for other upgrades. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn } from "../../support/raw-http.js";
@@ -25,7 +25,7 @@ describe("the opening handshake (RFC 6455, 4.2)", () => {
   });
   afterAll(() => host.close());
 
-  it("answers the key, chooses the subprotocol and no extension (MQTT-6.0.0-4)", async () => {
+  it("returns the accept key and the mqtt subprotocol, and no extension (MQTT-6.0.0-4)", async () => {
     const { status, headers } = await answerTo(host, {
       "Sec-WebSocket-Extensions": "permessage-deflate; client_max_window_bits",
     });
@@ -44,14 +44,14 @@ describe("the opening handshake (RFC 6455, 4.2)", () => {
     ["mqttv3.1 alone", { "Sec-WebSocket-Protocol": "mqttv3.1" }, "mqttv3.1"],
     ["Upgrade in capitals", { Upgrade: "WebSocket", Connection: "keep-alive, upgrade" }, "mqtt"],
     ["the origin of the node itself", { Origin: "http://broker.example" }, "mqtt"],
-    ["an origin on the list", { Origin: "https://app.example" }, "mqtt"],
-  ])("takes %s", async (_name, changes, protocol) => {
+    ["an allowed origin", { Origin: "https://app.example" }, "mqtt"],
+  ])("accepts %s", async (_name, changes, protocol) => {
     const { status, headers } = await answerTo(host, changes);
     expect([status, headers["sec-websocket-protocol"]]).toEqual([101, protocol]);
   });
 
   it.each(["/mqtt?x=1", "/", "/ws", "/mqtt/", "/jangada/mqtt", "/stream", "/topics/a/messages", "//"])(
-    "is good at %s",
+    "succeeds at %s",
     async (path) => {
       for (const name of ["mqtt", "mqttv3.1"]) {
         const answer = await answerTo(host, { "Sec-WebSocket-Protocol": name }, `GET ${path} HTTP/1.1`);
@@ -60,7 +60,7 @@ describe("the opening handshake (RFC 6455, 4.2)", () => {
     },
   );
 
-  it("without MQTT is told what is spoken, at any path", async () => {
+  it("without a subprotocol gets a 400 that asks for mqtt, at any path", async () => {
     for (const path of ["/mqtt", "/", "/ws"]) {
       const answer = await answerTo(host, { "Sec-WebSocket-Protocol": null }, `GET ${path} HTTP/1.1`);
       expect([answer.status, JSON.parse(answer.body).detail]).toEqual([
@@ -74,15 +74,15 @@ describe("the opening handshake (RFC 6455, 4.2)", () => {
     ["no subprotocol (MQTT-6.0.0-3)", { "Sec-WebSocket-Protocol": null }, 400, "invalid_request"],
     ["another subprotocol", { "Sec-WebSocket-Protocol": "chat" }, 400, "invalid_request"],
     [
-      "a subprotocol that is only like it",
+      "subprotocols that only resemble mqtt",
       { "Sec-WebSocket-Protocol": "mqtt2, MQTT" },
       400,
       "invalid_request",
     ],
-    ["a malformed list of them", { "Sec-WebSocket-Protocol": "mqtt,," }, 400, "invalid_request"],
-    ["one twice", { "Sec-WebSocket-Protocol": "mqtt, mqtt" }, 400, "invalid_request"],
+    ["a malformed subprotocol list", { "Sec-WebSocket-Protocol": "mqtt,," }, 400, "invalid_request"],
+    ["a repeated subprotocol", { "Sec-WebSocket-Protocol": "mqtt, mqtt" }, 400, "invalid_request"],
     ["no key", { "Sec-WebSocket-Key": null }, 400, "invalid_request"],
-    ["a key that is none", { "Sec-WebSocket-Key": "abc" }, 400, "invalid_request"],
+    ["a malformed key", { "Sec-WebSocket-Key": "abc" }, 400, "invalid_request"],
     ["no version", { "Sec-WebSocket-Version": null }, 426, "upgrade_required"],
     ["a draft's version", { "Sec-WebSocket-Version": "8" }, 426, "upgrade_required"],
     ["a foreign origin", { Origin: "https://evil.example" }, 403, "forbidden"],
@@ -94,24 +94,24 @@ describe("the opening handshake (RFC 6455, 4.2)", () => {
     expect(answer.headers["content-type"]).toBe("application/problem+json");
   });
 
-  it("says which version it speaks (RFC 6455, 4.4)", async () => {
+  it("names the supported version when it rejects another (RFC 6455, 4.4)", async () => {
     const { headers } = await answerTo(host, { "Sec-WebSocket-Version": "99" });
     expect([headers["sec-websocket-version"], headers["upgrade"]]).toEqual(["13", "websocket"]);
   });
 
-  it("any origin may with --cors-origins *", async () => {
+  it("accepts any origin with --cors-origins *", async () => {
     const { host: open } = await startServing({ corsOrigins: ["*"] });
     expect((await answerTo(open, { Origin: "https://evil.example" })).status).toBe(101);
   });
 
-  it("counts what it refuses", async () => {
+  it("counts rejections in the metrics", async () => {
     const { host: counted } = await startServing();
     await answerTo(counted, { "Sec-WebSocket-Protocol": null });
     expect(await counted.metrics()).toContain('jangada_refused_total{edge="http",code="invalid_request"} 1');
   });
 });
 
-describe("requests that ask for something else", () => {
+describe("requests that are not a WebSocket handshake", () => {
   let host: HttpHost;
   beforeAll(async () => {
     host = await startHttpHost();
@@ -121,8 +121,8 @@ describe("requests that ask for something else", () => {
   it.each<[string, Headers]>([
     ["no upgrade", { Upgrade: null, Connection: null }],
     ["HTTP/2", { Upgrade: "h2c", Connection: "Upgrade, HTTP2-Settings" }],
-    ["several at once", { Upgrade: "h2c, websocket" }],
-  ])("GET /mqtt with %s is 426, and the connection goes on", async (_name, changes) => {
+    ["several upgrade protocols", { Upgrade: "h2c, websocket" }],
+  ])("GET /mqtt with %s gets a 426, and the connection stays open", async (_name, changes) => {
     const raw = await openRaw(host);
     sendOpening(raw, changes);
     const text = await raw.until((all) => all.endsWith("}"));
@@ -134,7 +134,7 @@ describe("requests that ask for something else", () => {
     expect(await raw.until((all) => all.endsWith("}"))).toContain("200 OK");
   });
 
-  it("HTTP/1.0 has no upgrade (RFC 9110, 7.8)", async () => {
+  it("an upgrade over HTTP/1.0 gets a 426 (RFC 9110, 7.8)", async () => {
     const raw = await openRaw(host);
     sendOpening(raw, {}, "GET /mqtt HTTP/1.0");
     expect(await raw.closed()).toContain("426 Upgrade Required");
@@ -145,32 +145,35 @@ describe("requests that ask for something else", () => {
     ["GET /nowhere", "404", {}, ""],
     ["POST /mqtt", "405", { "Content-Length": "2" }, "ab"],
     ["POST /topics/up/messages", "201", { "Content-Length": "2" }, "ab"],
-  ])("%s is what it is, whatever upgrade is offered", async (line, status, changes, body) => {
-    for (const Upgrade of ["h2c", "websocket"]) {
-      const raw = await openRaw(host);
-      // Proxies put the header on everything; the key is a client's own.
-      sendOpening(raw, { Upgrade, "Sec-WebSocket-Key": null, ...changes }, `${line} HTTP/1.1`);
-      raw.send(body);
-      expect(await raw.until((all) => all.endsWith("}"))).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
-    }
-  });
+  ])(
+    "%s ignores an Upgrade header that comes without a WebSocket key",
+    async (line, status, changes, body) => {
+      for (const Upgrade of ["h2c", "websocket"]) {
+        const raw = await openRaw(host);
+        // Some proxies add Upgrade to every request, but only a WebSocket client sends a key.
+        sendOpening(raw, { Upgrade, "Sec-WebSocket-Key": null, ...changes }, `${line} HTTP/1.1`);
+        raw.send(body);
+        expect(await raw.until((all) => all.endsWith("}"))).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
+      }
+    },
+  );
 
-  it("CONNECT is nothing that a broker serves: the connection is closed", async () => {
+  it("an HTTP CONNECT closes the connection", async () => {
     const raw = await openRaw(host);
     raw.sendHead("CONNECT a.example:443 HTTP/1.1", "Host: a.example:443");
     expect(await raw.closed()).toBe("");
   });
 });
 
-describe("when there is no place for it", () => {
-  it("one more than --max-connections is refused", async () => {
+describe("a handshake that cannot be served", () => {
+  it("gets a 503 over --max-connections", async () => {
     const { host } = await startServing({ connectionsMax: 1 });
     await openUpgraded(host);
     const { status, body } = await answerTo(host, {});
     expect([status, JSON.parse(body).code]).toEqual([503, "too_many_connections"]);
   });
 
-  it("none is taken while the server stops", async () => {
+  it("gets shutting_down while the server stops", async () => {
     const { host } = await startServing();
     const raw = await openRaw(host);
     while (host.httpServer.connectionsOpen === 0) await new Promise((resolve) => setImmediate(resolve));
@@ -179,7 +182,7 @@ describe("when there is no place for it", () => {
     expect(problemCodeIn(await raw.closed())).toBe("shutting_down");
   });
 
-  it("one behind a request that is not answered ends the connection", async () => {
+  it("closes the connection if it is pipelined after an unanswered request", async () => {
     const { host, streams } = await startServing();
     host.broker.holdCommits();
     const raw = await openRaw(host);

@@ -1,4 +1,4 @@
-/** What travels on a WebSocket at GET /mqtt, what it may cost, and how it ends. Who serves MQTT is in the test's hand. */
+/** Tests data transfer, resource limits and closing on a WebSocket at GET /mqtt. The tests stand in for the MQTT server. */
 import { once } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -18,7 +18,7 @@ import {
 
 afterEach(closeAll);
 
-describe("what travels on it", () => {
+describe("data on a WebSocket", () => {
   it.each<[string, Buffer[]]>([
     ["one message", [clientFrame(Opcode.Binary, "abcdef")]],
     [
@@ -39,7 +39,7 @@ describe("what travels on it", () => {
       "empty messages among others",
       ["", "abc", "", "def", ""].map((part) => clientFrame(Opcode.Binary, part)),
     ],
-  ])("%s come as bytes in order (MQTT-6.0.0-2)", async (_name, pieces) => {
+  ])("%s: the bytes arrive in order (MQTT-6.0.0-2)", async (_name, pieces) => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     for (const piece of pieces) {
@@ -49,7 +49,7 @@ describe("what travels on it", () => {
     expect((await bytesFrom(await served(), 6)).toString()).toBe("abcdef");
   });
 
-  it("takes frames that come together with the handshake", async () => {
+  it("frames that arrive together with the handshake are delivered", async () => {
     const { host, served } = await startServing();
     const raw = await openRaw(host);
     const head = Object.entries(OPENING).map(([name, value]) => `${name}: ${value}`);
@@ -58,7 +58,7 @@ describe("what travels on it", () => {
     expect((await bytesFrom(await served(), 5)).toString()).toBe("early");
   });
 
-  it("every write is one binary message, also those that waited", async () => {
+  it("every write becomes one binary message, even if it was queued", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const stream = await served();
@@ -71,7 +71,7 @@ describe("what travels on it", () => {
     );
   });
 
-  it("answers a ping with its bytes", async () => {
+  it("a ping gets a pong with the same payload", async () => {
     const { host } = await startServing();
     const raw = await openUpgraded(host);
     raw.send(clientFrame(Opcode.Ping, "are you there"));
@@ -88,35 +88,40 @@ describe("what travels on it", () => {
       "invalid_request",
     ],
     ["a reserved opcode", clientFrame(3, "ab"), 1002, "invalid_request"],
-    ["a fragment of nothing", clientFrame(Opcode.Continuation, "ab"), 1002, "invalid_request"],
+    [
+      "a continuation frame without a first frame",
+      clientFrame(Opcode.Continuation, "ab"),
+      1002,
+      "invalid_request",
+    ],
     ["a long ping", clientFrame(Opcode.Ping, "a".repeat(126)), 1002, "invalid_request"],
     ["a ping in fragments", clientFrame(Opcode.Ping, "a", { fin: false }), 1002, "invalid_request"],
     [
-      "a compressed message, though nothing of the kind was agreed on",
+      "a compressed message without a negotiated extension",
       clientFrame(Opcode.Binary, Buffer.alloc(64), { reserved: 4 }),
       1002,
       "invalid_request",
     ],
     [
-      "a message above the ceiling, as soon as it is announced",
+      "a header that announces a message above the size limit",
       clientFrame(Opcode.Binary, "", { length: limits.webSocketMessageBytesMax + 1 }),
       1009,
       "payload_too_large",
     ],
     [
-      "a message without an end",
+      "a length of 2^53 - 1",
       clientFrame(Opcode.Binary, "", { length: Number.MAX_SAFE_INTEGER }),
       1009,
       "payload_too_large",
     ],
     [
-      "a length that no double holds",
+      "a length above 2^53",
       clientFrame(Opcode.Binary, "", { length: 2n ** 53n + 1n }),
       1009,
       "payload_too_large",
     ],
     [
-      "a length whose lower half is small",
+      "a huge length whose lower 32 bits are small",
       clientFrame(Opcode.Binary, "ab", { length: 2n ** 62n + 2n }),
       1009,
       "payload_too_large",
@@ -137,7 +142,7 @@ describe("what travels on it", () => {
     expect(await host.metrics()).toContain(`jangada_refused_total{edge="http",code="${counted}"} 1`);
   });
 
-  it("fragments above the ceiling end it too", async () => {
+  it("fragments that add up to more than the size limit end the connection", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const stream = await served();
@@ -149,7 +154,7 @@ describe("what travels on it", () => {
     expect(await closeCodeOn(raw)).toBe(1009);
   });
 
-  it("a message at the ceiling is taken", async () => {
+  it("a message at the size limit is accepted", async () => {
     const { host, served } = await startServing();
     const socket = client(host);
     await once(socket, "open");
@@ -160,7 +165,7 @@ describe("what travels on it", () => {
     expect((await bytesFrom(stream, message.length)).equals(message)).toBe(true);
   });
 
-  it("the ceiling is never below the largest packet", async () => {
+  it("the message size limit grows to fit the largest MQTT packet", async () => {
     const payloadBytesMax = 2 * limits.webSocketMessageBytesMax;
     const { host, served } = await startServing({ payloadBytesMax });
     const socket = client(host);
@@ -172,8 +177,8 @@ describe("what travels on it", () => {
   });
 });
 
-describe("what a client may cost", () => {
-  it("one that does not read holds up who writes, and gets everything once it does", async () => {
+describe("resource limits", () => {
+  it("a client that does not read causes backpressure, and gets everything once it reads", async () => {
     const { host, served } = await startServing();
     const socket = client(host);
     await once(socket, "open");
@@ -197,7 +202,7 @@ describe("what a client may cost", () => {
     expect(received).toBe(written);
   });
 
-  it("one that is not read is held up", async () => {
+  it("a client is slowed down by backpressure while the server does not read", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const stream = await served();
@@ -217,7 +222,7 @@ describe("what a client may cost", () => {
     while (received < sent) await once(stream, "data");
   });
 
-  it("a stranger may say a CONNECT in any number of messages", async () => {
+  it("an unauthenticated client may send a large CONNECT in many messages", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const piece = Buffer.alloc(8 * 1024, 5);
@@ -225,7 +230,7 @@ describe("what a client may cost", () => {
     await bytesFrom(await served(), 32 * piece.length);
   });
 
-  it("pings whose answers are not read end it", async () => {
+  it("a client that floods pings and does not read the pongs is disconnected", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const stream = await served();
@@ -235,7 +240,7 @@ describe("what a client may cost", () => {
     await closed;
   });
 
-  it("its socket is counted among those of all protocol servers as long as it is open", async () => {
+  it("an open WebSocket counts towards the socket limit of all protocols", async () => {
     const sockets = new SocketBudget(1);
     const { host, served } = await startServing({ sockets });
     const raw = await openUpgraded(host);
@@ -249,8 +254,8 @@ describe("what a client may cost", () => {
   });
 });
 
-describe("how it ends", () => {
-  it("a client that closes is answered with its own code, behind what it still sent", async () => {
+describe("closing", () => {
+  it("a client's close code is echoed, and the data before it is delivered", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     raw.send(
@@ -262,7 +267,7 @@ describe("how it ends", () => {
     await raw.closed();
   });
 
-  it("our end is said, and the client's answer awaited", async () => {
+  it("the server sends a close frame after its last data, and closes on the client's reply", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const stream = await served();
@@ -275,14 +280,14 @@ describe("how it ends", () => {
     await raw.closed();
   });
 
-  it("a stream that is destroyed takes the socket with it", async () => {
+  it("destroying the stream closes the socket", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     (await served()).destroy();
     await raw.closed();
   });
 
-  it("a socket that is gone ends the stream, and what is written then is lost in silence", async () => {
+  it("a socket reset closes the stream, and a later write causes no error", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const stream = await served();
@@ -292,7 +297,7 @@ describe("how it ends", () => {
     await closed;
   });
 
-  it("when the server stops the client is told that it goes away", async () => {
+  it("a stopping server sends close code 1001 (going away)", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     (await served()).resume();
@@ -302,7 +307,7 @@ describe("how it ends", () => {
     await stopped;
   });
 
-  it("when the server stops, one that does not answer is cut off", async () => {
+  it("a stopping server disconnects a client that does not reply to the close frame", async () => {
     const { host } = await startServing();
     const raw = await openUpgraded(host);
     await host.httpServer.stop();

@@ -1,4 +1,4 @@
-/** HTTP against a whole node with its log and stores on disk: what was acknowledged, and where readers stand, outlives a restart. */
+/** Tests HTTP against a real node with its data on disk: acknowledged messages and event ids survive a restart. */
 import { expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { postMessage } from "../../support/http-calls.js";
@@ -17,7 +17,7 @@ function publish(node: TestNode, body: string, init: RequestInit = {}, query = "
   return fetch(`${node.url}/topics/${TOPIC}/messages${query}`, { method: "POST", body, ...init });
 }
 
-it("a stream resumes across a restart without gap or repeat, and ids of before are good after", async () => {
+it("a stream resumes from an earlier event id after a restart, without gaps or duplicates", async () => {
   let node = await startTestNode();
   const live = await StreamClient.open(`${node.url}/topics/${TOPIC}/stream`);
   for (const body of ["0", "1", "2"]) expect((await publish(node, body)).status).toBe(201);
@@ -39,7 +39,7 @@ it("a stream resumes across a restart without gap or repeat, and ids of before a
   await node.close();
 });
 
-it("retained messages, retention, idempotency keys and deletions outlive a restart", async () => {
+it("retained messages, retention, idempotency keys and deletions survive a restart", async () => {
   let node = await startTestNode();
   const once = { headers: { "idempotency-key": "k" } };
   const first = await (await publish(node, "state", once, "?retain=true")).text();
@@ -66,7 +66,7 @@ it("retained messages, retention, idempotency keys and deletions outlive a resta
   await node.close();
 });
 
-it("a foreign id is refused by another stream", async () => {
+it("an event id from another cluster gets invalid_cursor", async () => {
   const [one, other] = [await startTestNode(), await startTestNode()];
   const { id } = await jsonOf(await publish(one, "x"));
   await publish(other, "x");
@@ -74,7 +74,7 @@ it("a foreign id is refused by another stream", async () => {
   await Promise.all([one.close(), other.close()]);
 });
 
-it("a node tells how it is doing", async () => {
+it("a node reports its readiness, cluster status and metrics", async () => {
   const node = await startTestNode();
   await publish(node, "12345");
   expect((await fetch(`${node.url}/readyz`)).status).toBe(200);
@@ -89,7 +89,7 @@ it("a node tells how it is doing", async () => {
   await node.close();
 });
 
-it("many publishers at once: every answer names another place, and history has them all", async () => {
+it("concurrent publishes get distinct offsets, and history has each at its offset", async () => {
   const node = await startTestNode();
   const bodies = Array.from({ length: 300 }, (_, i) => `m${i}`);
   const answers = await Promise.all(bodies.map(async (body) => jsonOf(await publish(node, body))));

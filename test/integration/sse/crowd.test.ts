@@ -6,7 +6,7 @@ import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
 
-it("streams that end at once are closed over several turns, so that heartbeats go on", async () => {
+it("streams that end at once are closed over several event loop turns, so that heartbeats continue", async () => {
   const host = await autoClose(startHttpHost());
   const readers = Array.from({ length: 200 }, () => connect(host.port, "127.0.0.1"));
   for (const reader of readers) reader.write("GET /stream?topic=a HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
@@ -19,6 +19,6 @@ it("streams that end at once are closed over several turns, so that heartbeats g
     await nextTurn();
     closedInTurn.push(before - open());
   }
-  // Node may finish the closings of two turns together.
+  // Node may run the close callbacks of two turns together.
   expect(Math.max(...closedInTurn)).toBeLessThanOrEqual(110);
 });

@@ -1,6 +1,7 @@
 /**
- * An `EventSource` and its place in the stream (WHATWG HTML, 9.2): it knows it from the first bytes on, also where it drops an id that comes without
- * data, as Firefox and WebKit do, and the package `eventsource`. Other readers see no event more than there are messages.
+ * Tests that an `EventSource` has a last event id from the first bytes on (WHATWG HTML, 9.2), even if it ignores an
+ * id without data, as Firefox, WebKit and the `eventsource` package do. Other clients get no events besides the
+ * messages.
  */
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
@@ -39,13 +40,13 @@ const here = (): string => host.broker.eventId(host.broker.head);
 
 const STREAMS = [
   ["a topic", "/topics/quiet/stream"],
-  ["a topic's records", "/topics/quiet/stream?format=json"],
+  ["a topic in JSON format", "/topics/quiet/stream?format=json"],
   ["a filter", "/topics/quiet%2F%23/stream"],
   ["several filters", "/stream?topic=quiet&topic=quiet/%2B"],
 ] as const;
 
-describe.each(STREAMS)("an EventSource on %s", (_name, path) => {
-  it("is told its place at once, and again whenever nothing came for a while", async () => {
+describe.each(STREAMS)("a stream of %s", (_name, path) => {
+  it("sends an EventSource a position event at once, and again after each idle period", async () => {
     const client = await stream(path, EVENT_SOURCE);
     const began = here();
     const opening = `retry: 1000\n:\nevent: position\nid: ${began}\ndata:\n\n`;
@@ -58,12 +59,12 @@ describe.each(STREAMS)("an EventSource on %s", (_name, path) => {
   });
 
   it.each([
-    ["nothing", {}],
+    ["no particular type", {}],
     [
-      "problems too, as our own clients do",
+      "problem documents too, as our own clients do,",
       { ...EVENT_SOURCE, accept: "text/event-stream, application/problem+json" },
     ],
-  ])("whereas a program that asks for %s gets ids that are no events", async (_asked, headers) => {
+  ])("sends a client that asks for %s bare ids instead of position events", async (_asked, headers) => {
     const client = await stream(path, { "user-agent": "Mozilla/5.0", ...headers });
     const began = here();
     await client.until(({ text }) => text.endsWith(`id: ${began}\n\n`));
@@ -77,7 +78,7 @@ describe.each(STREAMS)("an EventSource on %s", (_name, path) => {
     { accept: "text/event-stream" },
     { accept: "text/event-stream", "cache-control": "no-cache" },
     { accept: "application/json, text/event-stream" },
-  ])("and a program that sends %j gets them without blank lines", async (headers) => {
+  ])("sends a client with the headers %j bare ids without blank lines", async (headers) => {
     const client = await stream(path, headers as Record<string, string>);
     const began = here();
     await client.until(({ text }) => text.includes(began));
@@ -121,7 +122,7 @@ describe("an EventSource that drops ids without data", () => {
     await expect.poll(() => messages).toEqual(["missed", "then"]);
   });
 
-  it("gets what came meanwhile, and nothing twice, when it ends behind the retained messages", async () => {
+  it("gets the missed messages and no duplicates when the connection ends after the retained ones", async () => {
     await publish("kept/1", "state", "?retain=true");
     const { source, messages } = await follow("/topics/kept%2F%2B/stream?retained=true");
     await expect.poll(() => messages).toHaveLength(1);

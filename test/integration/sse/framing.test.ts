@@ -1,4 +1,4 @@
-/** Streams byte for byte, on bare sockets: head, first bytes, chunks, comments, end (WHATWG HTML, 9.2; RFC 9112, 7.1). */
+/** Tests streams byte for byte on bare sockets: headers, first bytes, chunks, comments and the end (WHATWG HTML, 9.2; RFC 9112, 7.1). */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { callsTo, postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -28,7 +28,7 @@ async function request(...lines: readonly string[]): Promise<RawConnection> {
 
 const { post } = callsTo(() => host.url);
 
-/** Takes chunks apart; the terminating one shows as "". */
+/** Splits a chunked body into its chunks. The terminating chunk is "". */
 function chunksOf(text: string): string[] {
   const chunks: string[] = [];
   for (let at = 0; at < text.length; ) {
@@ -41,8 +41,8 @@ function chunksOf(text: string): string[] {
   return chunks;
 }
 
-describe("the head", () => {
-  it("keeps caches and proxies from holding the stream back, and comes at once", async () => {
+describe("the response headers", () => {
+  it("are sent at once, and disable caching and proxy buffering", async () => {
     const raw = await request("GET /topics/head/stream HTTP/1.1", "Host: x");
     const { status, headers, body } = parsedResponse(await raw.until((text) => text.includes("retry:")));
     expect(status).toBe(200);
@@ -56,7 +56,7 @@ describe("the head", () => {
     expect(chunksOf(body)).toEqual([`retry: 1000\n:\n\nid: ${host.broker.eventId(host.broker.head)}\n\n`]);
   });
 
-  it("is all that HEAD gets", async () => {
+  it("are all that a HEAD request gets", async () => {
     const raw = await request("HEAD /topics/head/stream HTTP/1.1", "Host: x", "Connection: close");
     const { status, headers, body } = parsedResponse(await raw.closed());
     expect([status, headers["content-type"], body]).toEqual([200, "text/event-stream", ""]);
@@ -65,7 +65,7 @@ describe("the head", () => {
 });
 
 describe("events", () => {
-  it("each publish is a chunk of its own when nothing else is going on", async () => {
+  it("on an idle stream, each publish is sent as its own chunk", async () => {
     const raw = await request("GET /topics/live/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     const start = raw.text.length;
@@ -81,7 +81,7 @@ describe("events", () => {
     ]);
   });
 
-  it("line ends in a payload make no fields, ids or events", async () => {
+  it("line breaks in a payload cannot inject fields, ids or events", async () => {
     const raw = await request("GET /topics/evil/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     raw.clear();
@@ -93,7 +93,7 @@ describe("events", () => {
     expect(event.indexOf("\n\n")).toBe(event.length - 2);
   });
 
-  it("many publishes of one moment are one write", async () => {
+  it("the messages of one batch are sent in one chunk", async () => {
     const raw = await request("GET /topics/burst/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     raw.clear();
@@ -105,7 +105,7 @@ describe("events", () => {
 });
 
 describe("an HTTP/1.0 reader", () => {
-  it("gets no chunks, and the end of the connection for an end", async () => {
+  it("gets no chunked encoding, and the stream ends by closing the connection", async () => {
     const raw = await request("GET /topics/old/stream HTTP/1.0", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     await post("old", "hello");
@@ -117,7 +117,7 @@ describe("an HTTP/1.0 reader", () => {
   });
 });
 
-describe("comments", () => {
+describe("keep-alive comments", () => {
   const comment = (): string => {
     const id = host.broker.eventId(host.broker.head);
     return `:${id}\nid: ${id}\n\n`;
@@ -129,7 +129,7 @@ describe("comments", () => {
     return raw;
   };
 
-  it("go every 15 seconds to a stream that is silent", async () => {
+  it("are sent every 15 seconds on an idle stream", async () => {
     const raw = await newStream("silent");
     for (let comments = 1; comments <= 3; comments += 1) {
       clock.advance(15_000);
@@ -139,7 +139,7 @@ describe("comments", () => {
   });
 
   it.each([0, 1, 5_000, 14_999])(
-    "end a silence within 15 seconds, whenever it began: %i ms after a comment",
+    "follow within 15 seconds of the last message, which was sent %i ms after a comment",
     async (phaseMs) => {
       const raw = await newStream("phases");
       clock.advance(15_000);
@@ -153,7 +153,7 @@ describe("comments", () => {
     },
   );
 
-  it("move the reader's id along with what it did not ask for: it resumes at the present", async () => {
+  it("advance the reader's last event id past the messages of other topics", async () => {
     const raw = await newStream("quiet");
     await post("loud", "news");
     const head = host.broker.eventId(host.broker.head);
@@ -163,7 +163,7 @@ describe("comments", () => {
     ]);
   });
 
-  it("do not go to a stream that is busy", async () => {
+  it("are not sent on a busy stream", async () => {
     const raw = await newStream("busy");
     for (let count = 1; count <= 6; count += 1) {
       clock.advance(10_000);
@@ -174,8 +174,8 @@ describe("comments", () => {
   });
 });
 
-describe("the end", () => {
-  it("of a deleted topic: an event that says so, and an orderly end of the response", async () => {
+describe("the end of a stream", () => {
+  it("after its topic is deleted is a deleted event and a terminating chunk", async () => {
     await post("dead", "x");
     const raw = await request("GET /topics/dead/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
@@ -186,7 +186,7 @@ describe("the end", () => {
     await expect.poll(() => host.httpServer.clients()).toEqual([]);
   });
 
-  it("leaves the connection fit for the next request", async () => {
+  it("leaves the connection usable for the next request", async () => {
     await post("reuse", "x");
     const raw = await request("GET /topics/reuse/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
@@ -197,7 +197,7 @@ describe("the end", () => {
     await raw.until((text) => text.endsWith('{"status":"ok"}'));
   });
 
-  it("by the reader leaves nothing behind", async () => {
+  it("by a client disconnect removes the client from the server", async () => {
     const raw = await request("GET /topics/left/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     expect(host.httpServer.clients()).toHaveLength(1);
@@ -207,8 +207,8 @@ describe("the end", () => {
   });
 });
 
-describe("pipelined", () => {
-  it("a stream behind an answer that is still to come opens after it", async () => {
+describe("pipelining", () => {
+  it("a stream that is pipelined after a pending publish opens after that response", async () => {
     const commit = host.broker.holdCommits();
     const raw = await request("POST /topics/piped/messages HTTP/1.1", "Host: x", "Content-Length: 0");
     raw.sendHead("GET /topics/head/stream HTTP/1.1", "Host: x");

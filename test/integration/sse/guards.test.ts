@@ -1,4 +1,4 @@
-/** A presence gets around no guard of a publish, and a start in the past loses no retained message. */
+/** Tests that a presence is subject to the same checks as a publish, and that a replay loses no retained message. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
@@ -13,7 +13,7 @@ async function openHost() {
 }
 
 it.each([{ origin: "https://other.example" }, { "sec-fetch-site": "cross-site" }])(
-  "a page with %j may read an open node, and holds a presence only by a ticket",
+  "a foreign page with %j may read a node without users, but needs a ticket for a presence",
   async (page) => {
     const node = await autoClose(startTestNode());
     const { status } = siteAt(() => node.url);
@@ -23,7 +23,7 @@ it.each([{ origin: "https://other.example" }, { "sec-fetch-site": "cross-site" }
   },
 );
 
-it("arrivals count against the user's rate, and further tabs do not", async () => {
+it("a new presence counts towards the user's rate limit, and a second stream of the same presence does not", async () => {
   const host = await closedHost([grant("ann", "write", "on/#"), limit("ann", { bytesPerSecond: 10 })]);
   const { stream, status } = siteAt(() => host.url);
   const queryOf = (name: string) => `presence=on/${name}&info=${"x".repeat(1_000)}`;
@@ -31,7 +31,7 @@ it("arrivals count against the user's rate, and further tabs do not", async () =
   expect([await status(queryOf("a"), as("ann")), await status(queryOf("b"), as("ann"))]).toEqual([200, 429]);
 });
 
-it("of streams that come together, only those within the user's limit become present", async () => {
+it("of concurrent streams, only those within the user's connection limit create a presence", async () => {
   const node = await autoClose(startTestNode());
   const admin = await Admin.close(node.url);
   const root = as("root", admin.account.password);
@@ -50,7 +50,7 @@ async function closed(answer: Response): Promise<Response> {
   return answer;
 }
 
-it("a retained message that has left the history comes first, although it is newer than the start", async () => {
+it("a retained message that was trimmed from the history comes first, although it is newer than the replay's start", async () => {
   const { host, publish, stream } = await openHost();
   await publish("r/b", "kept");
   const id = await publish("r/c&retain=true", "state");
@@ -61,7 +61,7 @@ it("a retained message that has left the history comes first, although it is new
   expect(reader.data.filter((text) => !text.startsWith("{"))).toEqual(["state", "kept", "in its place"]);
 });
 
-it("a stream that names its topic may have the ticket of another software", async () => {
+it("a stream with ?topic= ignores a ?ticket= that belongs to other software", async () => {
   const { status } = await openHost();
   expect([await status("topic=a&ticket=ST-1"), await status("ticket=ST-1")]).toEqual([200, 401]);
 });

@@ -1,4 +1,4 @@
-/** One publish is one message to the usual readers of event streams, and those that reconnect keep their place. */
+/** Tests common SSE libraries: each publish arrives as one message, and those that reconnect resume where they stopped. */
 import { once } from "node:events";
 import { get } from "node:http";
 import { fetchEventSource } from "@microsoft/fetch-event-source";
@@ -10,7 +10,7 @@ import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-/** Node has no XMLHttpRequest; this is the part that sse.js uses, with a browser's `Accept`. */
+/** The part of XMLHttpRequest that sse.js uses, with a browser's `Accept` header. Node has no XMLHttpRequest. */
 class Xhr extends EventTarget {
   status = 0;
   responseText = "";
@@ -43,7 +43,7 @@ class Xhr extends EventTarget {
 let host: HttpHost;
 let clock: ManualClock;
 let ended: AbortController;
-/** Pieces of the stream that the reader has been given. */
+/** The number of chunks that the reader has received. */
 let arrivals: number;
 
 beforeEach(async () => {
@@ -86,7 +86,7 @@ const microsoft =
 
 const RECONNECTING: Record<string, Reader> = {
   "@microsoft/fetch-event-source": microsoft({}),
-  "the same with headers of its user": microsoft({
+  "@microsoft/fetch-event-source with custom headers": microsoft({
     Accept: "text/event-stream",
     "Cache-Control": "no-cache",
   }),
@@ -111,7 +111,7 @@ const parser =
 const READERS = {
   ...RECONNECTING,
   "eventsource-parser": parser("*/*"),
-  "eventsource-parser that asks for the type": parser("text/event-stream"),
+  "eventsource-parser with Accept: text/event-stream": parser("text/event-stream"),
 };
 
 const { publish } = callsTo(() => host.url);
@@ -138,7 +138,7 @@ it.each(Object.entries(READERS))("%s gets a message for each publish, and no oth
 describe.each(Object.entries(RECONNECTING))("%s misses nothing when the connection breaks", (_name, read) => {
   it.each([
     ["before the first message", "", []],
-    ["behind the retained messages", "?retained=true", ["kept"]],
+    ["after the retained messages", "?retained=true", ["kept"]],
   ])("%s", async (_when, query, first) => {
     await publish("a", "kept", "?retain=true");
     const messages = await follow(read, query);
@@ -156,11 +156,16 @@ describe.each(Object.entries(RECONNECTING))("%s misses nothing when the connecti
 it.each([
   ["aiohttp-sse-client", { "user-agent": "Python/3.13 aiohttp/3.12", "cache-control": "no-cache" }],
   ["OkHttp", { "user-agent": "okhttp/4.12.0" }],
-])("%s, which follows the standard, gets its first position with a blank line", async (_name, headers) => {
-  const asked = get(`${host.url}/topics/a/stream`, { headers: { accept: "text/event-stream", ...headers } });
-  const [response] = await once(asked, "response");
-  let text = "";
-  response.on("data", (chunk: Buffer) => (text += chunk)).on("error", () => undefined);
-  await expect.poll(() => text).toMatch(/^id: \S+\n\n/m);
-  asked.destroy();
-});
+])(
+  "%s, which follows the standard, gets its first event id followed by a blank line",
+  async (_name, headers) => {
+    const asked = get(`${host.url}/topics/a/stream`, {
+      headers: { accept: "text/event-stream", ...headers },
+    });
+    const [response] = await once(asked, "response");
+    let text = "";
+    response.on("data", (chunk: Buffer) => (text += chunk)).on("error", () => undefined);
+    await expect.poll(() => text).toMatch(/^id: \S+\n\n/m);
+    asked.destroy();
+  },
+);

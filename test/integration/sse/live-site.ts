@@ -1,4 +1,4 @@
-/** Publishes and streams at one address, for the tests of a stream's options. Streams are closed when their test ends. */
+/** Helpers that publish and open streams at one URL, for the tests of stream options. Streams are closed when their test ends. */
 import { expect } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { StreamClient } from "../../support/stream-client.js";
@@ -9,7 +9,7 @@ export const NDJSON = "application/x-ndjson";
 
 export function siteAt(url: () => string) {
   return {
-    /** `target` is a topic and the rest of a query. Gives the id of the (last) message. */
+    /** Publishes, and returns the id of the last message. `target` is a topic followed by the rest of the query. */
     async publish(target: string, body: string | Buffer, headers: Headers = {}): Promise<string> {
       const answer = await fetch(`${url()}/topic/messages?topic=${target}`, {
         method: "POST",
@@ -31,11 +31,11 @@ export function siteAt(url: () => string) {
   };
 }
 
-/** Each event as "name data". */
+/** Returns each event as "name data". */
 export const told = ({ events }: StreamClient): string[] =>
   events.map(({ event = "message", data }) => `${event} ${data}`);
 
-/** The id that a stream gives before its first message. */
+/** Returns the event id that a stream sends before its first message. */
 export async function placeOf(client: StreamClient): Promise<string> {
   const place = /^id: (.+)\n/m;
   await client.until(({ text }) => place.test(text));

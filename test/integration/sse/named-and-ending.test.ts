@@ -42,7 +42,7 @@ async function device() {
 }
 
 describe("named events", () => {
-  it("come by name, by topic or unnamed, to readers of the same messages", async () => {
+  it("use the message's name, the topic or no name, as each stream's ?event= asks", async () => {
     const options = ["&event=name", "&event=topic", ""];
     const readers = await Promise.all(options.map((it) => stream(`topic=n/%23&format=raw${it}`)));
     await publish("n/a&event=pedido%20n%C2%BA1", "one\nevent: end");
@@ -66,7 +66,7 @@ describe("named events", () => {
     expect(told(await reader.ended())).toEqual(["state 1", "late 2", end("kept")]);
   });
 
-  it.each([...RESERVED, ...BROKEN])("cannot be published as %j", async (name) => {
+  it.each([...RESERVED, ...BROKEN])("reject the reserved or invalid name %j", async (name) => {
     const refused = [
       await post(`/topics/forged/messages?event=${encodeURIComponent(name)}`),
       await post("/topics/forged/records", JSON.stringify({ payload: "x", event: name })),
@@ -93,7 +93,7 @@ describe("named events", () => {
     expect(told(await byTopic.count(topics.length))).toEqual(topics.map(() => "message x"));
   });
 
-  it("in a batch name every line, a record keeps its own, and the last one is the end", async () => {
+  it("in a batch apply to every line without its own name, and end=true marks only the last", async () => {
     await publish("lines&event=row&end=true", "1\n2\n", { "content-type": NDJSON });
     await post(
       "/topics/records/records?event=row&end=true",
@@ -109,7 +109,7 @@ describe("named events", () => {
     expect(await read("copy")).toEqual(["own 1", "row 2", end("copy")]);
   });
 
-  it("count for an idempotency key", async () => {
+  it("are compared when an idempotency key is reused", async () => {
     const headers = { "idempotency-key": "k" };
     const id = await publish("once&event=a", "x", headers);
     expect(await publish("once&event=a", "x", headers)).toBe(id);
@@ -125,7 +125,7 @@ describe("named events", () => {
 });
 
 describe("a stream with until=end", () => {
-  it("stops at the first end, also within a batch, and others go on", async () => {
+  it("stops at the first end marker, even within a batch, while other streams continue", async () => {
     const [ending, lasting] = [await stream("topic=e/%23&format=raw&until=end"), await stream("topic=e/%23")];
     await post("/topics/e%2F1/records", '{"payload":"1"}\n{"payload":"2","end":true}\n{"payload":"3"}');
     expect(told(await ending.ended())).toEqual(["message 1", "message 2", end("e/1")]);
@@ -136,7 +136,7 @@ describe("a stream with until=end", () => {
     ]);
   });
 
-  it("is ended by an MQTT publisher, and as NDJSON has a last line", async () => {
+  it("is ended by an MQTT publisher, and in NDJSON finishes with an end line", async () => {
     const reader = await stream("topic=by-mqtt&until=end", { accept: NDJSON });
     await (await device())("by-mqtt", "done", { "jangada-end": "true" });
     const [record, last, ...more] = (await reader.ended()).lines as [{ id: string }, { end: { id: string } }];
@@ -150,7 +150,7 @@ describe("a stream with until=end", () => {
   });
 
   it.each(["topic=r/1", "topic=r/%2B&retained=true", "topic=r/1&topic=x&from=earliest", "topic=r/1&last=5"])(
-    "(%s) answers a reconnect with 204 at every node, by the id of the message or of the event",
+    "(%s) returns 204 on every node to a reconnect with the id of the last message or the end event",
     async (asked) => {
       const before = await publish("r/1", "1");
       const last = await publish("r/1&end=true", "2");
@@ -166,14 +166,14 @@ describe("a stream with until=end", () => {
     },
   );
 
-  it("is over for good after its topic was deleted", async () => {
+  it("still returns 204 to a reconnect after its topic is deleted", async () => {
     await publish("gone&end=true", "x");
     const { events } = await (await stream("topic=gone&until=end&from=earliest")).ended();
     await fetch(`${nodes[0]!.url}/topics/gone`, { method: "DELETE" });
     expect(await status("topic=gone&until=end", { "last-event-id": events[1]!.id! })).toBe(204);
   });
 
-  it("that begins right after an earlier end, or at the end of another topic, resumes", async () => {
+  it("resumes normally if it began right after an earlier end, or at the end of another topic", async () => {
     const earlier = await publish("again&end=true", "first");
     const first = await stream("topic=again&until=end");
     const places = [await placeOf(first), first.response.headers.get("jangada-position")!];
@@ -185,7 +185,7 @@ describe("a stream with until=end", () => {
     expect(await status("topic=unrelated&until=end", { "last-event-id": earlier })).toBe(200);
   });
 
-  it("ends after the retained messages if one is an end, but replays what it was asked for", async () => {
+  it("ends after the retained messages if one is an end marker, but first replays any requested history", async () => {
     await publish("job/log", "1");
     await publish("job/progress&retain=true", "2");
     await publish("job/done&retain=true&end=true", "3");

@@ -1,4 +1,4 @@
-/** A stream that ends over HTTP/2 ends alone: the connection, and the presences of its other streams, go on. */
+/** Tests that the end of one HTTP/2 stream does not affect the connection, or the presences of its other streams. */
 import { afterAll, expect, it } from "vitest";
 import { ask2, Exchange, sessionAt } from "../tls/http2-client.js";
 import { startTlsNode } from "../tls/support.js";
@@ -7,7 +7,7 @@ const origin = "https://app.test";
 const { https, close } = await startTlsNode({ corsOrigins: [origin] });
 afterAll(close);
 
-it("releases its presence, and its reconnect gets a 204 that a page of another origin may read", async () => {
+it("an HTTP/2 stream that ends releases only its own presence, and its reconnect gets a 204 with CORS headers", async () => {
   const session = await sessionAt(https);
   const follow = (path: string) => new Exchange(session, `GET ${path}`).answered();
   const watcher = await follow("/stream?topic=on/%2B&event=topic&format=raw&presence=on/watcher&grace=0");

@@ -1,4 +1,4 @@
-/** Streams that begin in the past or hold a presence, trimmed and expired ends, and the values that are refused. */
+/** Tests stream options: replay, presence, trimmed and expired end markers, and invalid values. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -19,8 +19,8 @@ const { publish, stream, status } = siteAt(() => host.url);
 const trim = (topic: string, id: string): void =>
   host.broker.store.trim(host.broker.topics.get(topic)!.id, host.broker.positionOf(id));
 
-describe("a stream from the past", () => {
-  it("has the last messages of all its filters, oldest first, and goes on live", async () => {
+describe("a stream with a replay", () => {
+  it("gets the last messages across all its filters, oldest first, and then live ones", async () => {
     for (const [nth, topic] of ["p/a", "p/b", "other", "p/a", "p/b"].entries())
       await real.publish(topic, `${nth}`);
     const asked = [
@@ -38,7 +38,7 @@ describe("a stream from the past", () => {
   });
 
   it.each(["last=2", "since=1h"])(
-    "(%s) has no gap, and resumes if it broke before its first message",
+    "(%s) reports no gap for trimmed history, and resumes if it disconnects before its first message",
     async (past) => {
       const topic = past.slice(0, 4);
       const query = `topic=${topic}&format=raw&${past}`;
@@ -62,7 +62,7 @@ describe("a stream from the past", () => {
     expect((await reader.count(4)).data).toEqual(["a", "b", "c", "z"]);
   });
 
-  it("counts only what the reader may read", async () => {
+  it("counts only the messages that the user may read", async () => {
     const closed = await closedHost([grant("ann", "read", "m/ann")]);
     const site = siteAt(() => closed.url);
     for (const topic of ["m/ann", "m/bob", "m/bob"]) await site.publish(topic, topic, as("root"));
@@ -71,8 +71,8 @@ describe("a stream from the past", () => {
   });
 });
 
-describe("an end", () => {
-  it("that is only retained, since the history was trimmed, ends the stream", async () => {
+describe("an end marker", () => {
+  it("that was trimmed from the history but is still retained ends the stream", async () => {
     const id = await publish("short&retain=true&end=true", "done");
     trim("short", id);
     const query = "topic=short&format=raw&until=end&retained=true";
@@ -81,7 +81,7 @@ describe("an end", () => {
     expect(await status(query, { "last-event-id": id })).toBe(204);
   });
 
-  it("that has expired is not sent, and ends the stream", async () => {
+  it("that has expired is not sent, but still ends the stream", async () => {
     await publish("stale&end=true", "x");
     const { properties } = host.broker.publishes.at(-1)!.messages[0]!;
     await host.broker.perform(publishOf("expired", "x", {}, { properties, expiresAtMs: 1 }));
@@ -93,7 +93,7 @@ describe("an end", () => {
 describe("a stream's presence", () => {
   const payloads = ({ data }: { data: string[] }) => data.map((it) => it && JSON.parse(it).info);
 
-  it("is one for several streams, is seen by its holder, and ends with the last of them", async () => {
+  it("is shared by several streams, is visible to its own stream, and ends with the last of them", async () => {
     const watcher = await real.stream("topic=online/%2B&format=raw");
     const first = await real.stream("topic=online/%2B&format=raw&presence=online/ann&info=Ann&grace=0");
     const second = await real.stream("presence=online/ann&info=again&grace=0");
@@ -109,7 +109,7 @@ describe("a stream's presence", () => {
     expect(payloads(await watcher.count(3))).toEqual(["Ann", "Bob", ""]);
   });
 
-  it("is not held by a HEAD or a 204, and is released at the end", async () => {
+  it("is not created by a HEAD or a 204, and is released when the stream ends", async () => {
     const watcher = await real.stream("topic=w/%2B&format=raw");
     const id = await real.publish("work&end=true", "x");
     const query = "topic=work&until=end&from=earliest&grace=0&presence=w/";
@@ -119,7 +119,7 @@ describe("a stream's presence", () => {
     expect(payloads(await watcher.count(2))).toEqual(["reads", ""]);
   });
 
-  it("ends the stream when the right to write ends, and is not held for a stream over the quota", async () => {
+  it("ends the stream when its write permission is revoked, and is not created for a stream over the quota", async () => {
     const closed = await closedHost([grant("ann", "write", "on/#"), limit("ann", { connections: 1 })]);
     const site = siteAt(() => closed.url);
     const holder = await site.stream("presence=on/1", as("ann"));
@@ -133,7 +133,7 @@ describe("a stream's presence", () => {
     expect(await closed.outcome("GET /stream?presence=on/1", as("ann"))).toBe("not_authorized");
   });
 
-  it("that is refused is a problem, but follows the stream when only the leader is missing", async () => {
+  it("fails the request if it is rejected, but is retried later if there is no leader", async () => {
     onTestFinished(() => {
       host.broker.refusal = null;
     });
@@ -146,7 +146,7 @@ describe("a stream's presence", () => {
     expect(payloads(await watcher.count(1))).toEqual(["waits"]);
   });
 
-  it("is not asked for by info or grace alone", async () => {
+  it("is not created by ?info= or ?grace= alone, which are ignored", async () => {
     expect(await status("topic=a&info=1&info=2&grace=never")).toBe(200);
   });
 });

@@ -1,6 +1,7 @@
 /**
- * Streams that a node cannot open now. A browser's EventSource gives up for good at any status but 200 (WHATWG HTML, 9.2.3) and tries again
- * after a stream that ends, also behind a proxy; programs that accept problems are told why.
+ * Tests streams that a node cannot open at the moment. A browser's EventSource gives up for good on any status but
+ * 200 (WHATWG HTML, 9.2.3), but retries after a stream ends, also behind a proxy. Clients that accept problem
+ * documents get the reason instead.
  */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished } from "vitest";
@@ -11,7 +12,7 @@ import { RawConnection } from "../../support/raw-http.js";
 
 const NOT_READY = { ready: false, reason: "the node is stopping", canRead: false } as const;
 
-it("an EventSource comes back by itself to a node that was not ready", async () => {
+it("an EventSource keeps retrying until the node is ready", async () => {
   const host = await startHttpHost();
   host.broker.ready = NOT_READY;
   const source = new EventSource(`${host.url}/topics/a/stream?from=earliest`);
@@ -33,15 +34,18 @@ it.each([
   ["text/event-stream", /^$/],
   ["text/event-stream, application/problem+json", /^HTTP\/1\.1 503 .*"code":"not_ready"/s],
   ["*/*", /^HTTP\/1\.1 503 .*"code":"not_ready"/s],
-])("who accepts %s is answered %s", async (accept, answer) => {
-  const host = await autoClose(startHttpHost());
-  host.broker.ready = NOT_READY;
-  const raw = await RawConnection.open(host.port);
-  raw.sendHead("GET /topics/a/stream HTTP/1.1", "Host: x", `Accept: ${accept}`, "Connection: close");
-  expect(await raw.closed()).toMatch(answer);
-});
+])(
+  "on a node that is not ready, a stream request that accepts %s gets the response %s",
+  async (accept, answer) => {
+    const host = await autoClose(startHttpHost());
+    host.broker.ready = NOT_READY;
+    const raw = await RawConnection.open(host.port);
+    raw.sendHead("GET /topics/a/stream HTTP/1.1", "Host: x", `Accept: ${accept}`, "Connection: close");
+    expect(await raw.closed()).toMatch(answer);
+  },
+);
 
-it("an EventSource gets a stream that ends, which no proxy makes an error of, and which a page of another origin may read", async () => {
+it("on a node that is not ready, an EventSource gets an empty 200 stream with a retry field and CORS headers", async () => {
   const host = await autoClose(startHttpHost({ corsOrigins: ["http://app.example"] }));
   host.broker.ready = NOT_READY;
   const headers = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };

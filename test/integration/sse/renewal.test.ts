@@ -1,4 +1,4 @@
-/** Streams with a presence over HTTP/1.1, whose clients cannot be asked whether they are there. */
+/** HTTP/1.1 has no ping, so the node ends a stream with a presence every minute, and a live client reconnects. Tests that renewal. */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { follow } from "../../../clients/js/src/follow.js";
@@ -38,7 +38,7 @@ async function start() {
   return { ...host, commit, passMinute, presentAfter, ids: () => httpServer.clients().map(({ id }) => id) };
 }
 
-it("a page that does not come back loses its presence after a minute, and other streams stay open", async () => {
+it("an EventSource that does not reconnect after a renewal loses its presence, and other streams stay open", async () => {
   const { url, httpServer, passMinute, presentAfter } = await start();
   await StreamClient.open(`${url}/stream?presence=page&grace=0`, AS_EVENT_SOURCE);
   await StreamClient.open(`${url}/stream?presence=curl`);
@@ -48,7 +48,7 @@ it("a page that does not come back loses its presence after a minute, and other 
   expect([await presentAfter(1_000), httpServer.clientCount]).toEqual([["curl"], 2]);
 });
 
-it("an EventSource comes back without a loss, a repeat or a departure, even without a grace", async () => {
+it("an EventSource reconnects after a renewal without losing messages or its presence, even with grace=0", async () => {
   const { url, commit, passMinute, presentAfter, ids } = await start();
   const source = new EventSource(`${url}/stream?topic=%23&retained=true&presence=ana&grace=0`);
   onTestFinished(() => source.close());
@@ -63,7 +63,7 @@ it("an EventSource comes back without a loss, a repeat or a departure, even with
   expect([topics, await presentAfter(10_000)]).toEqual([["ana", "meanwhile"], ["ana"]]);
 });
 
-it("the client in a page comes back without telling of a lost connection", async () => {
+it("the JS client in a browser reconnects after a renewal without reporting a lost connection", async () => {
   const { url, commit, passMinute, ids } = await start();
   vi.stubGlobal("location", { origin: url });
   onTestFinished(() => void vi.unstubAllGlobals());

@@ -1,4 +1,4 @@
-/** Where a stream begins and what it replays: cursors of every kind, retained messages, gaps, formats, filters. */
+/** Tests where a stream starts and what it replays: cursors, retained messages, gaps, formats and filters. */
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
@@ -22,7 +22,7 @@ async function stream(path: string, headers: Record<string, string> = {}): Promi
   return client;
 }
 
-/** Publishes and gives the ids. */
+/** Publishes the bodies, and returns their event ids. */
 async function publish(topic: string, bodies: readonly string[], query = ""): Promise<string[]> {
   const ids: string[] = [];
   for (const body of bodies) ids.push(await publishMessage(host.url, topic, body, query));
@@ -30,7 +30,7 @@ async function publish(topic: string, bodies: readonly string[], query = ""): Pr
 }
 
 describe("a stream begins", () => {
-  it("live, without a cursor", async () => {
+  it("with live messages if it has no cursor", async () => {
     await publish("s/live", ["before"]);
     const client = await stream("/topics/s%2Flive/stream");
     await client.until(({ text }) => text.includes("\n\n"));
@@ -38,7 +38,7 @@ describe("a stream begins", () => {
     expect((await client.count(1)).data).toEqual(["after"]);
   });
 
-  it("after the id of the Last-Event-ID header, and goes on live without gap or repeat", async () => {
+  it("after the Last-Event-ID, and continues live without gaps or duplicates", async () => {
     const ids = await publish("s/header", ["0", "1", "2"]);
     const client = await stream("/topics/s%2Fheader/stream", { "last-event-id": ids[0]! });
     await publish("s/header", ["3", "4"]);
@@ -49,19 +49,19 @@ describe("a stream begins", () => {
     ["lastEventId", "lastEventId="],
     ["last_event_id", "last_event_id="],
     ["from", "from="],
-  ])("after the id of ?%s", async (name, query) => {
+  ])("after the id in ?%s", async (name, query) => {
     const ids = await publish(`s/${name}`, ["0", "1"]);
     const client = await stream(`/topics/s%2F${name}/stream?${query}${ids[0]}`);
     expect((await client.count(1)).data).toEqual(["1"]);
   });
 
-  it("with the earliest that is kept", async () => {
+  it("with the oldest stored message for ?from=earliest", async () => {
     await publish("s/early", ["0", "1"]);
     const client = await stream("/topics/s%2Fearly/stream?from=earliest");
     expect((await client.count(2)).data).toEqual(["0", "1"]);
   });
 
-  it("where the stronger cursor says: header, then lastEventId, then from", async () => {
+  it("at the cursor with the highest precedence: the header, then lastEventId, then from", async () => {
     const ids = await publish("s/strong", ["0", "1", "2"]);
     const header = await stream(`/topics/s%2Fstrong/stream?lastEventId=${ids[0]}&from=earliest`, {
       "last-event-id": ids[1]!,
@@ -71,13 +71,13 @@ describe("a stream begins", () => {
     expect((await query.count(2)).data).toEqual(["1", "2"]);
   });
 
-  it("as if there were no cursor when it is empty", async () => {
+  it("with live messages if its cursor is empty", async () => {
     const client = await stream("/topics/s%2Fempty/stream?lastEventId=", { "last-event-id": "" });
     await publish("s/empty", ["x"]);
     expect((await client.count(1)).data).toEqual(["x"]);
   });
 
-  it("with an id of its own, so that a reader cut off before the first event resumes from there", async () => {
+  it("with an event id, so that a reader that disconnects before the first event can resume", async () => {
     const client = await stream("/topics/s%2Fown/stream");
     const [, id] = /^id: (.*)\n\n/m.exec((await client.until(({ text }) => text.includes("id:"))).text) ?? [];
     client.close();
@@ -88,14 +88,14 @@ describe("a stream begins", () => {
 
   it.each([
     ["malformed", "nonsense"],
-    ["malformed", "1-0-test "],
-    ["of another stream", "1-0-else"],
-    ["of another group", "1-1-test"],
+    ["followed by a space", "1-0-test "],
+    ["from another cluster", "1-0-else"],
+    ["from another Raft group", "1-1-test"],
     ["in the future", "999999-0-test"],
-    ["a word of our own alone", "~retained"],
-    ["beyond numbers", "9007199254740993-0-test"],
-    ["the word of the query", "earliest"],
-  ])("nowhere with an id that is %s: 400", async (_name, id) => {
+    ["only the ~retained suffix", "~retained"],
+    ["above 2^53", "9007199254740993-0-test"],
+    ["earliest, in the header,", "earliest"],
+  ])("only with a valid id: one that is %s gets a 400", async (_name, id) => {
     const headers = { "last-event-id": id };
     const path = `${host.url}/topics/s%2Flive/stream`;
     if (id.trim() === id) await expectProblem(await fetch(path, { headers }), 400, "invalid_cursor");
@@ -104,12 +104,12 @@ describe("a stream begins", () => {
     await expectProblem(response, 400, "invalid_cursor");
   });
 
-  it("nowhere with an empty ?from=, which a script may mean to be an id: 400", async () => {
+  it("only with a non-empty ?from=: an empty one gets a 400", async () => {
     const response = await fetch(`${host.url}/topics/s%2Flive/stream?from=`);
     await expectProblem(response, 400, "invalid_cursor");
   });
 
-  it("replays a long history whole and in order", async () => {
+  it("with a long history, complete and in order, and then live messages", async () => {
     const lines = Array.from({ length: 5_000 }, (_, i) => String(i));
     await fetch(`${host.url}/topics/s%2Flong/messages`, {
       method: "POST",
@@ -123,7 +123,7 @@ describe("a stream begins", () => {
 });
 
 describe("trimmed history", () => {
-  it("is told as a gap to one who comes with an id, and not to one who asks for the earliest", async () => {
+  it("is reported as a gap to a reader with an event id, but not for ?from=earliest", async () => {
     const ids = await publish("s/trim", ["0", "1", "2"]);
     const topic = host.broker.topics.get("s/trim");
     host.broker.store.trim(topic!.id, host.broker.positionOf(ids[1]!));
@@ -145,7 +145,7 @@ describe("trimmed history", () => {
 });
 
 describe("retained messages", () => {
-  it("come first when asked for, without an id: the reader's last id does not go back", async () => {
+  it("come first with ?retained=true, and have no id, so that the last event id does not go back", async () => {
     await publish("s/kept", ["state"], "?retain=true");
     const client = await stream("/topics/s%2Fkept/stream?retained=true");
     const [id] = await publish("s/kept", ["news"]);
@@ -156,7 +156,7 @@ describe("retained messages", () => {
     ]);
   });
 
-  it("all come to one who loses the connection among them, and what was published meanwhile comes once", async () => {
+  it("are sent again if the connection broke among them, and a message published meanwhile arrives once", async () => {
     await publish("k/old", ["state"], "?retain=true");
     const path = "/topics/k%2F%2B/stream?retained=true";
     const client = await stream(path);
@@ -178,7 +178,7 @@ describe("retained messages", () => {
     }
   });
 
-  it("of every topic that matches, as records", async () => {
+  it("of every matching topic are sent as JSON records", async () => {
     await publish("r/a", ["1"], "?retain=true");
     await publish("r/b", ["2"], "?retain=true");
     const client = await stream("/topics/r%2F%2B/stream?retained=true");
@@ -186,7 +186,7 @@ describe("retained messages", () => {
     expect(client.data.map((data) => JSON.parse(data).topic)).toEqual(["r/a", "r/b"]);
   });
 
-  it("do not come without being asked for, nor again when a reader reconnects", async () => {
+  it("are not sent without ?retained=true, or again after a reconnect", async () => {
     const [id] = await publish("s/again", ["state"], "?retain=true");
     const plain = await stream("/topics/s%2Fagain/stream");
     const reconnected = await stream("/topics/s%2Fagain/stream?retained=true", { "last-event-id": id! });
@@ -197,7 +197,7 @@ describe("retained messages", () => {
 });
 
 describe("formats", () => {
-  it("an exact topic gives the payload, or the envelope that history gives when asked", async () => {
+  it("a single topic streams raw payloads, or the same records as history with ?format=json", async () => {
     const [id] = await publish("s/form", ['{"a":1}']);
     const raw = await stream("/topics/s%2Fform/stream?from=earliest");
     expect((await raw.count(1)).data).toEqual(['{"a":1}']);
@@ -209,7 +209,7 @@ describe("formats", () => {
     expect(json.events[0]?.id).toBe(id);
   });
 
-  it("a filter, and /stream, give the envelope", async () => {
+  it("a filter, and /stream, stream JSON records", async () => {
     for (const path of ["/topics/s%2Fform%2F%23/stream", "/stream?topic=s/form"]) {
       const client = await stream(`${path}${path.includes("?") ? "&" : "?"}from=earliest`);
       expect(JSON.parse((await client.count(1)).data[0]!)).toMatchObject({
@@ -219,7 +219,7 @@ describe("formats", () => {
     }
   });
 
-  it("lines have the same records, and blank ones for comments", async () => {
+  it("NDJSON has the same records, and blank lines instead of comments", async () => {
     const client = await stream("/topics/s%2Fform/stream?from=earliest", { accept: "application/x-ndjson" });
     expect(client.response.headers.get("content-type")).toBe("application/x-ndjson");
     await client.until(({ lines }) => lines.length === 1);
@@ -227,7 +227,7 @@ describe("formats", () => {
     expect(client.text.startsWith("\n")).toBe(true);
   });
 
-  it("a deleted topic is the last line", async () => {
+  it("in NDJSON, the last line reports a deleted topic", async () => {
     await publish("s/over", ["x"]);
     const client = await stream("/topics/s%2Fover/stream?from=earliest", { accept: "application/x-ndjson" });
     await client.until(({ lines }) => lines.length === 1);
@@ -255,20 +255,23 @@ describe("formats", () => {
     ["the payload", "", "text/event-stream"],
     ["records", "&format=json", "text/event-stream"],
     ["lines", "", "application/x-ndjson"],
-  ])("nor when another stream of %s was sent it in time", async (name, query, accept) => {
-    const path = `/topics/${encodeURIComponent(`s/brief/${name}`)}/stream`;
-    const early = await stream(`${path}?from=earliest${query}`, { accept });
-    await publish(`s/brief/${name}`, ["gone"], "?expires=1");
-    await early.until(({ text }) => text.includes("gone"));
-    host.broker.timeMs += 1_000;
-    await publish(`s/brief/${name}`, ["kept"]);
-    const late = await stream(`${path}?from=earliest${query}`, { accept });
-    expect((await late.until(({ text }) => text.includes("kept"))).text).not.toContain("gone");
-  });
+  ])(
+    "an expired message is not sent even if an earlier stream of %s received it",
+    async (name, query, accept) => {
+      const path = `/topics/${encodeURIComponent(`s/brief/${name}`)}/stream`;
+      const early = await stream(`${path}?from=earliest${query}`, { accept });
+      await publish(`s/brief/${name}`, ["gone"], "?expires=1");
+      await early.until(({ text }) => text.includes("gone"));
+      host.broker.timeMs += 1_000;
+      await publish(`s/brief/${name}`, ["kept"]);
+      const late = await stream(`${path}?from=earliest${query}`, { accept });
+      expect((await late.until(({ text }) => text.includes("kept"))).text).not.toContain("gone");
+    },
+  );
 });
 
 describe("filters", () => {
-  it("several are one stream, in the order of the whole", async () => {
+  it("several filters give one stream, in commit order", async () => {
     const client = await stream("/stream?topic=f/a&topic=f/b/%23&topic=f/%2B/c");
     await publish("f/a", ["1"]);
     await publish("f/b/x", ["2"]);
@@ -279,7 +282,7 @@ describe("filters", () => {
     expect(client.data.map((data) => JSON.parse(data).payload)).toEqual(["1", "2", "3", "4"]);
   });
 
-  it("make no topic, and get what the first publish brings", async () => {
+  it("create no topic, and get the first message when a publish creates it", async () => {
     const client = await stream("/stream?topic=made/later&topic=not/%23");
     expect(host.broker.topics.get("made/later")).toBeUndefined();
     await publish("made/later", ["first"]);
@@ -287,7 +290,7 @@ describe("filters", () => {
     expect(client.data.map((data) => JSON.parse(data).payload)).toEqual(["first"]);
   });
 
-  it("without auto-create, a topic that is not there is 404", async () => {
+  it("without auto-creation, an unknown topic gets a 404", async () => {
     const strict = await startHttpHost({ autoCreate: false });
     await expectProblem(await fetch(`${strict.url}/topics/a/stream`), 404, "topic_not_found");
     await expectProblem(await fetch(`${strict.url}/stream?topic=a&topic=%23`), 404, "topic_not_found");
@@ -313,14 +316,14 @@ describe("filters", () => {
     await expectProblem(await fetch(`${host.url}${path}`), status, code);
   });
 
-  it("a type that is not ours is 406", async () => {
+  it("an unsupported Accept type gets a 406", async () => {
     const response = await fetch(`${host.url}/topics/a/stream`, { headers: { accept: "text/html" } });
     await expectProblem(response, 406, "not_acceptable");
   });
 });
 
 describe("a deleted topic", () => {
-  it("is not replayed to a filter that matched it, whatever another stream of that filter was sent", async () => {
+  it("is not replayed to a matching filter, even if an earlier stream of that filter received its messages", async () => {
     const early = await stream("/topics/w%2F%23/stream");
     await publish("w/b", ["deleted"]);
     await early.count(1);
@@ -332,8 +335,8 @@ describe("a deleted topic", () => {
   });
 });
 
-describe("an EventSource of somebody else's making", () => {
-  it("receives, is cut off, comes back by itself and misses nothing", async () => {
+describe("the eventsource package", () => {
+  it("reconnects by itself after a disconnect, and misses nothing", async () => {
     const source = new EventSource(`${host.url}/topics/s%2Fes/stream`);
     const received: string[] = [];
     source.onmessage = ({ data, lastEventId }) => received.push(`${lastEventId} ${data}`);

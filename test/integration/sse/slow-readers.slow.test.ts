@@ -1,4 +1,4 @@
-/** Readers that do not read: what waits for them is bounded, nobody else waits, and who reads on gets everything. */
+/** Tests readers that do not read: their buffer is bounded, other readers are not delayed, and they get everything when they resume. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { HEARTBEATS_PER_PERIOD } from "../../../src/protocols/http/stream/stream.js";
 import type { SubscribeRequest, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
@@ -29,7 +29,7 @@ const BYTES = 16 * 1024;
 
 const command = (topic: string, number: number) => publishOf(topic, `${number} `.padEnd(BYTES, "x"));
 
-/** A stream whose socket is not read. */
+/** Opens a stream, and stops reading its socket. */
 async function stalled(topic: string): Promise<RawConnection> {
   const raw = await RawConnection.open(host.port);
   raw.sendHead(`GET /topics/${topic}/stream HTTP/1.1`, "Host: x");
@@ -39,7 +39,7 @@ async function stalled(topic: string): Promise<RawConnection> {
 }
 
 describe("a reader that does not read", () => {
-  it("holds back a bounded number of bytes, and another reader not at all", async () => {
+  it("has a bounded buffer and a growing lag, and does not delay another reader", async () => {
     const slow = await stalled("stall");
     const quick = await StreamClient.open(`${host.url}/topics/stall/stream`);
     const [slowSink] = broker.sinks.splice(0);
@@ -60,7 +60,7 @@ describe("a reader that does not read", () => {
     slow.close();
   });
 
-  it("that reads on gets everything, in order, once", async () => {
+  it("gets everything once and in order when it resumes reading", async () => {
     const slow = await stalled("resume");
     for (let i = 0; i < 800; i += 1) await broker.perform(command("resume", i));
     slow.socket.resume();
@@ -70,7 +70,7 @@ describe("a reader that does not read", () => {
     slow.close();
   });
 
-  it("gets no comment on top of what already waits", async () => {
+  it("gets no keep-alive comments added to its backlog", async () => {
     const slow = await stalled("comment");
     for (let i = 0; i < 600; i += 1) await broker.perform(command("comment", i));
     const sink = broker.sinks.at(-1) as SubscriberSink & { heartbeat(): void };
@@ -92,7 +92,7 @@ describe("a reader that does not read", () => {
   });
 });
 
-describe("a reader that does not read retained messages", () => {
+describe("a stream of many retained messages", () => {
   const BIG = 512 * 1024;
 
   async function retain(topic: string, text: string, bytes = BIG): Promise<void> {
@@ -100,7 +100,7 @@ describe("a reader that does not read retained messages", () => {
     await postMessage(host.url, topic, body, "?retain=true");
   }
 
-  it("holds back a bounded number of them; the rest is looked up when its turn comes, and live ones wait", async () => {
+  it("buffers a bounded number for a stalled reader, looks up the rest later, and sends live messages after them", async () => {
     for (let i = 10; i < 80; i += 1) await retain(`kept/${i}`, `first ${i} `);
     const raw = await RawConnection.open(host.port);
     broker.sinks.splice(0);
@@ -119,7 +119,7 @@ describe("a reader that does not read retained messages", () => {
     raw.close();
   });
 
-  it("of whom there are many: each page is read once and let go of", async () => {
+  it("delivers 600 of them once and in order, and then live messages", async () => {
     for (let i = 0; i < 600; i += 1) await retain(`few/${i}`, `${i} `, 4);
     const client = await StreamClient.open(`${host.url}/topics/few%2F%2B/stream?retained=true`);
     await client.count(600);

@@ -1,4 +1,4 @@
-/** The HTTP server with the real gate and authenticator, a clock in the test's hand, and the users root (in @admins), ann and bob. */
+/** An HTTP server with the real gate and authenticator, a manual clock, and the users root (in @admins), ann and bob. */
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";
@@ -41,7 +41,7 @@ export const user = (name: string): AccessChange => ({
 });
 export { grant, limit, revoke } from "../../../unit/access/changes.js";
 
-/** `line` is a method and a path. `outcome` is the code of a problem, or else the status. */
+/** Sends a request. `line` is a method and a path. The result's `outcome` is the error code, or else the status. */
 export async function ask(url: string, line: string, headers: Headers = {}, sent?: unknown) {
   const response = await sendJson(url, line, sent, { "content-type": "application/json", ...headers });
   const text = await response.text();

@@ -1,4 +1,4 @@
-/** Requirements of routes, Basic, Bearer and cookies. */
+/** Tests the permissions that routes require, and authentication by Basic, Bearer and cookie. */
 
 import { once } from "node:events";
 import { Agent, request } from "node:http";
@@ -13,13 +13,13 @@ const ANN = { user: "ann", password: PASSWORD };
 const cookieIn = ({ headers }: Pick<Response, "headers">): string =>
   headers.get("set-cookie")?.split(";")[0] ?? "";
 
-it("a route without a requirement stops the start", () => {
+it("registering a route that declares no access requirement throws", () => {
   const app = Fastify();
   guardRoutes(app, {} as HttpContext);
   expect(() => app.get("/new", async () => "")).toThrow("GET /new declares no requirement");
 });
 
-it("every route but the public ones refuses a client without a login or a right, HEAD too", async () => {
+it("every non-public route rejects a client without credentials or permission, also for HEAD", async () => {
   const host = await closedHost();
   const paths: Record<string, object> = (await host.ask("GET /openapi.json")).json.paths;
   const passed: Record<string, string[]> = { 401: [], 403: [] };
@@ -45,7 +45,7 @@ it("every route but the public ones refuses a client without a login or a right,
     "POST /logout",
   ];
   expect(passed[401]?.sort()).toEqual(open);
-  // These are refused first for what the request lacks; the access matrix sends whole ones.
+  // These routes reject an incomplete request before they check permissions. The access matrix sends them complete ones.
   const incomplete = [
     "POST /login",
     "POST /tickets",
@@ -68,7 +68,7 @@ it("every route but the public ones refuses a client without a login or a right,
   );
 });
 
-it("monitoring needs $SYS/#, and no cache may keep a protected answer", async () => {
+it("monitoring routes need a grant on $SYS/#, and protected responses are sent with no-store", async () => {
   const host = await closedHost([grant("ann", "read", "$SYS/#"), grant("bob", "read", "#")]);
   for (const path of ["/metrics", "/cluster", "/clients", "/sessions"]) {
     const { status, headers } = await host.ask(`GET ${path}`, as("ann"));
@@ -78,14 +78,14 @@ it("monitoring needs $SYS/#, and no cache may keep a protected answer", async ()
   expect((await host.admin("GET /topics/missing")).headers.get("cache-control")).toBe("no-store");
 });
 
-it("an open node ignores credentials, and adds no header and no audit line", async () => {
+it("a node without users ignores credentials, and adds no Cache-Control and no audit line", async () => {
   const host = await openHost();
   const { status, headers } = await host.ask("POST /topics", { authorization: "Negotiate x" }, { name: "a" });
   expect([status, headers.get("cache-control"), host.lines]).toEqual([201, null, []]);
   expect((await host.ask("GET /login")).json).toMatchObject({ open: true, user: null, admin: true });
 });
 
-it("reads Authorization as clients write it, and challenges all but browsers for Basic", async () => {
+it("common forms of Authorization are accepted, and only non-browser clients get a Basic challenge", async () => {
   const host = await closedHost([user("josé"), { op: "set-user", name: "bob", blocked: true }]);
   const cases: [Headers, unknown, string?][] = [
     [as("josé"), 200],
@@ -106,7 +106,7 @@ it("reads Authorization as clients write it, and challenges all but browsers for
   expect(await host.outcome("POST /login", {}, { ...ANN, user: "bob" })).toBe("login_failed");
 });
 
-it("keeps the users of a proxy's connection apart", async () => {
+it("requests of different users on one proxy connection are authenticated separately", async () => {
   const host = await closedHost([grant("ann", "write", "a")]);
   const proxy = await RawConnection.open(host.port);
   for (const [name, status] of [
@@ -125,7 +125,7 @@ it("keeps the users of a proxy's connection apart", async () => {
   }
 });
 
-it("a node that is behind catches up before it refuses, and answers without a leader", async () => {
+it("a lagging node catches up before it denies a request, and uses its local rules without a leader", async () => {
   const host = await closedHost();
   host.cluster.onBarrier = () => host.change(user("new"), grant("new", "write", "a"));
   expect(await host.outcome("POST /topics/a/messages", as("new"))).toBe(201);
@@ -134,7 +134,7 @@ it("a node that is behind catches up before it refuses, and answers without a le
   expect(await host.outcome("POST /login", {}, ANN)).toBe(200);
 });
 
-it("a cookie is hidden from scripts, has a name for each cluster, and ends with the password", async () => {
+it("the login cookie is HttpOnly, has a name per cluster, and is invalidated by a password change", async () => {
   const [host, other] = [await closedHost([grant("@everyone", "read", "a")]), await closedHost()];
   const login = await host.ask("POST /login", {}, ANN);
   expect(login.json).toEqual({ open: false, user: "ann", groups: [], admin: false, read: ["a"], write: [] });
@@ -153,7 +153,7 @@ it("a cookie is hidden from scripts, has a name for each cluster, and ends with 
   expect((await host.ask("GET /login", { cookie })).json).toMatchObject({ user: null, read: ["a"] });
 });
 
-it("a cookie counts for the node's own pages and named origins, not for those that '*' admits", async () => {
+it("the login cookie is accepted from the node's own pages and listed origins, but not through '*'", async () => {
   const named = "https://app.example";
   const host = await closedHost([grant("ann", "write", "a")], { corsOrigins: ["*", "null", named] });
   const cookie = cookieIn(await host.ask("POST /login", {}, ANN));
@@ -177,7 +177,7 @@ it("a cookie counts for the node's own pages and named origins, not for those th
   expect([status, headers.get("access-control-allow-headers")]).toEqual([204, "authorization"]);
 });
 
-it("a cookie that is sent as Authorization on its connection is no proof", async () => {
+it("a cookie's value is rejected as Authorization, even on the connection that used the cookie", async () => {
   const host = await closedHost();
   const cookie = cookieIn(await host.ask("POST /login", {}, ANN));
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
@@ -189,7 +189,7 @@ it("a cookie that is sent as Authorization on its connection is no proof", async
   agent.destroy();
 });
 
-it("a logout that is not committed soon removes the cookie and says so; it takes effect later", async () => {
+it("a logout whose commit times out clears the cookie, returns 504 and takes effect later", async () => {
   const host = await closedHost();
   const cookie = cookieIn(await host.ask("POST /login", {}, ANN));
   const commit = host.broker.holdCommits();

@@ -1,8 +1,8 @@
-/** The routes below /access, and audit lines. */
+/** Tests the routes under /access, and the audit log. */
 import { expect, it } from "vitest";
 import { as, bearer, closedHost, grant, HASH, ISSUER, limit, openHost, PASSWORD } from "./closed-host.js";
 
-it("the first user closes the node; users are listed, changed and removed", async () => {
+it("the first user turns on authentication, and users can be listed, changed and removed", async () => {
   const host = await openHost();
   expect((await host.admin("PATCH /access/users?name=typo", { blocked: true })).outcome).toBe(
     "user_not_found",
@@ -32,7 +32,7 @@ it("the first user closes the node; users are listed, changed and removed", asyn
     expect(JSON.stringify(host.lines)).not.toContain(secret);
 });
 
-it("a wrong request names its fault and changes nothing", async () => {
+it("an invalid request gets an error that names the cause, and changes nothing", async () => {
   const host = await closedHost([grant("ann", "read", "a/#")]);
   const { revision } = host.broker.state.access;
   const users = [{ name: "root" }];
@@ -65,7 +65,7 @@ it("a wrong request names its fault and changes nothing", async () => {
   expect(host.broker.state.access.revision).toBe(revision);
 });
 
-it("grants and limits are given, explained and taken", async () => {
+it("grants and limits can be set, explained and removed", async () => {
   const host = await closedHost([limit("ann", { connections: 1, subscriptions: 2 })]);
   await host.admin("POST /access/grants", { to: "@d", rights: ["write", "read"], filter: "d/%u/+" });
   const why = async (query: string) => (await host.admin(`GET /access/why?${query}`)).json;
@@ -90,7 +90,7 @@ it("grants and limits are given, explained and taken", async () => {
   ]);
 });
 
-it("applying a document changes only the difference, and keeps the secrets that it lacks", async () => {
+it("applying an access document changes only the differences, and keeps the secrets that it omits", async () => {
   const host = await closedHost([
     grant("ann", "read", "a"),
     grant("bob", "read", "b"),
@@ -122,7 +122,7 @@ it("applying a document changes only the difference, and keeps the secrets that 
   expect((await host.ask("GET /login", bearer("bob", host.clock.nowMs() + 60_000))).json.read).toEqual(["b"]);
 });
 
-it("takes a password file and a document of 50,000 users", async () => {
+it("a password file and an access document with 50,000 users are accepted", async () => {
   const host = await closedHost([grant("ann", "read", "a")]);
   const passwords = Array.from({ length: 50_000 }, (_, at) => `device-${at}:${HASH}\n`).join("");
   expect((await host.admin("POST /access/import", { passwords })).json).toEqual({
@@ -134,7 +134,7 @@ it("takes a password file and a document of 50,000 users", async () => {
   expect((await host.admin("PUT /access", (await host.admin("GET /access")).json)).json.changes).toEqual([]);
 });
 
-it("a node that is behind shows the newest rules and does not obey a dismissed administrator", async () => {
+it("a lagging node shows the newest rules, and rejects a demoted administrator", async () => {
   const host = await closedHost();
   host.cluster.onBarrier = () => host.change(grant("ann", "read", "a"));
   expect((await host.admin("GET /access/grants")).json.grants).toHaveLength(1);
@@ -143,7 +143,7 @@ it("a node that is behind shows the newest rules and does not obey a dismissed a
   expect(host.broker.topics.get("a")).toBeUndefined();
 });
 
-it("each act has an audit line at log level error; refusals have one a minute", async () => {
+it("every admin action is audited even at log level error, and repeated denials once a minute", async () => {
   const host = await closedHost();
   await host.ask("POST /topics", { ...as("root"), "x-forwarded-for": "192.0.2.1" }, { name: "a" });
   await host.admin("GET /access/users");
@@ -176,7 +176,7 @@ it("a misspelt dryRun changes nothing", async () => {
   expect(host.broker.state.access.user("ann")).toBeDefined();
 });
 
-it("a record of nested brackets is refused before it is parsed", async () => {
+it("a deeply nested record is rejected before it is parsed", async () => {
   const host = await closedHost();
   const { json } = await host.admin("POST /topics/a/records", "[".repeat(1_000_000));
   expect(json.detail).toContain("nested more than 32 levels");

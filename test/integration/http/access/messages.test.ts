@@ -1,4 +1,4 @@
-/** Publishes, streams and reads under grants and limits, and while those change. */
+/** Tests publishes, streams and reads under grants and limits, also while those change. */
 import { expect, it } from "vitest";
 import { RawConnection } from "../../../support/raw-http.js";
 import { StreamClient } from "../../../support/stream-client.js";
@@ -13,7 +13,7 @@ const head = (length: number, { authorization } = ANN): string[] => [
   `Content-Length: ${length}`,
 ];
 
-it("a publish is checked before its body is sent, and again when the body has come", async () => {
+it("a publish is authorized before its body is sent, and again after the body arrives", async () => {
   const host = await closedHost([grant("ann", "write", "a")]);
   const [bob, ann] = [await RawConnection.open(host.port), await RawConnection.open(host.port)];
   expect(await bob.sendHead(...head(1, as("bob")), "Expect: 100-continue").untilWord("}")).toMatch(
@@ -26,7 +26,7 @@ it("a publish is checked before its body is sent, and again when the body has co
   expect(host.broker.head).toBe(0);
 });
 
-it("pipelined publishes keep their order while the first waits for its login", async () => {
+it("pipelined publishes keep their order while the first waits for authentication", async () => {
   const host = await closedHost([grant("@everyone", "write", "a")]);
   await host.admin("PUT /access/issuers?name=idp", ISSUER);
   const token = bearer("tom", host.clock.nowMs() + 60_000);
@@ -39,7 +39,7 @@ it("pipelined publishes keep their order while the first waits for its login", a
   expect(host.broker.store.messages.map(({ payload }) => Buffer.from(payload)).join("")).toBe("0123");
 });
 
-it("an idempotency key belongs to its user, and repeats nothing after a revocation", async () => {
+it("an idempotency key is scoped to its user, and is not replayed after a revocation", async () => {
   const host = await closedHost([grant("@users", "write", "a")]);
   const send = (name: string, body: string) =>
     host.ask(PUBLISH, { ...as(name), "idempotency-key": "k" }, body);
@@ -54,7 +54,7 @@ it("an idempotency key belongs to its user, and repeats nothing after a revocati
   expect((await send("ann", "x")).outcome).toBe("not_authorized");
 });
 
-it("a stream is narrowed, widened by a grant, and ended only by the loss of a right that it uses", async () => {
+it("a stream delivers only readable topics, follows new grants, and ends only if a grant that it uses is revoked", async () => {
   const host = await closedHost([grant("ann", "read", "r/1"), grant("ann", "read", "other")]);
   const publish = async (payload: string): Promise<void> => {
     for (const room of [2, 1])
@@ -94,7 +94,7 @@ it("the connection of a revoked stream serves the next request", async () => {
   expect(await pooled.sendHead("GET /healthz HTTP/1.1", "Host: x").untilWord("}")).toContain('"ok"');
 });
 
-it("a stream ends when the cluster is closed, and when its token expires", async () => {
+it("a stream ends when the first user is created, and when its token expires", async () => {
   const host = await openHost();
   const before = await StreamClient.open(`${host.url}/stream?topic=a`);
   host.change(user("root"), grant("tom", "read", "a"));
@@ -108,7 +108,7 @@ it("a stream ends when the cluster is closed, and when its token expires", async
 });
 
 it.each(["/stream", "/messages", "/retained", ""])(
-  "GET /topics/a%s is refused if the right goes while it waits",
+  "GET /topics/a%s is denied if the permission is revoked while the node catches up",
   async (part) => {
     const host = await closedHost([grant("ann", "read", "a")], { autoCreate: false });
     host.cluster.onBarrier = () => {
@@ -120,7 +120,7 @@ it.each(["/stream", "/messages", "/retained", ""])(
   },
 );
 
-it("the list of topics has full pages of readable topics, and ends with the last of them", async () => {
+it("the topic list fills its pages with readable topics, and ends at the last of them", async () => {
   const host = await closedHost(["a/#", "a/b/+", "d/+/x", "m"].map((filter) => grant("ann", "read", filter)));
   const hidden = ["0", "a-", "ab", "m2", "z", ...Array.from({ length: 600 }, (_, at) => `d/${at}/y`)];
   const readable = ["a", "a/b/c", "a/c", "d/0/x", "d/99/x", "m"];
@@ -139,7 +139,7 @@ it("the list of topics has full pages of readable topics, and ends with the last
 it.each([
   [{ publishesPerSecond: 1 }, "application/x-ndjson", "1\n".repeat(8)],
   [{ bytesPerSecond: 1 }, "text/plain", "12345678"],
-])("a user beyond %o is slowed down, and refused when far ahead", async (limits, type, eight) => {
+])("a user over the limit %o is throttled, and rejected when far over it", async (limits, type, eight) => {
   const host = await closedHost([grant("@users", "write", "a"), limit("@users", limits)]);
   expect(await host.outcome(PUBLISH, { ...ANN, "content-type": type }, eight)).toBe(201);
   const { outcome, headers } = await host.ask(PUBLISH, ANN, "x");

@@ -1,4 +1,4 @@
-/** The routes that monitor name a filter or a share only to a login that may read all of it. */
+/** Tests that monitoring routes show a filter or a shared subscription only to a user who may read all of it. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { StreamClient } from "../../../support/stream-client.js";
@@ -30,7 +30,7 @@ beforeAll(async () => {
       "content-type": "application/x-ndjson",
     });
   const device = await connect("device");
-  // It acknowledges nothing, so the shares keep their backlog.
+  // The device acknowledges nothing, so the shared subscriptions keep their backlog.
   device.handleMessage = () => undefined;
   await device.subscribeAsync(FILTERS, { qos: 1 });
   const stream = await StreamClient.open(`${node.url}/stream?topic=open/a&topic=secret/a`, as("root"));
@@ -48,7 +48,7 @@ it.each([
   ["root", /./],
   ["partial", /open/],
   ["watcher", /^$/],
-])("%s sees the names that match %s", async (user, seen) => {
+])("the user %s sees only the filters that match %s", async (user, seen) => {
   const get = async (path: string) => (await ask(node.url, `GET ${path}`, as(user))).json;
   const only = (names: readonly string[]): string[] => names.filter((name) => seen.test(name));
   const [clients, session, overview] = [

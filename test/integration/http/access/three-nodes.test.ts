@@ -1,4 +1,4 @@
-/** A closed node grows to three real ones by --join; a revocation at the first holds at the third. */
+/** Tests access control in a cluster that grows to three real nodes with --join. A revocation at the first node applies at the third. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -34,7 +34,7 @@ async function start(id: number, joinUrl: string | null): Promise<string> {
     peerPort: peer.port,
     peerAdvertise,
     clusterSecretFile: join(folder, "secret"),
-    // The third node never leads, and goes on taking publishes for a while when it is cut off.
+    // The long election timeout keeps the third node a follower, and lets it accept publishes for a while in a partition.
     ...(id === 3 && { electionTimeoutMs: 10_000 }),
   });
   nodes.push(node);
@@ -63,7 +63,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
-it("a node without the secret is told how to join, and a proof is good for one request only", async () => {
+it("a join without the right secret fails with the remedy, and a join proof is valid only for its own request", async () => {
   const member = { id: "4", peer: nodes[0]?.node.peer ?? "", tag: "t", wantsVote: true };
   await expect(joinCluster(first, member, silentLogger)).rejects.toThrow(/has none.*--cluster-secret-file/);
   await expect(joinCluster(first, member, silentLogger, Buffer.from("other"))).rejects.toThrow(/has another/);
@@ -93,7 +93,7 @@ it("a grant on $SYS/metrics allows /metrics, and no other monitoring", async () 
   await admin("DELETE /access/users?name=scraper");
 });
 
-it("a cookie of one node counts on another, but not for a WebSocket", async () => {
+it("a login cookie from one node is valid on another, but not for a WebSocket", async () => {
   const [cookie = ""] = (await admin("POST /login")).headers.get("set-cookie")?.split(";") ?? [];
   expect((await ask(third, "GET /login", { cookie })).json.user).toBe("root");
   const options = { wsOptions: { headers: { cookie } }, reconnectPeriod: 0 };
@@ -102,7 +102,7 @@ it("a cookie of one node counts on another, but not for a WebSocket", async () =
   );
 });
 
-it("a ticket of one node opens at every node, and ends at all with the logout of its cookie", async () => {
+it("a ticket works on every node, and logging out its cookie ends it on all of them", async () => {
   const cookie = (await admin("POST /login")).headers.get("set-cookie")?.split(";")[0] ?? "";
   const { search } = new URL((await ask(first, "POST /tickets", { cookie }, { topics: ["mine"] })).json.url);
   const streams = await Promise.all(nodes.map(({ url }) => StreamClient.open(`${url}/stream${search}`)));
@@ -114,7 +114,7 @@ it("a ticket of one node opens at every node, and ends at all with the logout of
 });
 
 it.each(["connected", "cut off"])(
-  "nothing after a revocation reaches a stream at a node that is %s",
+  "no message published after a revocation reaches a stream on a node that is %s",
   async (state) => {
     await admin("POST /access/grants", { to: "@everyone", rights: ["read"], filter: "prices" });
     expect((await ask(third, "GET /access/grants", root)).json.grants).toHaveLength(1);
@@ -140,7 +140,7 @@ async function writer(name: string) {
 
 const stored = async (topic: string) => (await ask(third, `GET /topics/${topic}`, root)).json.messages;
 
-/** The third node takes and proposes what `begin` sends before it hears of the change. */
+/** Makes the third node accept and propose the request from `begin` before it has learned of the change. */
 async function behindItsBack<Answer>(change: () => Promise<unknown>, begin: () => Promise<Answer>) {
   await network.cut(3, "hearing");
   await change();
@@ -153,7 +153,7 @@ async function behindItsBack<Answer>(change: () => Promise<unknown>, begin: () =
   return answer;
 }
 
-it("a publish that a node took before it heard of the block is refused", async () => {
+it("a publish that a node accepted before it learned that the user is blocked is rejected", async () => {
   const password = await writer("eve");
   const { outcome } = await behindItsBack(
     () => admin("PATCH /access/users?name=eve", { blocked: true }),
@@ -163,7 +163,7 @@ it("a publish that a node took before it heard of the block is refused", async (
   expect(await stored("eve")).toBe(1);
 });
 
-it("the same holds for MQTT and a revoked grant, and the client stays connected", async () => {
+it("an MQTT publish that races with a revocation is rejected, and the client stays connected", async () => {
   const login = { username: "mia", password: await writer("mia") };
   const client = await connectAsync(`${third.replace("http", "ws")}/mqtt`, { ...login, protocolVersion: 5 });
   const refusal = await behindItsBack(
@@ -175,7 +175,7 @@ it("the same holds for MQTT and a revoked grant, and the client stays connected"
   expect(await stored("mia")).toBe(1);
 });
 
-it("a logout ends the copies of its cookie and their streams on every node, and no other cookie", async () => {
+it("a logout invalidates its cookie and ends its streams on every node, and other cookies stay valid", async () => {
   const logIn = async () => ({
     cookie: (await admin("POST /login")).headers.get("set-cookie")?.split(";")[0] ?? "",
   });

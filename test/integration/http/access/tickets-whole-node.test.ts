@@ -1,4 +1,4 @@
-/** Tickets at a whole node: certificates, tokens with many groups or a withdrawn key, presences, restarts and the log. */
+/** Tests tickets on a real node: certificates, tokens with many groups or a withdrawn key, presence, restarts and logging. */
 import { randomUUID, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { connect } from "node:http2";
@@ -31,7 +31,7 @@ async function follow(url: string): Promise<StreamClient> {
   return autoClose(StreamClient.open(url));
 }
 
-it("a certificate makes a ticket that needs no certificate, and does not outlast it", async () => {
+it("a ticket issued for a client certificate works without it, and expires no later than it", async () => {
   await admin.grant("@fleet", "devices/%u/#");
   const { cert, key } = await certify("CN=dev-17, O=fleet", { by: root });
   const body = JSON.stringify({ topics: ["devices/dev-17/#"], expiresSeconds: 604_800 });
@@ -45,7 +45,7 @@ it("a certificate makes a ticket that needs no certificate, and does not outlast
   stream.destroy();
 });
 
-it("over HTTP/2 a ticket counts for its own request, and for no other on the connection", async () => {
+it("over HTTP/2 a ticket authenticates only its own request, not others on the connection", async () => {
   const session = connect(`https://${https}`, { ca: root.cert });
   onTestFinished(() => session.destroy());
   const made = session.request({ ":method": "POST", ":path": "/tickets", ...ROOT });
@@ -62,7 +62,7 @@ it("over HTTP/2 a ticket counts for its own request, and for no other on the con
   expect(await headOf(`/stream${search}&topic=other`)).toMatchObject({ ":status": 403 });
 });
 
-it("the holder can ask for the past, names and an end, and a page of another site can read the last 204", async () => {
+it("a ticket's holder can add last, event and until=end, and a foreign origin can read the final 204", async () => {
   const url = `${await ticketOf(ROOT, { topics: ["job"] })}&last=2&event=name&format=raw&until=end`;
   for (const [text, more] of [
     ["1", ""],
@@ -78,7 +78,7 @@ it("the holder can ask for the past, names and an end, and a page of another sit
   expect([status, headers.get("access-control-allow-origin")]).toEqual([204, origin]);
 });
 
-it("a back end gives each of its users a presence, whose info the page can choose only where it is left open", async () => {
+it("a back end issues a presence ticket per user, and the page can set the info if the ticket does not", async () => {
   const shop = as("shop", (await admin.addUser("shop", "online/#")).password);
   const watcher = await follow(await ticketOf(shop, { topics: ["online/+"] }));
   const ann = await follow(
@@ -98,7 +98,7 @@ it("a back end gives each of its users a presence, whose info the page can choos
   ]);
 });
 
-it("a token with 200 groups gives a short address, with the rights and limits of those that matter", async () => {
+it("a token with 200 groups gives a short ticket URL that keeps the relevant permissions and limits", async () => {
   const issuer = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk], groupsClaim: "groups" };
   await admin.ask("PUT", "/access/issuers?name=idp", issuer);
   const ids = Array.from({ length: 200 }, () => randomUUID());
@@ -130,7 +130,7 @@ it("a token with 200 groups gives a short address, with the rights and limits of
   for (const stream of streams) await stream.ended();
 });
 
-it("a withdrawn key ends the tickets of its tokens, also at a node that has restarted since", async () => {
+it("withdrawing a signing key invalidates the tickets issued for its tokens, also after a restart", async () => {
   const provider = await startProvider([RSA]);
   const first = await autoClose(startTestNode());
   const owner = await Admin.close(first.url);
@@ -152,7 +152,7 @@ it("a withdrawn key ends the tickets of its tokens, also at a node that has rest
   await follow(newer.replace(first.url, second.url));
 });
 
-it("the first ticket of an open node disturbs no client, and outlasts a restart", async () => {
+it("the first ticket on a node without users disconnects no client, and survives a restart", async () => {
   const first = await autoClose(startTestNode());
   const client = await mqttAt(`mqtt://127.0.0.1:${first.mqttPort}`);
   const plain = await follow(`${first.url}/stream?topic=news`);
@@ -165,7 +165,7 @@ it("the first ticket of an open node disturbs no client, and outlasts a restart"
   await (await follow(`${url.replace(first.url, second.url)}&from=earliest`)).count(1);
 });
 
-it("no log line, refusal or report has a ticket", async () => {
+it("a ticket never appears in logs, errors or monitoring responses", async () => {
   const said: string[] = [];
   const logged = await startTestNode({}, createLogger("debug", { write: (line) => void said.push(line) }));
   onTestFinished(() => logged.close());

@@ -1,4 +1,4 @@
-/** POST /tickets, and what its address does and does not open. */
+/** Tests POST /tickets, and what a ticket URL does and does not give access to. */
 import { describe, expect, it } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";
 import { autoClose } from "../../../support/cleanup.js";
@@ -54,8 +54,8 @@ async function publish(host: Host, ...topics: string[]): Promise<void> {
 
 const topicsOf = ({ data }: StreamClient): string[] => data.map((text) => JSON.parse(text).topic);
 
-describe("the address", () => {
-  it("streams exactly its filters, and goes on after a reconnect", async () => {
+describe("a ticket URL", () => {
+  it("streams exactly its filters, and resumes after a reconnect", async () => {
     const host = await closedHost(RULES);
     const { url } = await ticketOf(host, ANN, { topics: ["ann/+/a", "ann/b c&topic=é/#"] });
     expect(url).toMatch(new RegExp(`^${host.url}/stream\\?ticket=[\\w.-]{1,300}$`));
@@ -70,14 +70,14 @@ describe("the address", () => {
     expect(again.response.headers.get("cache-control")).toContain("no-store");
   });
 
-  it("gives the readable part of a filter, as any stream does", async () => {
+  it("streams only the part of a filter that its user may read", async () => {
     const host = await closedHost(RULES);
     const stream = await follow((await ticketOf(host, ANN, { topics: ["#"] })).url, as("root"));
     await publish(host, "bob/a", "ann/a");
     expect(topicsOf(await stream.count(1))).toEqual(["ann/a"]);
   });
 
-  it("ignores a cookie or Authorization beside it, and lends its login to no later request of the connection", async () => {
+  it("ignores a cookie or Authorization, and does not authenticate later requests on the connection", async () => {
     const host = await closedHost(RULES);
     const { url, get } = await ticketOf(host, ANN);
     for (const beside of [
@@ -101,7 +101,7 @@ describe("the address", () => {
   });
 
   it.each([[[]], [["*"]], [["https://named.example"]]])(
-    "can be read by a page of any origin, also its refusal, with --cors-origins %j",
+    "and its errors can be read from any origin, with --cors-origins %j",
     async (corsOrigins: string[]) => {
       const host = await closedHost(RULES, { corsOrigins });
       const { url, get } = await ticketOf(host, ANN);
@@ -131,7 +131,7 @@ describe("the address", () => {
     [{ forwarded: 'for=x;host="[::1]:81";proto=https, host=inner;proto=http' }, "https://[::1]:81"],
     [{ "x-forwarded-host": 'a.example/"><', "x-forwarded-proto": "javascript" }, "http://HOST"],
     [{ origin: "https://named.example" }, "http://HOST"],
-  ])("behind %j begins with %s", async (headers, start) => {
+  ])("requested with the headers %j begins with %s", async (headers, start) => {
     const host = await closedHost(RULES, { corsOrigins: ["https://named.example"] });
     const { url, value } = await ticketOf(host, { ...ANN, ...headers });
     expect(url).toBe(`${start.replace("HOST", new URL(host.url).host)}/stream?ticket=${value}`);
@@ -167,7 +167,7 @@ describe("a ticket is refused", () => {
     expect(await host.outcome(`${get}&ticket=${value}`)).toBe("invalid_request");
   });
 
-  it("with a filter or a presence that the holder adds, even one that its login could use", async () => {
+  it("with a filter or a presence that the holder adds, even if its user has the permission", async () => {
     const host = await closedHost(RULES);
     const plain = await ticketOf(host, ANN);
     const fixed = await ticketOf(host, ANN, { presence: { topic: "online/ann", info: "Ann", grace: 0 } });
@@ -178,7 +178,7 @@ describe("a ticket is refused", () => {
       expect(await host.outcome(`${fixed.get}&${more}`)).toBe("not_authorized");
   });
 
-  it("on every other route, a publish among them, also where the request could pass without it", async () => {
+  it("on every route but GET /stream, even where no credentials are needed", async () => {
     const host = await closedHost(RULES);
     const { value } = await ticketOf(host, ANN);
     const paths: Record<string, object> = (await host.ask("GET /openapi.json")).json.paths;
@@ -198,7 +198,7 @@ describe("a ticket is refused", () => {
     expect(await open.outcome("POST /topics/a/messages?ticket=ST-17", {}, "1")).toBe(201);
   });
 
-  it("as a token, a password or a cookie, and a cookie is no ticket", async () => {
+  it("as a token, a password or a cookie, and a cookie is refused as a ticket", async () => {
     const host = await closedHost(RULES);
     const { value } = await ticketOf(host, ANN);
     const [name, cookie] = (await cookieOf(host, ANN)).cookie.split("=");
@@ -221,7 +221,7 @@ describe("a ticket is refused", () => {
 });
 
 describe("a ticket and its stream end", () => {
-  it("after a day, after the time that was asked for, or with the token or the cookie", async () => {
+  it("after a day, after the requested time, or when the token or cookie expires", async () => {
     const host = await closedHost(RULES);
     const startMs = host.clock.nowMs();
     const week = { ...NEWS, expiresSeconds: 7 * 24 * 3_600 };
@@ -249,9 +249,9 @@ describe("a ticket and its stream end", () => {
     ["a new password", { op: "set-user", name: "ann", password: "another hash" }, "login_failed"],
     ["a block", { op: "set-user", name: "ann", blocked: true }, "login_failed"],
     ["the user's removal", { op: "remove-user", name: "ann" }, "login_failed"],
-    ["the right to read", revoke("@users", "read", "%u/#"), "not_authorized"],
-    ["the right to the presence", revoke("@users", "write", "online/%u"), "not_authorized"],
-  ])("with %s", async (_, change, code) => {
+    ["a revoked read permission", revoke("@users", "read", "%u/#"), "not_authorized"],
+    ["a revoked permission for the presence topic", revoke("@users", "write", "online/%u"), "not_authorized"],
+  ])("after %s", async (_, change, code) => {
     const host = await closedHost(RULES);
     const { url, get } = await ticketOf(host, ANN, ONLINE);
     const stream = await follow(url);
@@ -261,7 +261,7 @@ describe("a ticket and its stream end", () => {
     expect(await host.outcome(get)).toBe(code);
   });
 
-  it("with the logout of its own cookie alone", async () => {
+  it("when its own cookie is logged out, while the user's other tickets stay valid", async () => {
     const host = await closedHost(RULES);
     const cookie = await cookieOf(host, ANN);
     const [ended, other] = [await ticketOf(host, cookie), await ticketOf(host, await cookieOf(host, ANN))];
@@ -272,7 +272,7 @@ describe("a ticket and its stream end", () => {
     await follow(other.url);
   });
 
-  it("on an open node, with its time or the first user", async () => {
+  it("on a node without users, when it expires or the first user is created", async () => {
     const host = await openHost();
     const [brief, { url, get }] = await Promise.all([
       ticketOf(host, {}, { ...NEWS, expiresSeconds: 1 }),
@@ -292,7 +292,7 @@ describe("a ticket and its stream end", () => {
 });
 
 describe("POST /tickets", () => {
-  it("refuses what the login may not read or write", async () => {
+  it("refuses topics that the user may not read or write", async () => {
     const host = await closedHost([...RULES, grant("@everyone", "read", "public")]);
     const detailOf = async (headers: Headers, body: object) =>
       (await host.ask("POST /tickets", headers, body)).json.detail;
@@ -302,7 +302,7 @@ describe("POST /tickets", () => {
     await follow((await ticketOf(host, {}, { topics: ["public"] })).url);
   });
 
-  it("names the cause of a bad value", async () => {
+  it("names the cause of an invalid value", async () => {
     const host = await closedHost(RULES);
     const many = (count: number, length: number) =>
       Array.from({ length: count }, (_, at) => `ann/${at}`.padEnd(length, "x"));
@@ -345,7 +345,7 @@ describe("/login", () => {
   it.each([
     [ELSEWHERE, true],
     [{ ...ELSEWHERE, "sec-fetch-site": "same-site" }, false],
-    // Over plain HTTP a browser names only the origin.
+    // Over plain HTTP a browser sends Origin but no Sec-Fetch-Site.
     [{ origin: "http://pages.example" }, true],
     [{ origin: "http://pages.example", "x-forwarded-host": "broker.pages.example:8080" }, false],
     [{ origin: "http://127.0.0.1:5173" }, false],
@@ -363,7 +363,7 @@ describe("/login", () => {
   });
 
   it.each([[[]], [["*"]]])(
-    "names tickets when it refuses a page, with --cors-origins %j",
+    "suggests tickets when it refuses a foreign origin, with --cors-origins %j",
     async (corsOrigins: string[]) => {
       const host = await closedHost([], { corsOrigins });
       const { json } = await host.ask("POST /login", { ...ANN, ...ELSEWHERE });
