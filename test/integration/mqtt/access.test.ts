@@ -1,4 +1,4 @@
-/** Rights that change under a connection, and the limits of a user. test/integration/access has the matrix of rights. */
+/** Tests permissions that change during a connection, and per-user limits. test/integration/access has the permission matrix. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
@@ -18,7 +18,7 @@ import {
 } from "./support/v5.js";
 
 let server: TestServer;
-/** The waits that the MQTT server asked for, milliseconds. Its monotonic clock stands still. */
+/** The delays that the MQTT server has requested, in milliseconds. Its monotonic clock is frozen. */
 let waits: number[];
 beforeEach(async () => {
   waits = [];
@@ -52,9 +52,9 @@ async function expectDisconnect(client: RawClient, reason: number): Promise<void
 
 it.each([
   ["clean", CLEAN],
-  ["kept", RESUMED],
+  ["persistent", RESUMED],
 ])(
-  "# of a %s session follows the grants, and only the loss of a used one disconnects",
+  "a %s session on # follows grant changes, and is disconnected only if a grant that it uses is revoked",
   async (_, options) => {
     await set(user("a"), grant("a", "read", "x"), grant("a", "read", "$SYS/#"));
     const client = await connected(server.port, "c", options);
@@ -68,7 +68,7 @@ it.each([
   },
 );
 
-it("an exchange of QoS 2 that is open at a revocation ends with PUBREL; the others are sent again", async () => {
+it("after a revocation, an in-flight QoS 2 message of that topic is closed with PUBREL, and the others are resent", async () => {
   await set(user("a"), grant("a", "read", "x"), grant("a", "read", "y"));
   const first = await connected(server.port, "c", RESUMED);
   await subscribe(first, "#", 2);
@@ -80,7 +80,7 @@ it("an exchange of QoS 2 that is open at a revocation ends with PUBREL; the othe
   await second.expect("62 02 00 01");
 });
 
-it("a session from before the first user goes on under a login, with the readable part of a long backlog", async () => {
+it("a session from before the first user resumes with credentials, and gets only the readable part of its backlog", async () => {
   const first = await connected(server.port, "c", RESUMED);
   await subscribe(first, "#", 1);
   await set(user("a"));
@@ -94,7 +94,7 @@ it("a session from before the first user goes on under a login, with the readabl
   await second.expect(publishPacket("x", "m", { id: 10_001 }));
 });
 
-it("connections and subscriptions count for the user, and are given back", async () => {
+it("connections and subscriptions count towards the user's limits until they end", async () => {
   await set(user("a", "@admins"), limit("a", { connections: 2, subscriptions: 2 }));
   await subscribe(await connected(server.port, "one", RESUMED), "x", 0);
   const two = await connected(server.port, "two", CLEAN);
@@ -114,7 +114,7 @@ it("connections and subscriptions count for the user, and are given back", async
   await subscribe(await connected(server.port, "three", CLEAN), "x", 0);
 });
 
-it("publishes above the rate wait until DISCONNECT or a higher rate, while pings are answered", async () => {
+it("publishes above the rate limit wait until DISCONNECT or a higher limit, while pings are still answered", async () => {
   await set(user("a", "@admins"), limit("a", { bytesPerSecond: 1 }));
   const one = await connected(server.port, "one", CLEAN);
   one.send(publishPacket("x", "m".repeat(72), { id: 1 }));
@@ -138,7 +138,7 @@ it("publishes above the rate wait until DISCONNECT or a higher rate, while pings
   await until(() => server.broker.head === 4);
 });
 
-it("the subscriptions of a session count when it is resumed", async () => {
+it("resuming a session is refused if its subscriptions would exceed the user's limit", async () => {
   await set(user("a", "@admins"), limit("a", { subscriptions: 1 }));
   const one = await connected(server.port, "one", RESUMED);
   await subscribe(one, "x", 0);
@@ -147,7 +147,7 @@ it("the subscriptions of a session count when it is resumed", async () => {
   await answered("one", RESUMED, "20 03 00 97 00");
 });
 
-it("kept sessions that are away count as connections for a new one, not for their own clients or a clean one", async () => {
+it("offline persistent sessions count towards the connection limit only for a new persistent session", async () => {
   await set(user("a"), limit("a", { connections: 2 }));
   for (const id of ["one", "two"]) await (await connected(server.port, id, RESUMED)).leave();
   await until(() => server.broker.state.sessions.awayOf("a") === 2);

@@ -1,15 +1,15 @@
-/** On a slow line, a PINGRESP waits behind the other broker's backlog. The bridge must not take that for a dead link. */
+/** On a slow link, a PINGRESP queues behind the other broker's backlog. The bridge must not mistake that for a dead link. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { generate, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 
-/** Together they take longer than one and a half times the keep-alive of a second. */
+/** Sending these takes longer than 1.5 times the keep-alive of one second. */
 const MESSAGES = 20;
 const GAP_MS = 100;
 
-it("keeps a connection over which messages come, but no PINGRESP", async ({ onTestFinished }) => {
+it("a bridge stays connected while messages arrive, even without a PINGRESP", async ({ onTestFinished }) => {
   let [connections, acknowledged] = [0, 0];
   const broker = createServer((socket) => {
     connections += 1;

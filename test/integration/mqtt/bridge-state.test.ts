@@ -1,4 +1,4 @@
-/** `$SYS/broker/connection/ID/state`, the one topic under `$` that clients publish. */
+/** Tests `$SYS/broker/connection/ID/state`, the only topic under `$` that clients may publish to. */
 import type { IClientOptions } from "mqtt";
 import { afterAll, expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
@@ -28,7 +28,7 @@ async function connect(name: string, filters: readonly string[], options: IClien
   return { client, heard };
 }
 
-it("a monitor sees 1, and 0 when the bridge dies; a reader of # sees neither", async () => {
+it("a monitor sees the state 1, then 0 when the bridge dies, and a subscriber of # sees neither", async () => {
   const topic = stateOf("site");
   const early = await connect("early", ["$SYS/#"], { clean: false, protocolVersion: 4 });
   await early.client.subscribeAsync("$SYS/broker/connection/#", { qos: 1 });
@@ -49,7 +49,7 @@ it("a monitor sees 1, and 0 when the bridge dies; a reader of # sees neither", a
   await eventually(() => expect(new Set(reader.heard)).toEqual(new Set(["end x"])));
 });
 
-it("a client writes its own state if it may write #, and another's only with a grant", async () => {
+it("a client may publish its own state if it may write #, and any state topic with a grant for it", async () => {
   const wide = await connect("wide", ["#"]);
   await wide.client.publishAsync(stateOf("wide"), "1", RETAINED);
   await expect(wide.client.publishAsync(stateOf("other"), "1", RETAINED)).rejects.toMatchObject({
@@ -63,7 +63,7 @@ it("a client writes its own state if it may write #, and another's only with a g
   await narrow.client.publishAsync(stateOf("narrow"), "1", RETAINED);
 });
 
-it("a reader of # does not find the state among the topics, and `access why` knows the bridge's right", async () => {
+it("the state topic is not listed for a reader of #, and `access why` explains the bridge's permission", async () => {
   const { client } = await connect("far", ["#"]);
   await client.publishAsync(stateOf("far"), "1", RETAINED);
   await client.publishAsync("plain", "1", RETAINED);
@@ -82,12 +82,12 @@ it.each([
   stateOf("a/b"),
   stateOf(""),
   `${stateOf("root")}/x`,
-])("not even an administrator publishes %s", async (topic) => {
+])("even an administrator cannot publish to %s", async (topic) => {
   const { client } = await connect("root", []);
   await expect(client.publishAsync(topic, "1", RETAINED)).rejects.toMatchObject({ code: 0x90 });
 });
 
-it("an administrator finds the state of a bridge that is gone for good, and deletes it", async () => {
+it("an administrator can list and delete the state topic of a retired bridge", async () => {
   const { client } = await connect("root", []);
   await client.publishAsync(stateOf("gone"), "0", RETAINED);
   const listing = `/topics?prefix=${encodeURIComponent(stateOf("gone"))}`;
@@ -96,7 +96,7 @@ it("an administrator finds the state of a bridge that is gone for good, and dele
   expect(await admin.ask("GET", listing)).toMatchObject({ topics: [] });
 });
 
-it("the state machine refuses the topic until all members know it", () => {
+it("the state machine rejects the state topic before cluster version 6", () => {
   const driver = new Driver();
   const publish = publishOf(stateOf("a"), "1");
   const create = { kind: "create-topic", topic: stateOf("b"), retention: {}, ifMissing: false } as const;
@@ -108,7 +108,7 @@ it("the state machine refuses the topic until all members know it", () => {
   expect(driver.result(create).kind).not.toBe("failed");
 });
 
-it("the state machine applies the same right when the rules have changed since the MQTT server asked", () => {
+it("the state machine checks the same permission if the rules changed after the MQTT server's check", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 }, change(user("a"), grant("a", "write", "#")));
   driver.apply(open("site", { identity: loginOf("a") }), change(user("b")));

@@ -1,6 +1,6 @@
 /**
- * Bridges of mosquitto and its relatives, which set the highest bit of the protocol level of MQTT 3.1.1: their own messages do not come back to
- * them, and what is retained comes as such, so that it is retained on their side too.
+ * Tests mosquitto-style bridges, which set the highest bit of the MQTT 3.1.1 protocol level. They do not get their
+ * own messages back, and the retain flag is preserved so that their side retains the message too.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -32,9 +32,9 @@ async function subscribeToAll(client: RawClient): Promise<void> {
 
 describe.each([
   ["with a clean session", CLEAN_BRIDGE],
-  ["with a session that is kept", KEPT_BRIDGE],
+  ["with a persistent session", KEPT_BRIDGE],
 ])("a bridge %s", (_, connect) => {
-  it("does not get back what it has published, and gets what others publish, retained as it was", async () => {
+  it("does not get its own messages back, and gets those of others with the retain flag preserved", async () => {
     const site = await bridge(connect);
     await subscribeToAll(site);
     await site.publish("up", "mine", 9, RETAIN);
@@ -57,7 +57,7 @@ describe.each([
     await site.expectNothing();
   });
 
-  it("may take part in a shared subscription, which is not without local messages (MQTT-3.8.3-4)", async () => {
+  it("may join a shared subscription, to which No Local does not apply (MQTT-3.8.3-4)", async () => {
     const site = await bridge(connect);
     site.send(subscribePacket(1, 0, "$share/sites/#"));
     await site.expect("90 03 00 01 00");
@@ -65,7 +65,7 @@ describe.each([
     await site.expect(publishPacket("down", "x", 0, RETAIN));
   });
 
-  it("announces itself on a topic of $SYS, which it does not get back with #", async () => {
+  it("may publish its state under $SYS, and does not get it back through #", async () => {
     const site = await bridge(connect);
     await subscribeToAll(site);
     await site.publish("$SYS/broker/connection/site/state", "1", 9, RETAIN);
@@ -73,7 +73,7 @@ describe.each([
   });
 });
 
-it("a kept session of a bridge goes on as one after a restart, without another SUBSCRIBE", async () => {
+it("a bridge's persistent session keeps its bridge options after a restart, without another SUBSCRIBE", async () => {
   const site = await bridge(KEPT_BRIDGE);
   await subscribeToAll(site);
   site.send("e0 00");
@@ -88,7 +88,7 @@ it("a kept session of a bridge goes on as one after a restart, without another S
   await back.expectNothing();
 });
 
-it("a client without the mark gets its own messages, without the flag (MQTT-3.3.1-9)", async () => {
+it("a client without the bridge bit gets its own messages, with the retain flag cleared (MQTT-3.3.1-9)", async () => {
   await subscribeToAll(other);
   other.send(publishPacket("a", "x", 0, RETAIN));
   await other.expect(publishPacket("a", "x"));

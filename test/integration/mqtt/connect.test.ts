@@ -1,4 +1,4 @@
-/** CONNECT and CONNACK (MQTT 3.1.1, 3.1 and 3.2), byte for byte. */
+/** Tests CONNECT and CONNACK (MQTT 3.1.1, sections 3.1 and 3.2), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import {
@@ -20,31 +20,25 @@ afterEach(() => server.close());
 
 const ACCEPTED = "20 02 00 00";
 
-describe("a CONNECT that is accepted", () => {
+describe("a CONNECT is accepted", () => {
   const conversations: readonly (readonly [string, string])[] = [
     ["a client id and a clean session", "10 0e 00 04 'MQTT' 04 02 00 3c 00 02 'ab'"],
     ["an empty client id with a clean session (MQTT-3.1.3-6)", "10 0c 00 04 'MQTT' 04 02 00 3c 00 00"],
-    [
-      "Clean Session 0 without a session that could be present (MQTT-3.2.2-3)",
-      "10 0e 00 04 'MQTT' 04 00 00 3c 00 02 'ab'",
-    ],
-    ["user name and password", "10 14 00 04 'MQTT' 04 c2 00 3c 00 02 'ab' 00 01 'u' 00 01 'p'"],
+    ["Clean Session 0 and no stored session (MQTT-3.2.2-3)", "10 0e 00 04 'MQTT' 04 00 00 3c 00 02 'ab'"],
+    ["a user name and a password", "10 14 00 04 'MQTT' 04 c2 00 3c 00 02 'ab' 00 01 'u' 00 01 'p'"],
     ["an empty user name", "10 10 00 04 'MQTT' 04 82 00 3c 00 02 'ab' 00 00"],
     ["a will", "10 14 00 04 'MQTT' 04 06 00 3c 00 02 'ab' 00 01 't' 00 01 'w'"],
     ["a remaining length in more bytes than it needs", "10 8e 00 00 04 'MQTT' 04 02 00 3c 00 02 'ab'"],
-    [
-      "U+FFFD in the client id, which is a character like others",
-      "10 0f 00 04 'MQTT' 04 02 00 3c 00 03 ef bf bd",
-    ],
+    ["U+FFFD in the client id", "10 0f 00 04 'MQTT' 04 02 00 3c 00 03 ef bf bd"],
   ];
-  it.each(conversations)("%s", async (_what, connect) => {
+  it.each(conversations)("with %s", async (_what, connect) => {
     const client = await RawClient.open(server.port);
     client.send(connect);
     await client.expect(ACCEPTED);
     await client.expectNothing();
   });
 
-  it("may come one byte at a time", async () => {
+  it("when it arrives one byte at a time", async () => {
     const client = await RawClient.open(server.port);
     for (const byte of connectPacket("slow")) {
       client.send(Buffer.from([byte]));
@@ -53,7 +47,7 @@ describe("a CONNECT that is accepted", () => {
     await client.expect(ACCEPTED);
   });
 
-  it("lets packets follow before CONNACK was read (3.1.4)", async () => {
+  it("when other packets follow it before CONNACK (3.1.4)", async () => {
     const client = await RawClient.open(server.port);
     client.send(
       Buffer.concat([connectPacket("eager"), subscribePacket(1, 0, "a"), publishPacket("a", "x", 7)]),
@@ -63,7 +57,7 @@ describe("a CONNECT that is accepted", () => {
     expect(rest.map((one) => one.toString("hex")).sort()).toEqual(["30040001" + "6178", "40020007"].sort());
   });
 
-  it("assigns an id of its own to each client without one", async () => {
+  it("without a client id, and each such client is assigned a unique one", async () => {
     await RawClient.connected(server.port, "");
     await RawClient.connected(server.port, "");
     const ids = server.mqttServer.clients().map(({ id }) => id);
@@ -72,35 +66,35 @@ describe("a CONNECT that is accepted", () => {
   });
 });
 
-describe("a CONNECT that gets a CONNACK and the end", () => {
+describe("a CONNECT is refused with a CONNACK and a closed connection", () => {
   const longId = "x".repeat(257);
   const conversations: readonly (readonly [string, string | Buffer, string, string])[] = [
     [
-      "level 3 (MQTT-3.1.2-2)",
+      "protocol level 3 under the name MQTT (MQTT-3.1.2-2)",
       "10 0e 00 04 'MQTT' 03 02 00 3c 00 02 'ab'",
       "20 02 00 01",
       "unsupported_protocol_version",
     ],
     [
-      "the version before 3.1 (MQTT-3.1.2-2)",
+      "a version older than 3.1 (MQTT-3.1.2-2)",
       "10 10 00 06 'MQIsdp' 02 02 00 3c 00 02 'ab'",
       "20 02 00 01",
       "unsupported_protocol_version",
     ],
     [
-      "a level under the name of 3.1 (MQTT-3.1.2-1)",
+      "protocol level 4 under the name MQIsdp (MQTT-3.1.2-1)",
       "10 10 00 06 'MQIsdp' 04 02 00 3c 00 02 'ab'",
       "20 02 00 01",
       "unsupported_protocol_version",
     ],
     [
-      "level 3 with the mark of a bridge (MQTT-3.1.2-2)",
+      "protocol level 3 with the bridge bit (MQTT-3.1.2-2)",
       "10 0e 00 04 'MQTT' 83 02 00 3c 00 02 'ab'",
       "20 02 00 01",
       "unsupported_protocol_version",
     ],
     [
-      "level 6, answered in the form of 5.0",
+      "protocol level 6, in the format of MQTT 5.0",
       "10 0f 00 04 'MQTT' 06 02 00 3c 00 00 02 'ab'",
       "20 03 00 84 00",
       "unsupported_protocol_version",
@@ -117,9 +111,9 @@ describe("a CONNECT that gets a CONNACK and the end", () => {
       "20 02 00 02",
       "identifier_rejected",
     ],
-    ["a client id above the ceiling", connectPacket(longId), "20 02 00 02", "identifier_rejected"],
+    ["a client id above the length limit", connectPacket(longId), "20 02 00 02", "identifier_rejected"],
   ];
-  it.each(conversations)("%s", async (_what, connect, connack, code) => {
+  it.each(conversations)("for %s", async (_what, connect, connack, code) => {
     const client = await RawClient.open(server.port);
     client.send(connect);
     await client.expect(connack);
@@ -146,7 +140,7 @@ describe("connections and clients", () => {
     expect(server.metrics.of("refused protocol_violation")).toBe(1);
   });
 
-  it("past the ceiling: CONNACK 3; a takeover needs no room", async () => {
+  it("a connection over the limit gets CONNACK 3, but a takeover is accepted", async () => {
     const small = await startMqtt({ connectionsMax: 1 });
     const first = await RawClient.connected(small.port, "a");
     const second = await RawClient.open(small.port);
@@ -159,7 +153,7 @@ describe("connections and clients", () => {
     await small.close();
   });
 
-  it("shows who is connected, and forgets who has left", async () => {
+  it("a client is listed while it is connected, and removed when it disconnects", async () => {
     const client = await RawClient.connected(server.port, "me");
     client.send(subscribePacket(1, 1, "b", "a/#"));
     await client.expect("90 04 00 01 01 01");
@@ -177,7 +171,7 @@ describe("connections and clients", () => {
     await until(() => server.mqttServer.clients().length === 0);
   });
 
-  it("kicks", async () => {
+  it("kick() disconnects a client, and returns false for an unknown id", async () => {
     const client = await RawClient.connected(server.port, "me");
     expect(server.mqttServer.kick("nobody")).toBe(false);
     expect(server.mqttServer.kick("me")).toBe(true);
@@ -186,6 +180,6 @@ describe("connections and clients", () => {
   });
 });
 
-it("text in a packet is what it says", () => {
+it("the test helpers packet() and text() build the same bytes as connectPacket()", () => {
   expect(packet(0x10, text("MQTT"), bytes("04 02 00 00"), text("ab"))).toEqual(connectPacket("ab"));
 });

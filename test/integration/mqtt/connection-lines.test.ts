@@ -1,4 +1,4 @@
-/** The lines that an operator sees at the default level when clients of either protocol arrive, leave or are refused. */
+/** Tests the default-level log lines for MQTT and SSE clients that connect, disconnect or are refused. */
 import { afterAll, expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
 import { StreamClient } from "../../support/stream-client.js";
@@ -18,7 +18,7 @@ async function expectLines(clientId: unknown, ...wanted: Line[]): Promise<void> 
   await eventually(() => expect(lines.filter((line) => line["clientId"] === clientId)).toMatchObject(wanted));
 }
 
-it("an MQTT client gets a line when it connects and one when it disconnects", async () => {
+it("an MQTT client's connect and disconnect are each logged once", async () => {
   const client = await mqttAt(`ws://${node.http}/mqtt`, { clientId: "polite", username: "ana", password });
   await client.endAsync();
   const who = { edge: "mqtt", user: "ana", address };
@@ -34,7 +34,7 @@ it.each<[string, (client: RawClient) => unknown, string, string]>([
   ["reset", (client) => client.dropWhenSent(), "connection_lost", "ECONNRESET"],
   ["garbled", (client) => client.send("00 00"), "protocol_violation", "reserved"],
   ["kicked", () => admin.ask("DELETE", "/clients/kicked"), "kicked", "operator"],
-])("the one line of a departure says why: %s", async (id, end, code, detail) => {
+])("a disconnect is logged once, with its reason: %s", async (id, end, code, detail) => {
   await end(await RawClient.connected(port, id));
   await expectLines(
     id,
@@ -51,16 +51,19 @@ it.each([
   ["will", "00 04 'MQTT' 05 06 00 3c 02 17 00 00 04 'will' 00 00 01 '#' 00 00", "invalid_topic"],
   ["one", "00 04 'MQTT' 04 c2 00 3c 00 03 'one' 00 03 'ana' 00 01 'x'", "login_failed"],
   ["two", "00 04 'MQTT' 04 c2 00 3c 00 03 'two' 00 03 'ana' 00 01 'x'", "login_failed"],
-])("a refused CONNECT of %j says why, once for many attempts", async (id, body, code) => {
-  for (let attempt = 0; attempt < 3; attempt += 1) {
-    const client = await RawClient.open(port);
-    client.send(packet(0x10, bytes(body)));
-    await client.leave();
-  }
-  await expectLines(id, { level: 40, address, code, detail: expect.any(String) });
-});
+])(
+  "a refused CONNECT of the client %j is logged with its reason, once for repeated attempts",
+  async (id, body, code) => {
+    for (let attempt = 0; attempt < 3; attempt += 1) {
+      const client = await RawClient.open(port);
+      client.send(packet(0x10, bytes(body)));
+      await client.leave();
+    }
+    await expectLines(id, { level: 40, address, code, detail: expect.any(String) });
+  },
+);
 
-it("a health check or a scanner gets no line", async () => {
+it("a health check or a port scanner is not logged", async () => {
   const before = lines.length;
   await (await RawClient.open(port)).leave();
   const scanner = await RawClient.open(port);
@@ -77,7 +80,7 @@ it.each<[string, (stream: StreamClient, id: string) => unknown]>([
   ["kicked", (_, id) => admin.ask("DELETE", `/clients/${encodeURIComponent(id)}`)],
   ["topic_not_found", () => admin.ask("DELETE", "/topics/t")],
   ["not_authorized", () => admin.revoke("ana", "#")],
-])("a stream gets the same lines: %s", async (code, end) => {
+])("an SSE stream's connect and disconnect are logged, with the reason %s", async (code, end) => {
   await admin.ask("POST", "/topics/t/messages", {});
   const authorization = `Basic ${btoa(`ana:${password}`)}`;
   const stream = await StreamClient.open(`http://${node.http}/topics/t/stream`, { authorization });
@@ -88,7 +91,7 @@ it.each<[string, (stream: StreamClient, id: string) => unknown]>([
   stream.close();
 });
 
-it("a node that stops says so for each client", async () => {
+it("a stopping node logs shutting_down for each client", async () => {
   const other = await startTlsNode();
   await RawClient.connected(placeOf(other.node.mqtt).port, "c");
   const stream = await StreamClient.open(`http://${other.node.http}/stream?topic=t`);

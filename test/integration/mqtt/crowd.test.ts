@@ -1,4 +1,4 @@
-/** Many clients that come or go at once, under a clock that the test moves. */
+/** Tests connection storms, in which many clients connect or disconnect at once, with a manual clock. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { PassThrough } from "node:stream";
@@ -22,7 +22,7 @@ function crowdOf(count: number, perSecond = 400) {
   const admission = new ConnectionRateLimiter({ clock, log, perSecond });
   const entered: number[] = [];
   for (let nth = 0; nth < count; nth += 1) admission.add(() => entered.push(nth));
-  /** Gives the number of connections that entered meanwhile. */
+  /** Advances the clock, and returns the number of connections that were admitted meanwhile. */
   const pass = (ms: number): number => {
     const before = entered.length;
     for (let left = ms; left > 0; left -= 1) clock.advance(1);
@@ -31,7 +31,7 @@ function crowdOf(count: number, perSecond = 400) {
   return { clock, admission, entered, pass, warn };
 }
 
-it("without a limit, clients enter while messages flow and no time passes", async () => {
+it("without an admission rate, clients are admitted without any wait", async () => {
   const server = await startMqtt({ clock: new ManualClock() });
   const publisher = await RawClient.connected(server.port, "publisher");
   await publisher.publish("a", "x");
@@ -42,14 +42,17 @@ it("without a limit, clients enter while messages flow and no time passes", asyn
   await server.close();
 });
 
-it.each([1, 7, 400, 900])("with a limit of %i, as many enter in each second", (perSecond) => {
-  const { entered, pass } = crowdOf(4 * perSecond, perSecond);
-  expect(entered).toHaveLength(1 + Math.floor(perSecond / 10));
-  for (let second = 0; second < 3; second += 1)
-    expect(Math.abs(pass(1_000) - perSecond)).toBeLessThanOrEqual(1);
-});
+it.each([1, 7, 400, 900])(
+  "with an admission rate of %i, that many clients are admitted each second",
+  (perSecond) => {
+    const { entered, pass } = crowdOf(4 * perSecond, perSecond);
+    expect(entered).toHaveLength(1 + Math.floor(perSecond / 10));
+    for (let second = 0; second < 3; second += 1)
+      expect(Math.abs(pass(1_000) - perSecond)).toBeLessThanOrEqual(1);
+  },
+);
 
-it("the oldest goes first, and in a long wait the newest", () => {
+it("the oldest connection is admitted first, but the newest once the wait is long", () => {
   const { entered, pass } = crowdOf(4_000);
   pass(10_000);
   expect(entered.slice(0, 1_200)).toEqual([...Array(1_200).keys()]);
@@ -64,7 +67,7 @@ it("a wait of over ten seconds is logged with its remedy", () => {
   ]);
 });
 
-it("devices that give up after 10 s and dial again still get in at the full pace", () => {
+it("devices that time out after 10 s and reconnect are still admitted at the full rate", () => {
   const { clock, admission, pass } = crowdOf(0, 100);
   const [patienceMs, handshakeMs] = [10_000, 300];
   let connected = 0;
@@ -89,7 +92,7 @@ it("devices that give up after 10 s and dial again still get in at the full pace
   expect(connected).toBe(3_000);
 });
 
-it("a long turn is made up for by a tenth of a second at most", () => {
+it("after an event loop stall, at most 100 ms worth of connections are admitted at once", () => {
   const { clock, entered } = crowdOf(1_000);
   entered.length = 0;
   clock.spend(500);
@@ -97,7 +100,7 @@ it("a long turn is made up for by a tenth of a second at most", () => {
   expect(entered).toHaveLength(41);
 });
 
-/** A server with no turn left, and the next one due in a second. */
+/** Starts a server that has used up its admissions. The next one is due in a second. */
 async function crowdedServer(options = {}) {
   const clock = new ManualClock();
   const sockets = new SocketBudget(20);
@@ -117,7 +120,7 @@ async function crowdedServer(options = {}) {
   return { clock, sockets, server, publish, clients: [publisher, ...others] };
 }
 
-it("a client waits for its turn, and is dropped by a stop", async () => {
+it("queued clients are admitted in order, and the rest are closed when the server stops", async () => {
   const { clock, sockets, server, publish } = await crowdedServer();
   const waiting: RawClient[] = [];
   for (const id of ["first", "second", "third"]) {
@@ -141,21 +144,24 @@ it.each([
   ["CONNECT", Buffer.alloc(0), 0],
   ["CONNECT and DISCONNECT", Buffer.from("e000", "hex"), 0],
   ["CONNECT and PUBLISH", publishPacket("b", "x", 1), 1],
-])("a client that sends %s and leaves while it waits", async (_name, rest, entering) => {
-  const { clock, sockets, server, publish, clients } = await crowdedServer();
-  // The length of this CONNECT takes two bytes.
-  const bytes = Buffer.concat([connectPacket("x".repeat(200)), rest]);
-  await once(connect(server.port, "127.0.0.1").end(bytes).resume(), "finish");
-  for (let trips = 0; trips < 4; trips += 1) await publish();
-  await until(() => sockets.open === 5 + entering);
-  clock.advance(1_000);
-  await until(() => server.metrics.of("messagesIn") === 5 + entering);
-  expect(server.metrics.of("connections")).toBe(5 + entering);
-  await Promise.all(clients.map((client) => client.leave()));
-  await server.close();
-});
+])(
+  "a queued client that sends %s and leaves is admitted only if it has published",
+  async (_name, rest, entering) => {
+    const { clock, sockets, server, publish, clients } = await crowdedServer();
+    // The length of this CONNECT takes two bytes.
+    const bytes = Buffer.concat([connectPacket("x".repeat(200)), rest]);
+    await once(connect(server.port, "127.0.0.1").end(bytes).resume(), "finish");
+    for (let trips = 0; trips < 4; trips += 1) await publish();
+    await until(() => sockets.open === 5 + entering);
+    clock.advance(1_000);
+    await until(() => server.metrics.of("messagesIn") === 5 + entering);
+    expect(server.metrics.of("connections")).toBe(5 + entering);
+    await Promise.all(clients.map((client) => client.leave()));
+    await server.close();
+  },
+);
 
-it("of the clients that waited unread behind a crowd, one that gave up never reaches the MQTT server", async () => {
+it("a client that gave up while its socket was queued unread never reaches the MQTT server", async () => {
   const [clock, sockets] = [new ManualClock(), new SocketBudget(20)];
   const entered: string[] = [];
   let isBusy = true;
@@ -181,7 +187,7 @@ it("of the clients that waited unread behind a crowd, one that gave up never rea
   expect(entered.sort()).toEqual(["busy", "here"]);
 });
 
-it("a balancer's check that leaves while it waits never reaches the MQTT server", async () => {
+it("a load balancer's health check that closes while queued never reaches the MQTT server", async () => {
   const { clock, sockets, server, publish, clients } = await crowdedServer({
     proxyProtocolFrom: ["127.0.0.1"],
   });
@@ -196,7 +202,7 @@ it("a balancer's check that leaves while it waits never reaches the MQTT server"
   await server.close();
 });
 
-it("connections that end at once are closed over several turns, so that heartbeats go on", async () => {
+it("connections that end at once are closed over several event loop turns, so that heartbeats continue", async () => {
   const clock = new ManualClock();
   const server = await autoClose(startMqtt({ clock }));
   const streams = Array.from({ length: 20 }, () => new PassThrough());

@@ -1,4 +1,4 @@
-/** What firmware sends and mosquitto lets in: wills outside the rights, placeholders for credentials, a password with its NUL. */
+/** Tests firmware quirks that mosquitto accepts: a will without permission, placeholder credentials and a NUL-terminated password. */
 import { pbkdf2Sync } from "node:crypto";
 import type { IClientOptions } from "mqtt";
 import { afterAll, expect, it } from "vitest";
@@ -20,7 +20,7 @@ await admin.ask("PUT", "/access/issuers?name=shop", {
 });
 const device = await certify("CN=dev", { by: root });
 
-/** The user that a client is let in as; "" for none. */
+/** Connects, and returns the user that the client is authenticated as, or "" if it is anonymous. */
 async function userOf(address: string, options: IClientOptions): Promise<string | undefined> {
   const client = await mqttAt(address, options);
   const { clients } = await admin.ask<{ clients: { id: string; user: string }[] }>("GET", "/clients");
@@ -32,7 +32,7 @@ it.for([
   [5, "state", "not_authorized"],
   [4, "$SYS/broker/uptime", "invalid_topic"],
 ] as const)(
-  "level %i is let in with a will for %s, which is dropped and logged",
+  "a client of protocol level %i with a forbidden will for %s connects, and the will is dropped and logged",
   async ([protocolVersion, topic, code]) => {
     const clientId = `reader-${protocolVersion}-${code}`;
     const monitor = await mqttAt(url, asRoot);
@@ -52,7 +52,7 @@ it.for([
   },
 );
 
-it("a password without a name is ignored, unless it is a token", async () => {
+it("a password without a user name is ignored, unless it is a token", async () => {
   expect(await userOf(url, { username: "", password: "placeholder" })).toBe("");
   expect(await userOf(url, { username: "", password: await tokenOf("ana") })).toBe("ana");
   const expired = await tokenOf("ana", -3_600);
@@ -60,7 +60,7 @@ it("a password without a name is ignored, unless it is a token", async () => {
   await expect(mqttAt(url, { username: "who", password: "x" })).rejects.toMatchObject({ code: 0x86 });
 });
 
-it("a name and a password beside a certificate are ignored, unless they could log in", async () => {
+it("placeholder credentials beside a client certificate are ignored, but real ones are checked", async () => {
   const secure = `mqtts://${mqtts}`;
   expect(await userOf(secure, { ...device, username: "DVES_USER", password: "DVES_PASS" })).toBe("dev");
   expect(await userOf(secure, { ...device, username: "dev", password: "x" })).toBe("dev");
@@ -74,7 +74,7 @@ it("a name and a password beside a certificate are ignored, unless they could lo
     await expect(mqttAt(secure, options)).rejects.toMatchObject({ code: 0x86 });
 });
 
-it("an imported password fits with and without a NUL behind it, whichever comes first", async () => {
+it("an imported password matches with and without a trailing NUL", async () => {
   const salt = Buffer.from("twelve bytes");
   const hash = `$7$101$${salt.toString("base64")}$${pbkdf2Sync("pw", salt, 101, 64, "sha512").toString("base64")}`;
   await admin.ask("POST", "/access/import", { passwords: `fleet:${hash}\n` });

@@ -1,4 +1,4 @@
-/** One live connection a client id, and what else the group ends (MQTT 5.0, 3.1.4, 4.13): who is told what. */
+/** Tests session takeover and other disconnects by the server (MQTT 5.0, 3.1.4 and 4.13), and the reason code of each. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";
@@ -19,7 +19,7 @@ const OPEN_ELSEWHERE = {
   will: null,
 } as const;
 
-/** Comes back to its session. */
+/** Reconnects and resumes the session. */
 async function resumed(): Promise<RawClient> {
   const client = await RawClient.open(server.port);
   client.send(connectPacket("me", KEPT));
@@ -27,8 +27,8 @@ async function resumed(): Promise<RawClient> {
   return client;
 }
 
-describe("taken over (MQTT-3.1.4-3)", () => {
-  it("by a connection to another node, of whatever version", async () => {
+describe("session takeover (MQTT-3.1.4-3)", () => {
+  it("a connection to another node disconnects the old one, in MQTT 5.0 and 3.1.1", async () => {
     const first = await connected(server.port, "me");
     const other = await RawClient.connected(server.port, "other");
     server.broker.performElsewhere("2", OPEN_ELSEWHERE);
@@ -37,18 +37,18 @@ describe("taken over (MQTT-3.1.4-3)", () => {
     await first.expectClosed();
     await other.expectClosed();
     await until(() => server.mqttServer.clients().length === 0);
-    // It is the other node's to say when that connection ends.
+    // The other node now owns the session, so this node must not close it.
     expect(server.broker.commands.some(({ kind }) => kind === "close-session")).toBe(false);
   });
 
-  it("and taken back from there", async () => {
+  it("a session can be taken back from another node", async () => {
     server.broker.performElsewhere("2", OPEN_ELSEWHERE);
     const client = await resumed();
     await client.expectNothing();
     expect(server.broker.state.sessions.byClientId("me")?.owner).toEqual({ node: "1", incarnation: 1 });
   });
 
-  it("what the first connection still has to say counts no more", async () => {
+  it("a pending SUBSCRIBE of the old connection has no effect", async () => {
     const first = await connected(server.port, "me", KEPT);
     const commit = server.broker.holdCommits();
     first.send(subscribePacket(1, [["a", 0]]));
@@ -61,8 +61,8 @@ describe("taken over (MQTT-3.1.4-3)", () => {
   });
 });
 
-describe("ended by others", () => {
-  it.each([true, false])("an operator of the group, forgetting the session: %s", async (forget) => {
+describe("a client is disconnected", () => {
+  it.each([true, false])("by an operator on any node (deleting the session: %s)", async (forget) => {
     const client = await connected(server.port, "me", KEPT);
     await server.broker.perform({ kind: "displace-session", clientId: "me", forget });
     await client.expect("e0 01 98");
@@ -71,7 +71,7 @@ describe("ended by others", () => {
     expect(server.metrics.of("refused kicked")).toBe(1);
   });
 
-  it("the group, which had not heard of this node: the client may come back", async () => {
+  it("when the cluster declares its node down, and can then resume its session", async () => {
     const client = await connected(server.port, "me", KEPT);
     server.broker.performElsewhere("2", { kind: "node-down", node: "1", incarnation: 1 });
     await client.expect("e0 01 89");
@@ -80,7 +80,7 @@ describe("ended by others", () => {
     await resumed();
   });
 
-  it("an operator of this node: the session goes on without a connection", async () => {
+  it("by an operator on its own node, and its session stays", async () => {
     const client = await connected(server.port, "me", KEPT);
     expect(server.mqttServer.kick("me")).toBe(true);
     await client.expect("e0 01 98");
@@ -88,7 +88,7 @@ describe("ended by others", () => {
     await until(() => server.broker.state.sessions.byClientId("me")?.owner === null);
   });
 
-  it("a snapshot in place of the state, in which the session is another's: the others stay", async () => {
+  it("when a snapshot shows that its session has moved, while other clients stay", async () => {
     const gone = await connected(server.port, "me");
     const stays = await connected(server.port, "stays");
     server.broker.replaceState(() => server.broker.performElsewhere("2", OPEN_ELSEWHERE));
@@ -100,20 +100,20 @@ describe("ended by others", () => {
 
 describe("the MQTT server stops", () => {
   it.each([
-    ["nowhere else to go", null, "e0 01 8b"],
-    ["another node to go to (4.11)", "b:1883", "e0 0b 9c 09 1c 00 06 'b:1883'"],
-  ])("with %s", async (_what, elsewhere, disconnect) => {
+    ["0x8b if there is no other node", null, "e0 01 8b"],
+    ["0x9c and the address of another node (4.11)", "b:1883", "e0 0b 9c 09 1c 00 06 'b:1883'"],
+  ])("and sends DISCONNECT with %s", async (_what, elsewhere, disconnect) => {
     const leaving = await startMqtt();
     leaving.broker.elsewhere = elsewhere;
     const client = await connected(leaving.port, "me", KEPT);
     await leaving.close();
     await client.expect(disconnect);
     await client.expectClosed();
-    // The group was told before the MQTT server was done.
+    // The end of the connection was committed before the MQTT server finished stopping.
     expect(leaving.broker.state.sessions.byClientId("me")?.owner).toBeNull();
   });
 
-  it("lets a client in that waits for its session, to tell it", async () => {
+  it("and sends CONNACK, then DISCONNECT, to a client whose session was still being opened", async () => {
     const leaving = await startMqtt();
     const commit = leaving.broker.holdCommits();
     const client = await RawClient.open(leaving.port);

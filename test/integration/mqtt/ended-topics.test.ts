@@ -1,4 +1,4 @@
-/** Clients that want a topic which has ended get what is published when its name comes back: those that stayed, and those that were away. */
+/** Tests that subscribers of an expired empty topic, online or offline, get its messages when it is created again. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { RawClient } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";
@@ -15,14 +15,14 @@ beforeEach(async () => {
 
 afterEach(() => server.close());
 
-/** As the leader does it when no message is kept any more. */
+/** Removes the topic, as the leader does once it has no messages left. */
 async function end(name: string): Promise<void> {
   const topic = server.broker.topics.get(name)!;
   await server.broker.perform({ kind: "end-topics", topics: [topic] });
   expect(server.broker.topics.get(name)).toBeUndefined();
 }
 
-it("a session that is there, kept or not", async () => {
+it("clean and persistent sessions get the messages of a topic that expired and was created again", async () => {
   const clients = [await connected(server.port, "kept", KEPT), await connected(server.port, "passing")];
   for (const client of clients) await subscribe(client, "reply/1", 1);
   await publish(publisher, "reply/1", "before");
@@ -33,7 +33,7 @@ it("a session that is there, kept or not", async () => {
   for (const client of clients) await client.expect(publishPacket("reply/1", "after", { id: 2 }));
 });
 
-it("a session that was away", async () => {
+it("an offline session gets its messages although a topic expired meanwhile", async () => {
   const before = await connected(server.port, "kept", KEPT);
   await subscribe(before, "reply/1", 1);
   before.send("e0 00");

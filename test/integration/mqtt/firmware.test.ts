@@ -9,7 +9,7 @@ import { publish } from "../../unit/state-machine/fleet-commands.js";
 import { connectPacket, subscribePacket } from "./support/raw-client.js";
 import { startMqtt } from "./support/server.js";
 
-/** Takes small writes, and never finishes a large one. */
+/** A device that accepts small writes, and never finishes a large one. */
 class SlowDevice extends Duplex {
   isSubscribed = false;
   unsent: Buffer | null = null;
@@ -23,21 +23,26 @@ class SlowDevice extends Duplex {
   }
 }
 
-it.each(["retained", "live"])("600 devices with filters of their own share one %s firmware", async (kind) => {
-  const { broker, mqttServer } = await autoClose(startMqtt());
-  const firmware = publish("firmware", { retain: true, payload: new Uint8Array(900_000) });
-  if (kind === "retained") await broker.perform(firmware);
-  const devices = Array.from({ length: 600 }, () => new SlowDevice());
-  for (const [n, device] of devices.entries()) {
-    mqttServer.attach(device, `127.0.0.1:${n}`);
-    device.push(Buffer.concat([connectPacket(`d${n}`), subscribePacket(1, 1, "firmware", `commands/${n}`)]));
-  }
-  await until(() => devices.every(({ isSubscribed }) => isSubscribed));
-  if (kind === "live") await broker.perform(firmware);
-  await until(() => devices.every(({ unsent }) => unsent !== null));
-  for (const device of devices) device.destroy();
-  expect(new Set(devices.map(({ unsent }) => unsent?.buffer)).size).toBe(1);
-});
+it.each(["retained", "live"])(
+  "600 devices with different filters share one buffer for a %s firmware message",
+  async (kind) => {
+    const { broker, mqttServer } = await autoClose(startMqtt());
+    const firmware = publish("firmware", { retain: true, payload: new Uint8Array(900_000) });
+    if (kind === "retained") await broker.perform(firmware);
+    const devices = Array.from({ length: 600 }, () => new SlowDevice());
+    for (const [n, device] of devices.entries()) {
+      mqttServer.attach(device, `127.0.0.1:${n}`);
+      device.push(
+        Buffer.concat([connectPacket(`d${n}`), subscribePacket(1, 1, "firmware", `commands/${n}`)]),
+      );
+    }
+    await until(() => devices.every(({ isSubscribed }) => isSubscribed));
+    if (kind === "live") await broker.perform(firmware);
+    await until(() => devices.every(({ unsent }) => unsent !== null));
+    for (const device of devices) device.destroy();
+    expect(new Set(devices.map(({ unsent }) => unsent?.buffer)).size).toBe(1);
+  },
+);
 
 it.each(["mqtt", "ws"])("a default node delivers 1.2 MB over MQTT 3.1.1 at %s://", async (scheme) => {
   const { mqttPort, httpPort } = await autoClose(startTestNode());

@@ -1,4 +1,4 @@
-/** Windows and back-pressure: what is not acknowledged, not read or not committed yet stays bounded, and nothing is lost. */
+/** Tests flow control and backpressure: unacknowledged, unread and uncommitted data stays bounded, and nothing is lost. */
 import { connect } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -14,8 +14,8 @@ afterEach(() => server.close());
 
 const views = () => server.mqttServer.clients().map((client) => client.view());
 
-describe("the window of a QoS 1 subscriber", () => {
-  it("holds back what is beyond it, and goes on in order with each acknowledgement", async () => {
+describe("the in-flight window of a QoS 1 subscriber", () => {
+  it("holds back further messages when full, and releases them in order with each PUBACK", async () => {
     const client = await RawClient.connected(server.port, "subscriber");
     client.send(subscribePacket(1, 1, "w"));
     await client.expect("90 03 00 01 01");
@@ -36,7 +36,7 @@ describe("the window of a QoS 1 subscriber", () => {
     expect(next.toString("latin1")).toContain(`${String(limits.inflightMax).padStart(5, "0")}`);
     await client.expectNothing();
 
-    // Everything else is acknowledged as it comes: the rest arrives in order, no id is used twice.
+    // Acknowledge everything else as it arrives. The remaining messages must arrive in order.
     for (let id = 1; id <= limits.inflightMax + 2; id += 1) {
       if (id !== 3 && id !== 5) client.send(Buffer.from([0x40, 2, id >> 8, id & 255]));
     }
@@ -69,7 +69,7 @@ describe("the window of a QoS 1 subscriber", () => {
 });
 
 describe("a subscriber that does not read", () => {
-  it("costs a bounded buffer, and gets everything in order once it reads", async () => {
+  it("uses a bounded buffer, and gets everything in order once it reads", async () => {
     const slow = await RawClient.connected(server.port, "slow");
     slow.send(subscribePacket(1, 0, "big"));
     await slow.expect("90 03 00 01 00");
@@ -82,7 +82,7 @@ describe("a subscriber that does not read", () => {
       publisher.send(publishPacket("big", body, 1));
     }
     await publisher.take(4 * total);
-    // What the operating system took and the buffer are a small part of what was published.
+    // The socket's buffers and ours hold only a small part of what was published.
     await until(() => views().some(({ id, behind }) => id === "slow" && behind));
     expect(server.metrics.of("bytesOut")).toBeLessThan((total * body.length) / 2);
     slow.read();
@@ -92,7 +92,7 @@ describe("a subscriber that does not read", () => {
     }
   });
 
-  it("of its answers is not read either", async () => {
+  it("its PINGRESPs is not read from until it does", async () => {
     const socket = connect({ host: "127.0.0.1", port: server.port });
     socket.write(connectPacket("rude"));
     const pings = Buffer.from("c000".repeat(16 * 1024), "hex");
@@ -108,7 +108,7 @@ describe("a subscriber that does not read", () => {
       });
     };
     writeOn();
-    // The sockets' buffers fill up in both directions; then nothing moves, however often the server has its turn.
+    // The socket buffers fill in both directions. After that no write completes, however many event loop turns pass.
     const other = await RawClient.connected(server.port, "other");
     for (let turns = 0, before = -1; turns < 50; turns = written === before ? turns + 1 : 0) {
       before = written;
@@ -125,8 +125,8 @@ describe("a subscriber that does not read", () => {
   });
 });
 
-describe("a publisher that is quicker than the log", () => {
-  it("is not read past its ceiling, and every publish is acknowledged in the end", async () => {
+describe("a publisher that is faster than the log", () => {
+  it("is paused at the limit of in-flight publishes, and all are acknowledged in the end", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     const other = await RawClient.connected(server.port, "other");
     const commit = server.broker.holdCommits();
@@ -143,7 +143,7 @@ describe("a publisher that is quicker than the log", () => {
     }
   });
 
-  it("is not read past its ceiling in bytes", async () => {
+  it("is paused at the limit of in-flight bytes", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     const other = await RawClient.connected(server.port, "other");
     const commit = server.broker.holdCommits();
@@ -157,7 +157,7 @@ describe("a publisher that is quicker than the log", () => {
     await publisher.take(4 * total);
   });
 
-  it("does not wait for a queue that another user fills", async () => {
+  it("is not paused when another user has saturated the node", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     Object.assign(server.broker, { isSaturated: true, isFloodedByOther: () => true });
     for (const id of [1, 2]) {
@@ -166,7 +166,7 @@ describe("a publisher that is quicker than the log", () => {
     }
   });
 
-  it("waits while the node is saturated", async () => {
+  it("is paused while the node is saturated", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     server.broker.isSaturated = true;
     await publisher.publish("a", "1");

@@ -51,7 +51,7 @@ it.each([
     broker.commands.length = 0;
     return heapBytes();
   };
-  // The first clients also pay for compiled code.
+  // The first batch of clients is a warm-up, because its heap includes compiled code.
   const before = await heapWith(0);
   expect(((await heapWith(CLIENTS)) - before) / CLIENTS).toBeLessThan(bytesMax);
 });

@@ -1,4 +1,4 @@
-/** What the group holds of a session: its subscriptions are committed before they are answered, and so is what PUBREL relies on. */
+/** Tests the replicated state of a session: subscriptions are committed before SUBACK, and a PUBREC before PUBREL. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -28,7 +28,7 @@ afterEach(async () => {
   await server.close();
 });
 
-/** UNSUBSCRIBE. */
+/** Builds an UNSUBSCRIBE packet. */
 function unsubscribePacket(id: number, ...filters: readonly string[]): Buffer {
   return packet(0xa2, Buffer.from([id >> 8, id & 255, 0]), ...filters.map(text));
 }
@@ -42,7 +42,7 @@ function filters(id: string): readonly string[] {
   );
 }
 
-/** A client of 3.1.1 without a clean session. */
+/** Connects an MQTT 3.1.1 client with a persistent session. */
 async function older(): Promise<RawClient> {
   const client = await RawClient.open(server.port);
   client.send("10 0e 00 04 'MQTT' 04 00 00 00 00 02 'ab'");
@@ -50,13 +50,13 @@ async function older(): Promise<RawClient> {
   return client;
 }
 
-describe("its subscriptions", () => {
+describe("the subscriptions of a persistent session", () => {
   let client: RawClient;
   beforeEach(async () => {
     client = await connected(server.port, "me", KEPT);
   });
 
-  it("one reason code a filter, in their order (MQTT-3.8.4-6)", async () => {
+  it("get one reason code per filter, in order (MQTT-3.8.4-6)", async () => {
     const deep = Array.from({ length: limits.topicLevelsMax + 1 }, () => "a").join("/");
     const asked = ["q0", "q1", "q2", deep, "secret/#", "$share//x", "$share/g/s", "secret/x"];
     client.send(
@@ -69,7 +69,7 @@ describe("its subscriptions", () => {
     expect(filters("me")).toEqual(["$share/g/s", "q0", "q1", "q2", "secret/x"]);
   });
 
-  it("have identifiers and options like any (3.8.2.1.2, 3.8.3.1)", async () => {
+  it("support subscription identifiers and options (3.8.2.1.2, 3.8.3.1)", async () => {
     await subscribe(client, "own", 4 + 1);
     await subscribe(client, "kept", 8, "0b 07");
     client.send(publishPacket("own", "mine"));
@@ -82,10 +82,10 @@ describe("its subscriptions", () => {
 
   it.each([
     ["0: with every SUBSCRIBE", 0, [true, true]],
-    ["1: with the first alone", 0x10, [true, false]],
+    ["1: only with the first SUBSCRIBE", 0x10, [true, false]],
     ["2: never", 0x20, [false, false]],
   ] as const)(
-    "retained messages by Retain Handling %s (MQTT-3.3.1-9 to 3.3.1-11)",
+    "get retained messages by Retain Handling %s (MQTT-3.3.1-9 to 3.3.1-11)",
     async (_how, options, comes) => {
       await publish(publisher, "r", "x", { retain: true });
       for (const isThere of comes) {
@@ -96,7 +96,7 @@ describe("its subscriptions", () => {
     },
   );
 
-  it("UNSUBSCRIBE: whether there was such a filter, one code each (MQTT-3.11.3-2)", async () => {
+  it("get one UNSUBACK code per filter, which says whether it existed (MQTT-3.11.3-2)", async () => {
     client.send(
       subscribePacket(1, [
         ["a", 0],
@@ -112,7 +112,7 @@ describe("its subscriptions", () => {
     expect(filters("me")).toEqual(["a"]);
   });
 
-  it("an answer that is longer than the client takes is left out (MQTT-3.1.2-24)", async () => {
+  it("are made although a SUBACK above the client's maximum packet size is not sent (MQTT-3.1.2-24)", async () => {
     const narrow = await connected(server.port, "narrow", {
       ...KEPT,
       properties: `${KEPT.properties} 27 00 00 00 10`,
@@ -128,7 +128,7 @@ describe("its subscriptions", () => {
     expect(filters("narrow").length).toBe(13);
   });
 
-  it("past their ceiling (3.9.3: quota)", async () => {
+  it("get 0x97 (quota exceeded) over the subscription limit (3.9.3)", async () => {
     await server.close();
     server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_CLUSTER_VERSION) });
     client = await connected(server.port, "c", KEPT);
@@ -148,12 +148,12 @@ describe("its subscriptions", () => {
   });
 });
 
-describe("what the group has to commit", () => {
+describe("changes that need a commit", () => {
   it.each([
-    ["of a session that is kept", KEPT, "a"],
-    ["a shared one of any session", {}, "$share/g/a"],
+    ["a persistent session's subscription", KEPT, "a"],
+    ["a shared subscription", {}, "$share/g/a"],
   ])(
-    "%s: SUBACK and UNSUBACK come when it has, the client goes on meanwhile",
+    "%s gets SUBACK and UNSUBACK after the commit, and pings are answered meanwhile",
     async (_what, options, filter) => {
       const client = await connected(server.port, "me", options);
       const commit = server.broker.holdCommits();
@@ -165,7 +165,7 @@ describe("what the group has to commit", () => {
     },
   );
 
-  it("so many at a time: then the client is not read until half of them are answered", async () => {
+  it("a client with too many pending SUBSCRIBEs is not read from until they commit", async () => {
     const client = await connected(server.port, "me", KEPT);
     const commit = server.broker.holdCommits();
     const total = 3 * limits.subscribesInFlightMax;
@@ -183,7 +183,7 @@ describe("what the group has to commit", () => {
     expect(subscribes()).toBe(total);
   });
 
-  it("and does not take: SUBACK and UNSUBACK say so; 3.1.1 hears of failure, or the connection ends", async () => {
+  it("a rejected commit gives a failure code in SUBACK and UNSUBACK, but closes a 3.1.1 client on UNSUBSCRIBE", async () => {
     const client = await connected(server.port, "me", KEPT);
     const other = await older();
     server.broker.refusal = "overloaded";
@@ -206,18 +206,15 @@ describe("what the group has to commit", () => {
   it.each([
     ["subscribe", subscribePacket(1, [["a", 0]])],
     ["unsubscribe", unsubscribePacket(1, "a")],
-  ] as const)(
-    "and may have or not (%s): the connection ends, and the client asks again",
-    async (kind, asked) => {
-      const client = await connected(server.port, "me", KEPT);
-      server.broker.loseNext(kind);
-      client.send(asked);
-      await client.expect("e0 01 80");
-      await client.expectClosed();
-    },
-  );
+  ] as const)("an unknown outcome of %s closes the connection", async (kind, asked) => {
+    const client = await connected(server.port, "me", KEPT);
+    server.broker.loseNext(kind);
+    client.send(asked);
+    await client.expect("e0 01 80");
+    await client.expectClosed();
+  });
 
-  it("PUBREC of a message, before PUBREL lets the client forget it (MQTT-4.3.3-4)", async () => {
+  it("a PUBREC is committed before PUBREL is sent (MQTT-4.3.3-4)", async () => {
     const client = await connected(server.port, "me", KEPT);
     await subscribe(client, "a", 2);
     publisher.send(publishPacket("a", "x", { id: 1, qos: 2 }));
@@ -230,7 +227,7 @@ describe("what the group has to commit", () => {
   });
 });
 
-it("a client of 3.1.1 without a clean session finds what it missed (MQTT-3.1.2-5)", async () => {
+it("an MQTT 3.1.1 client with a persistent session gets the messages that it missed (MQTT-3.1.2-5)", async () => {
   const first = await older();
   first.send(v3Subscribe(1, 1, "a"));
   await first.expect("90 03 00 01 01");
@@ -242,7 +239,7 @@ it("a client of 3.1.1 without a clean session finds what it missed (MQTT-3.1.2-5
   await second.expect("20 02 01 00 32 06 00 01 'a' 00 01 'x'");
 });
 
-it("what retention took before the client came back is told in CONNACK, at most so many", async () => {
+it("CONNACK reports in jangada-lost how many messages retention removed while the client was offline", async () => {
   const first = await connected(server.port, "me", KEPT);
   await subscribe(first, "a", 1);
   first.drop();

@@ -34,21 +34,24 @@ const publish = (topic: string, ...lines: number[]) =>
     "content-type": "application/x-ndjson",
   });
 
-it.each(["member", "edge", "websocket"])("sends retained and then newest messages: %s", async (way) => {
-  await publishMessage(node.url, `${way}/1`, "retained", "?retain=true");
-  const { mqttPort } = way === "edge" ? await edgeOf([node]) : node;
-  const { client, receives } = await (way === "websocket"
-    ? reader(`ws://127.0.0.1:${node.httpPort}/mqtt`, { topicAliasMaximum: 4 })
-    : reader(mqttPort));
-  const { properties } = await subscribe(client, `${way}/+`, "10ms");
-  expect(properties?.userProperties).toEqual({ "jangada-applied": "latest" });
-  await publish(`${way}/1`, 1, 2, 3);
-  await receives("retained", "3");
-  await publishMessage(node.url, `${way}/1`, "", "?retain=true");
-  await receives("retained", "3", "");
-});
+it.each(["member", "edge", "websocket"])(
+  "jangada-latest sends the retained message, then only the newest ones: %s",
+  async (way) => {
+    await publishMessage(node.url, `${way}/1`, "retained", "?retain=true");
+    const { mqttPort } = way === "edge" ? await edgeOf([node]) : node;
+    const { client, receives } = await (way === "websocket"
+      ? reader(`ws://127.0.0.1:${node.httpPort}/mqtt`, { topicAliasMaximum: 4 })
+      : reader(mqttPort));
+    const { properties } = await subscribe(client, `${way}/+`, "10ms");
+    expect(properties?.userProperties).toEqual({ "jangada-applied": "latest" });
+    await publish(`${way}/1`, 1, 2, 3);
+    await receives("retained", "3");
+    await publishMessage(node.url, `${way}/1`, "", "?retain=true");
+    await receives("retained", "3", "");
+  },
+);
 
-it("keeps a pending value when the interval changes, outlives the topic, and unsubscribes", async () => {
+it("jangada-latest keeps a pending value across an interval change, survives a topic deletion, and ends on UNSUBSCRIBE", async () => {
   const { client, receives } = await reader();
   await subscribe(client, "a", "1h");
   await publish("a", 1);
@@ -68,7 +71,7 @@ it("keeps a pending value when the interval changes, outlives the topic, and uns
   await receives("1", "3", "5", "8");
 });
 
-it("sends the pending values once when a filter becomes an ordinary subscription", async () => {
+it("pending values are sent once when a jangada-latest filter becomes an ordinary subscription", async () => {
   const { client, receives } = await reader();
   await subscribe(client, "plain/+", "1h");
   await publish("plain/1", 1);
@@ -84,7 +87,7 @@ it("sends the pending values once when a filter becomes an ordinary subscription
   await receives("1", "3", "4", "5", "6", "8");
 });
 
-it("leaves an overlapping ordinary subscription complete", async () => {
+it("an ordinary subscription that overlaps a jangada-latest one still gets every message", async () => {
   const { client, got } = await reader();
   await client.subscribeAsync("both/1", { qos: 1 });
   await subscribe(client, "both/+", "10ms");
@@ -92,7 +95,7 @@ it("leaves an overlapping ordinary subscription complete", async () => {
   await expect.poll(() => got.toSorted()).toEqual(["1", "2", "3", "3"]);
 });
 
-it("rejects what cannot work, with the remedy", async () => {
+it("an invalid use of jangada-latest is rejected with the remedy", async () => {
   const { client } = await reader();
   const persistent = (await reader(node.mqttPort, { sessionExpiryInterval: 60 })).client;
   const rejects = async (reason: string, ...request: Parameters<typeof subscribe>) =>

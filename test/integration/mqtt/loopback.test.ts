@@ -1,4 +1,4 @@
-/** `localhost` is 127.0.0.1 to some programs and ::1 to others: a node that serves its own machine is at both, for MQTT and for HTTP. */
+/** `localhost` resolves to 127.0.0.1 or ::1, depending on the program, so a node on loopback serves MQTT and HTTP on both. */
 
 import { createServer, type Server } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -15,7 +15,7 @@ const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === "::1"),
 );
 
-/** Another program at an address. */
+/** Listens on an address, as another program would. */
 async function occupy(host: string, port: number): Promise<Server> {
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve, reject) => {
@@ -24,7 +24,7 @@ async function occupy(host: string, port: number): Promise<Server> {
   return server;
 }
 
-/** Both protocol servers by themselves: each with its warnings. */
+/** Starts either protocol server on its own, with a logger for its warnings. */
 const SERVERS = {
   MQTT: (host: string, port: number, logger: Logger) => startMqtt({ host, port, logger }),
   HTTP: (host: string, port: number, logger: Logger) => startHttpHost({ host, port, logger }),
@@ -36,7 +36,7 @@ describe("on a machine with IPv6", () => {
   });
 
   it.each(["127.0.0.1", "localhost"])(
-    "--host %s: both addresses, at the port that was picked",
+    "--host %s listens on both 127.0.0.1 and ::1, on the same ports",
     async (host) => {
       const node = await startTestNode({ host });
       const { mqttPort, httpPort } = node;
@@ -53,7 +53,7 @@ describe("on a machine with IPv6", () => {
     },
   );
 
-  it("tells of itself what it told before", async () => {
+  it("the node still reports 127.0.0.1 as its address", async () => {
     const node = await startTestNode();
     expect(node.node.mqtt).toBe(`127.0.0.1:${node.mqttPort}`);
     expect(node.node.http).toBe(`127.0.0.1:${node.httpPort}`);
@@ -63,9 +63,9 @@ describe("on a machine with IPv6", () => {
   it.for([
     ["127.0.0.2", "127.0.0.1"],
     ["::1", "127.0.0.1"],
-  ] as const)("--host %s is that address alone", async ([host, other], context) => {
+  ] as const)("--host %s listens only on that address", async ([host, other], context) => {
     if (host === "127.0.0.2") needsLinux(context, "all addresses of 127.0.0.0/8");
-    // A port that the system picks for one address may be another test's at the other.
+    // A port that the system picks for one address may be in use by another test on the other address.
     const node = await startTestNode({ host, mqttPort: await freePort(), httpPort: await freePort() });
     expect([await accepts(node.mqttPort, host), await accepts(node.httpPort, host)]).toEqual([true, true]);
     expect([await accepts(node.mqttPort, other), await accepts(node.httpPort, other)]).toEqual([
@@ -76,7 +76,7 @@ describe("on a machine with IPv6", () => {
   });
 
   it.each(["MQTT", "HTTP"] as const)(
-    "%s: where another program has the port at ::1, the node says so and serves",
+    "%s: if the port is in use on ::1, the server logs a warning and serves on 127.0.0.1",
     async (name) => {
       const port = await freePort();
       const other = await occupy("::1", port);

@@ -1,6 +1,7 @@
 /**
- * Bytes that no client may send: the connection ends, the reason is counted, and everybody else is served as before. Each row names
- * the clause of MQTT 3.1.1 that it breaks. The decoders' own tables are in test/unit/mqtt/packets.
+ * Tests packets that no client may send: the connection is closed, the reason is counted, and other clients are
+ * unaffected. Each row names the clause of MQTT 3.1.1 that it breaks. The decoders have their own tables in
+ * test/unit/mqtt/packets.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -42,7 +43,7 @@ async function isRefused(client: RawClient, code: string): Promise<void> {
 
 type Row = readonly [string, string | Buffer, string];
 
-describe("as the first packet", () => {
+describe("an invalid first packet closes the connection", () => {
   const rows: readonly Row[] = [
     ["PINGREQ before CONNECT (MQTT-3.1.0-1)", "c0 00", "protocol_violation"],
     ["PUBLISH before CONNECT (MQTT-3.1.0-1)", publishPacket("a", "b"), "protocol_violation"],
@@ -97,12 +98,12 @@ describe("as the first packet", () => {
   });
 });
 
-describe("from a connected client", () => {
+describe("an invalid packet from a connected client closes the connection", () => {
   const rows: readonly Row[] = [
     ["type 0 (2.2.1)", "00 00", "protocol_violation"],
-    ["type 0, by its first byte alone (2.2.1)", "0a", "protocol_violation"],
+    ["type 0, refused by its first byte alone (2.2.1)", "0a", "protocol_violation"],
     ["type 15 (2.2.1)", "f0 00", "malformed_packet"],
-    ["CONNACK, which servers send (2.2.1)", "20 02 00 00", "protocol_violation"],
+    ["CONNACK, which only servers send (2.2.1)", "20 02 00 00", "protocol_violation"],
     ["PINGREQ with reserved flags (MQTT-2.2.2-2)", "c1 00", "malformed_packet"],
     ["PINGREQ with a body (3.12)", "c0 01 00", "malformed_packet"],
     ["PUBACK with reserved flags (MQTT-2.2.2-2)", "42 02 00 01", "malformed_packet"],
@@ -125,7 +126,7 @@ describe("from a connected client", () => {
     ],
     ["PUBLISH with a topic beyond its end", "30 03 00 05 'a'", "malformed_packet"],
     ["PUBLISH without a body", "30 00", "malformed_packet"],
-    ["PUBLISH at QoS 1 without room for a packet id", "32 04 00 01 'a' 00", "malformed_packet"],
+    ["PUBLISH at QoS 1 that is too short for a packet id", "32 04 00 01 'a' 00", "malformed_packet"],
     ["SUBSCRIBE without a packet id", "82 01 00", "malformed_packet"],
     ["SUBSCRIBE without a body", "82 00", "malformed_packet"],
     ["SUBSCRIBE whose last filter has no QoS", "82 05 00 01 00 01 'a'", "malformed_packet"],
@@ -136,8 +137,8 @@ describe("from a connected client", () => {
       "malformed_packet",
     ],
     ["SUBSCRIBE with # that is not last (MQTT-4.7.1-2)", "82 0a 00 01 00 05 'a/#/b' 00", "malformed_packet"],
-    ["SUBSCRIBE with # beside another (MQTT-4.7.1-2)", "82 07 00 01 00 02 'a#' 00", "malformed_packet"],
-    ["SUBSCRIBE with + beside another (MQTT-4.7.1-3)", "82 09 00 01 00 04 'a+/b' 00", "malformed_packet"],
+    ["SUBSCRIBE with # inside a level (MQTT-4.7.1-2)", "82 07 00 01 00 02 'a#' 00", "malformed_packet"],
+    ["SUBSCRIBE with + inside a level (MQTT-4.7.1-3)", "82 09 00 01 00 04 'a+/b' 00", "malformed_packet"],
     ["SUBSCRIBE with an empty filter (MQTT-4.7.3-1)", "82 05 00 01 00 00 00", "malformed_packet"],
     ["SUBSCRIBE with a control character (1.5.3)", "82 07 00 01 00 02 'a' 07 00", "malformed_packet"],
     ["SUBSCRIBE with a filter with NUL (MQTT-1.5.3-2)", "82 07 00 01 00 02 'a' 00 00", "malformed_packet"],
@@ -156,13 +157,13 @@ describe("from a connected client", () => {
     await isRefused(client, code);
   });
 
-  it("nothing after the bad packet is handled", async () => {
+  it("and the packets after it are not processed", async () => {
     const client = await RawClient.connected(server.port, "culprit");
     client.send(Buffer.concat([bytes("c1 00"), publishPacket("bystander/2", "late", 1)]));
     await isRefused(client, "malformed_packet");
   });
 
-  it("what came before the bad packet is handled", async () => {
+  it("but the packets before it are processed", async () => {
     const client = await RawClient.connected(server.port, "culprit");
     client.send(Buffer.concat([publishPacket("bystander/2", "early"), bytes("c1 00")]));
     await client.expectClosed();
@@ -170,19 +171,19 @@ describe("from a connected client", () => {
   });
 });
 
-describe("what looks bad and is not", () => {
+describe("unusual input that is tolerated", () => {
   let client: RawClient;
   beforeEach(async () => {
     client = await RawClient.connected(server.port, "honest");
   });
   afterEach(() => client.drop());
 
-  it("PUBACK of an id that is not in use is passed over", async () => {
+  it("a PUBACK for an unused packet id is ignored", async () => {
     client.send("40 02 12 34");
     await client.expectNothing();
   });
 
-  it("packets of a QoS 2 exchange that never began are answered as if it had (4.4)", async () => {
+  it("PUBREL and PUBREC for an unknown QoS 2 exchange get the usual responses (4.4)", async () => {
     client.send("70 02 00 01 62 02 00 02 50 02 00 03");
     await client.expect("70 02 00 02 62 02 00 03");
   });
@@ -204,7 +205,7 @@ describe("what looks bad and is not", () => {
     expect(server.metrics.of("dropped invalid_topic")).toBe(1);
   });
 
-  it("a topic may be empty levels, spaces and U+FEFF (4.7.3, MQTT-1.5.3-3)", async () => {
+  it("a topic may consist of empty levels, spaces or U+FEFF (4.7.3, MQTT-1.5.3-3)", async () => {
     for (const [index, topic] of ["/", "//", " ", "\ufeffa", "\ufffd"].entries()) {
       client.send(publishPacket(topic, "b", index + 1));
       await client.expect(Buffer.from([0x40, 2, 0, index + 1]));
@@ -212,7 +213,7 @@ describe("what looks bad and is not", () => {
     expect(server.broker.topics.page("\ufeff", null, 1).map(({ name }) => name)).toEqual(["\ufeffa"]);
   });
 
-  it("a connection without a byte does not hold others up", async () => {
+  it("a connection that sends nothing does not block others", async () => {
     const silent = await RawClient.open(server.port);
     await client.expectNothing();
     silent.drop();

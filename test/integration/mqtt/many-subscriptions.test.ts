@@ -1,4 +1,4 @@
-/** As many subscriptions as home automation and gateways have; past the ceiling each filter gets its code (MQTT-3.8.4-6), and the client stays. */
+/** Tests thousands of subscriptions per client. Over the limit each filter gets a reason code (MQTT-3.8.4-6), and the client stays. */
 import { afterEach, expect, it } from "vitest";
 import { type Clock, systemClock } from "../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -17,7 +17,7 @@ const names = (count: number, from = 0): string[] =>
 const granted = (suback: Buffer, count: number): boolean =>
   suback.subarray(-count).every((code) => code === 0);
 
-it("three thousand exact topics, five hundred a packet, and fifteen hundred more in one", async () => {
+it("a client can subscribe to 4,500 topics, with up to 1,500 in one packet", async () => {
   server = await startMqtt();
   const client = await RawClient.connected(server.port, "hub");
   for (let from = 0; from < 3_000; from += 500) {
@@ -34,12 +34,12 @@ it("three thousand exact topics, five hundred a packet, and fifteen hundred more
 });
 
 const SESSIONS = [
-  ["that ends with its connection", {}],
-  ["that is kept", v5.KEPT],
+  ["clean", {}],
+  ["persistent", v5.KEPT],
 ] as const;
 
 it.each(SESSIONS)(
-  "a session %s: past the ceiling a new filter is told so and logged, one that is there is replaced",
+  "at the subscription limit of a %s session, a new filter is refused and logged, and an existing one is replaced",
   async (_what, options) => {
     const lines: object[] = [];
     const logger = { ...silentLogger, warn: (facts: object) => void lines.push(facts) };
@@ -72,7 +72,7 @@ it.each(SESSIONS)(
   },
 );
 
-it("a change that took long is followed by a rest of the client, in which others are served", async () => {
+it("after a slow SUBSCRIBE the client is paused, while others are served", async () => {
   let nowMs = 0;
   let wake = (): void => undefined;
   const clock: Clock = {
@@ -102,7 +102,7 @@ it("a change that took long is followed by a rest of the client, in which others
   await client.expect("d0 00");
 });
 
-it("3.1.1 hears of a failure for each filter that is too many (3.9.3)", async () => {
+it("an MQTT 3.1.1 client gets 0x80 for each filter over the limit (3.9.3)", async () => {
   server = await startMqtt({ subscriptionsMax: 2 });
   const client = await RawClient.connected(server.port, "hub");
   client.send(subscribePacket(1, 1, "a", "b", "c"));
@@ -110,7 +110,7 @@ it("3.1.1 hears of a failure for each filter that is too many (3.9.3)", async ()
   await client.expectNothing();
 });
 
-it("filters that wait for commit count: a client that asks on has no more in the end", async () => {
+it("subscriptions that are not yet committed count towards the limit", async () => {
   server = await startMqtt({ subscriptionsMax: 5 });
   const client = await v5.connected(server.port, "hub", v5.KEPT);
   const commit = server.broker.holdCommits();

@@ -1,4 +1,4 @@
-/** The bridge of a real mosquitto, where one is installed: what is said on either side is there once on both, and retained as it was. */
+/** Tests the bridge of a real mosquitto, if installed: every message appears once on both sides, with its retain flag. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt, { type MqttClient } from "mqtt";
@@ -9,7 +9,7 @@ import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
-/** A mosquitto whose bridge to the node is up and has subscribed. */
+/** Starts mosquitto, and waits until its bridge to the node has connected and subscribed. */
 async function startMosquitto(
   program: string,
   directory: string,
@@ -27,7 +27,7 @@ async function startMosquitto(
   return mosquitto;
 }
 
-/** Hears everything, as one that passes messages on would. */
+/** Subscribes to everything with Retain As Published, and records the messages. */
 async function listenerOn(port: number): Promise<{ readonly client: MqttClient; readonly heard: string[] }> {
   const client = await mqtt.connectAsync({ port, protocolVersion: 5 });
   const heard: string[] = [];
@@ -39,9 +39,9 @@ async function listenerOn(port: number): Promise<{ readonly client: MqttClient; 
 }
 
 it.for([
-  ["as it comes", ""],
+  ["with the default protocol", ""],
   ["over MQTT 5.0", "bridge_protocol_version mqttv50"],
-] as const)("`topic # both 1`, %s", async ([, more], { skip, onTestFinished }) => {
+] as const)("a bridge %s relays each message once", async ([, more], { skip, onTestFinished }) => {
   const program = findProgram("mosquitto") ?? skip("mosquitto is not installed here");
   const node = await startTestNode();
   onTestFinished(() => node.close());
@@ -55,7 +55,7 @@ it.for([
   onTestFinished(async () => {
     for (const { client } of [site, centre]) await client.endAsync();
   });
-  // Each is heard on the other side before the next is said: what came back of it would stand between them.
+  // Each message arrives on the other side before the next is sent, so an echo would appear between them.
   const said = ["up one, retained", "down two, retained", "up three", "down four"];
   for (const [index, line] of said.entries()) {
     const [topic = "", payload = ""] = line.split(/[ ,]/);

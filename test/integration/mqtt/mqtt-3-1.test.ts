@@ -11,7 +11,7 @@ import { mqttAt, placeOf, startTlsNode } from "../tls/support.js";
 import { bytes, packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";
 
-describe("on the wire", () => {
+describe("MQTT 3.1 packets", () => {
   let server: TestServer;
   beforeEach(async () => {
     server = await startMqtt({ subscriptionsMax: 2 });
@@ -29,8 +29,8 @@ describe("on the wire", () => {
     ["a client id of more than 23 characters", "02", `00 18 '${"x".repeat(24)}'`],
     ["the reserved flag", "03", "00 01 'c'"],
     ["a will's QoS and retain flag without a will", "2a", "00 01 'c'"],
-    ["flags for a name and a password that are not there", "c2", "00 01 'c'"],
-    ["a flag for a password that is not there", "c2", "00 01 'c' 00 01 'u'"],
+    ["the user name and password flags without their fields", "c2", "00 01 'c'"],
+    ["the password flag without a password", "c2", "00 01 'c' 00 01 'u'"],
   ])("CONNECT may have %s", async (_, flags, rest) => {
     await (await connect(flags, rest)).expectNothing();
     expect(server.mqttServer.clients().map((client) => client.view())).toMatchObject([{ protocol: "3.1" }]);
@@ -40,7 +40,7 @@ describe("on the wire", () => {
     await (await connect("02", "00 00", { code: "02" })).expectClosed();
   });
 
-  it("a kept session goes on, and CONNACK has no flag to say so", async () => {
+  it("a persistent session resumes, and CONNACK has no Session Present flag", async () => {
     const first = await connect("00", "00 01 'c'");
     first.send(subscribePacket(1, 1, "a"));
     await first.expect("90 03 00 01 01");
@@ -64,7 +64,7 @@ describe("on the wire", () => {
     await client.expect("70 02 00 03 70 02 00 03 d0 00");
   });
 
-  it("a filter outside the rights is acknowledged and gets nothing", async () => {
+  it("a filter without permission is acknowledged but gets no messages", async () => {
     await server.broker.perform(change(user("root"), user("a"), grant("a", "read", "mine")));
     for (const flags of ["c2", "c0"]) {
       const client = await connect(flags, "00 01 'c' 00 01 'a' 00 02 'pw'");
@@ -76,12 +76,15 @@ describe("on the wire", () => {
     }
   });
 
-  it.each(["02", "00"])("a filter past a limit ends the connection, with flags %s", async (flags) => {
-    const client = await connect(flags, "00 01 'c'");
-    client.send(subscribePacket(1, 0, "a", "b", "c"));
-    await client.expectClosed();
-    expect(server.metrics.of("refused too_many_subscriptions")).toBe(1);
-  });
+  it.each(["02", "00"])(
+    "a filter over the subscription limit closes the connection (CONNECT flags %s)",
+    async (flags) => {
+      const client = await connect(flags, "00 01 'c'");
+      client.send(subscribePacket(1, 0, "a", "b", "c"));
+      await client.expectClosed();
+      expect(server.metrics.of("refused too_many_subscriptions")).toBe(1);
+    },
+  );
 
   it("a bridge does not get its own messages, and gets the retain flag of others", async () => {
     const site = await connect("02", "00 04 'site'", { level: "83" });

@@ -1,6 +1,6 @@
 /**
- * Clients that others wrote send one message that is refused among a hundred: the others arrive, in order, on one connection. MQTT.js always, with the options
- * that Node-RED gives it; mosquitto's and Paho's where they are installed.
+ * Third-party clients send 100 messages, of which one is rejected. The others must arrive in order, on one
+ * connection. MQTT.js always runs, with Node-RED's options. The mosquitto and Paho clients run if they are installed.
  */
 import { execFile } from "node:child_process";
 import mqtt from "mqtt";
@@ -16,7 +16,7 @@ afterEach(() => server.close());
 
 const TOPIC = "measured";
 const REFUSED_AT = 50;
-/** Longer than a payload may be. */
+/** A payload above the size limit. */
 const TOO_LONG = "x".repeat(1_200_000);
 const PAYLOADS = Array.from({ length: 100 }, (_, i) => (i === REFUSED_AT ? TOO_LONG : `${i}`));
 const ARRIVED = PAYLOADS.filter((payload) => payload !== TOO_LONG);
@@ -25,7 +25,7 @@ function arrived(): string[] {
   return server.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
 }
 
-/** At QoS 0 a client may have ended before the MQTT server has read all that it sent. */
+/** Polls, because at QoS 0 a client may exit before the MQTT server has read everything. */
 async function onOneConnection(): Promise<void> {
   await expect.poll(arrived).toEqual(ARRIVED);
   expect(server.metrics.of("connections")).toBe(1);
@@ -33,8 +33,8 @@ async function onOneConnection(): Promise<void> {
 
 const CASES = [4, 5].flatMap((version) => [0, 1, 2].map((qos) => [version, qos] as const));
 
-describe.each(CASES)("protocol level %i, QoS %i", (version, qos) => {
-  it("MQTT.js, as Node-RED has it", async () => {
+describe.each(CASES)("one oversized message among 100, at protocol level %i and QoS %i", (version, qos) => {
+  it("MQTT.js with Node-RED's options delivers the other 99 on one connection", async () => {
     const isNewer = version === 5;
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${server.port}`, {
       clientId: "nodered1",
@@ -56,13 +56,13 @@ describe.each(CASES)("protocol level %i, QoS %i", (version, qos) => {
     await onOneConnection();
   });
 
-  it("mosquitto_pub -l", async (context) => {
+  it("mosquitto_pub -l delivers the other 99 on one connection", async (context) => {
     const args = ["-V", isFive(version) ? "mqttv5" : "mqttv311", "-h", "127.0.0.1", "-p", `${server.port}`];
     await feed(programOr(context, "mosquitto_pub"), [...args, "-q", `${qos}`, "-t", TOPIC, "-l"]);
     await onOneConnection();
   });
 
-  it("paho-mqtt", async (context) => {
+  it("paho-mqtt delivers the other 99 on one connection", async (context) => {
     const python = programOr(context, "python3");
     const isThere = await feed(python, ["-c", "import paho.mqtt.client"]).then(
       () => true,
@@ -80,11 +80,11 @@ function programOr(context: TestContext, name: string): string {
   return findProgram(name) ?? context.skip(`${name} is not installed here`);
 }
 
-/** Runs a program that reads a payload a line. */
+/** Runs a program, and writes one payload per line to its input. */
 function feed(program: string, args: readonly string[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = execFile(program, args, (error) => (error === null ? resolve() : reject(error)));
-    // One that reads nothing is gone before all is written.
+    // A program that does not read its input exits before the write completes.
     child.stdin?.on("error", () => undefined);
     child.stdin?.end(PAYLOADS.map((payload) => `${payload}\n`).join(""));
   });

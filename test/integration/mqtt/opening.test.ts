@@ -1,4 +1,4 @@
-/** CONNECT waits for the group (MQTT 5.0, 3.1.4): what happens meanwhile, and when the group says no, or nothing. */
+/** CONNECT waits for a commit (MQTT 5.0, 3.1.4). Tests what happens meanwhile, and when the commit is rejected or times out. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";
@@ -34,7 +34,7 @@ function opens(): number {
 }
 
 describe("while the session is not committed", () => {
-  it("nothing is said, and what the client sends waits (MQTT-3.1.4-4)", async () => {
+  it("nothing is sent to the client, and its further packets wait (MQTT-3.1.4-4)", async () => {
     const commit = server.broker.holdCommits();
     const client = await asked("eager");
     client.send(Buffer.concat([subscribePacket(1, [["a", 0]]), publishPacket("a", "x", { id: 7 })]));
@@ -55,7 +55,7 @@ describe("while the session is not committed", () => {
     }
   });
 
-  it("a client that leaves again is forgotten, and its will published (MQTT-3.1.2-8)", async () => {
+  it("a client that disconnects has its connection closed in the session, and its will published (MQTT-3.1.2-8)", async () => {
     const watcher = await connected(server.port, "watcher");
     await subscribe(watcher, "wills", 0);
     const commit = server.broker.holdCommits();
@@ -68,11 +68,11 @@ describe("while the session is not committed", () => {
   });
 
   it.each([
-    ["two log entries: both are accepted, then the first is taken over", 2],
-    ["one log entry: the first was never there", 1],
-  ])("two of one client id in %s (MQTT-3.1.4-3)", async (_what, entries) => {
+    ["two log entries are both accepted, then the first is taken over", 2],
+    ["one log entry give only the second a CONNACK", 1],
+  ])("two CONNECTs with one client id in %s (MQTT-3.1.4-3)", async (_what, entries) => {
     const commit = server.broker.holdCommits();
-    // While one entry is on its way the next gathers what comes.
+    // While one entry is being committed, later commands are batched into the next.
     if (entries === 1) void server.broker.perform({ kind: "tick" });
     const first = await asked("twin");
     await until(() => opens() === 1);
@@ -89,7 +89,7 @@ describe("while the session is not committed", () => {
     expect(server.mqttServer.clients().length).toBe(1);
   });
 
-  it("a place is taken: no more are let in than may be", async () => {
+  it("the connection already counts towards the connection limit", async () => {
     const small = await startMqtt({ connectionsMax: 1 });
     const commit = small.broker.holdCommits();
     const first = await RawClient.open(small.port);
@@ -109,13 +109,13 @@ describe("while the session is not committed", () => {
   });
 });
 
-describe("the group says no", () => {
+describe("when opening the session is rejected", () => {
   it.each([
     ["no_leader", "88"],
     ["overloaded", "89"],
     ["disk_full", "97"],
     ["shutting_down", "88"],
-  ] as const)("%s (3.2.2.2)", async (code, reason) => {
+  ] as const)("%s maps to its CONNACK reason code (3.2.2.2)", async (code, reason) => {
     server.broker.refusal = code;
     const client = await asked("a");
     await client.expect(`20 03 00 ${reason} 00`);
@@ -124,7 +124,7 @@ describe("the group says no", () => {
     expect(server.mqttServer.clients()).toEqual([]);
   });
 
-  it("no_leader, and another node may have one: to that one (4.11)", async () => {
+  it("no_leader redirects the client to another node, if one is known (4.11)", async () => {
     server.broker.refusal = "no_leader";
     server.broker.elsewhere = "b.example:1883";
     const client = await asked("a");
@@ -133,7 +133,7 @@ describe("the group says no", () => {
   });
 
   it.each([null, "b.example:1883"])(
-    "in 3.1.1 by closing the connection: clients come back after that, and take a return code for final (%s)",
+    "a 3.1.1 client is closed without a CONNACK, which it would treat as final (other node: %s)",
     async (elsewhere) => {
       server.broker.refusal = "no_leader";
       server.broker.elsewhere = elsewhere;
@@ -143,7 +143,7 @@ describe("the group says no", () => {
     },
   );
 
-  it("and CONNACK would be longer than the client takes: the session is closed again (MQTT-3.1.2-24)", async () => {
+  it("because CONNACK exceeds the client's maximum packet size, the session is closed again (MQTT-3.1.2-24)", async () => {
     const client = await asked("a", { properties: "27 00 00 00 0f" });
     await client.expectClosed();
     await until(() => server.broker.state.sessions.byClientId("a") === undefined);
@@ -151,8 +151,8 @@ describe("the group says no", () => {
   });
 });
 
-describe("the group says nothing in time", () => {
-  it("the client is sent away, and a session that was opened all the same is closed", async () => {
+describe("when opening the session has an unknown outcome", () => {
+  it("the client is refused, and a session that was opened anyway is closed", async () => {
     server.broker.loseNext("open-session");
     const client = await asked("lost", KEPT);
     await client.expect("20 03 00 88 00");
@@ -160,7 +160,7 @@ describe("the group says nothing in time", () => {
     await until(() => server.broker.state.sessions.byClientId("lost")?.owner === null);
   });
 
-  it("not one that another connection has by then", async () => {
+  it("the session is not closed if another connection has taken it meanwhile", async () => {
     server.broker.loseNext("open-session");
     const first = await asked("lost", KEPT);
     await first.expect("20 03 00 88 00");
@@ -171,7 +171,7 @@ describe("the group says nothing in time", () => {
     expect(server.broker.state.sessions.byClientId("lost")?.owner).not.toBeNull();
   });
 
-  it("is asked again until it says something", async () => {
+  it("closing the session is retried until it succeeds", async () => {
     server.broker.loseNext("open-session");
     const client = await asked("lost", KEPT);
     await client.expect("20 03 00 88 00");

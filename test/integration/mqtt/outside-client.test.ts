@@ -1,4 +1,4 @@
-/** A client of others: MQTT.js, as applications use it. */
+/** Tests a third-party client, MQTT.js, as applications use it. */
 import type { IClientOptions, MqttClient } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { connectMqttJs } from "../../support/mqtt-js.js";
@@ -30,7 +30,7 @@ function collect(client: MqttClient): Received[] {
   return received;
 }
 
-it("publishes and subscribes at QoS 0 and 1, with wildcards", async () => {
+it("MQTT.js publishes and subscribes at QoS 0 and 1, with wildcards", async () => {
   const subscriber = await open();
   const received = collect(subscriber);
   await subscriber.subscribeAsync({ "praça/+": { qos: 1 }, "q0/#": { qos: 0 } });
@@ -45,13 +45,13 @@ it("publishes and subscribes at QoS 0 and 1, with wildcards", async () => {
   ]);
 });
 
-it("is granted QoS 2", async () => {
+it("MQTT.js is granted QoS 2", async () => {
   const client = await open();
   const [granted] = await client.subscribeAsync("a", { qos: 2 });
   expect(granted?.qos).toBe(2);
 });
 
-it("ten thousand messages at QoS 1, through the window, none lost, none twice", async () => {
+it("MQTT.js receives 10,000 QoS 1 messages in order, without loss or duplicates", async () => {
   const subscriber = await open();
   const received = collect(subscriber);
   await subscriber.subscribeAsync("n", { qos: 1 });
@@ -62,7 +62,7 @@ it("ten thousand messages at QoS 1, through the window, none lost, none twice", 
   expect(received.map(({ payload }) => payload)).toEqual(Array.from({ length: count }, (_, i) => `${i}`));
 });
 
-it("gets retained messages and can delete them", async () => {
+it("MQTT.js gets retained messages and can delete them", async () => {
   const publisher = await open();
   await publisher.publishAsync("state", "on", { qos: 1, retain: true });
   const late = await open();
@@ -78,7 +78,7 @@ it("gets retained messages and can delete them", async () => {
   expect(nothing).toEqual([]);
 });
 
-it("leaves a will behind when its connection breaks", async () => {
+it("the will of an MQTT.js client is published when its connection breaks", async () => {
   const watcher = await open();
   const received = collect(watcher);
   await watcher.subscribeAsync("will", { qos: 1 });

@@ -1,6 +1,6 @@
 /**
- * Clients that others wrote, each for a short session on a whole node: MQTT.js always, mosquitto's and Paho's where they are installed.
- * What is not here is skipped with its name.
+ * Runs a short session with each third-party client against a real node. MQTT.js always runs. The mosquitto and Paho
+ * clients run if they are installed, and are otherwise skipped by name.
  */
 import { execFile, spawn } from "node:child_process";
 import { promisify } from "node:util";
@@ -49,7 +49,7 @@ describe.each(["mqttv311", "mqttv5"])("mosquitto_pub and mosquitto_sub, %s,", (v
     await run(program, [...common(), "-t", topicOf(topic), "-m", payload, ...args]);
   }
 
-  it("a kept session, QoS 0, 1 and 2", async (context) => {
+  it("a persistent session gets the QoS 1 and 2 messages that it missed, but not QoS 0", async (context) => {
     const sub = programOr(context, "mosquitto_sub");
     const session = [...kept("keeper"), "-q", "2", "-t", topicOf("kept")];
     await subscribe(sub, ...session, "-E");
@@ -57,21 +57,21 @@ describe.each(["mqttv311", "mqttv5"])("mosquitto_pub and mosquitto_sub, %s,", (v
     expect(await subscribe(sub, ...session, ...print, "-C", "2")).toEqual(["1 0 at 1", "2 0 at 2"]);
   });
 
-  it("a retained message", async (context) => {
+  it("a new subscriber gets the retained message", async (context) => {
     const sub = programOr(context, "mosquitto_sub");
     await publish(context, "state", "on", "-q", "1", "-r");
     const filter = ["-q", "2", "-t", topicOf("state")];
     expect(await subscribe(sub, ...filter, ...print, "-C", "1")).toEqual(["1 1 on"]);
   });
 
-  it("a will", async (context) => {
+  it("a killed client's will is published", async (context) => {
     const sub = programOr(context, "mosquitto_sub");
     const session = [...kept("heir"), "-q", "1", "-t", topicOf("will")];
     await subscribe(sub, ...session, "-E");
     const will = ["--will-topic", topicOf("will"), "--will-payload", "gone", "--will-qos", "1"];
     await publish(context, "alive", "yes", "-q", "1", "-r");
     const mortal = spawn(sub, [...common(), "-t", topicOf("alive"), ...will]);
-    // What it prints first shows that it is there.
+    // Its first output shows that it has connected.
     await new Promise((resolve) => mortal.stdout.once("data", resolve));
     mortal.kill("SIGKILL");
     expect(await subscribe(sub, ...session, ...print, "-C", "1")).toEqual(["1 0 gone"]);
@@ -82,7 +82,7 @@ describe.each([
   [4, "3.1.1"],
   [5, "5.0"],
 ])("paho-mqtt, protocol level %i (%s)", (version) => {
-  it("a kept session, QoS 0, 1 and 2, a retained message, a will", async (context) => {
+  it("works with a persistent session, QoS 0, 1 and 2, a retained message and a will", async (context) => {
     const python = programOr(context, "python3");
     const found = await run(python, ["-c", "import paho.mqtt.client"]).then(
       () => true,

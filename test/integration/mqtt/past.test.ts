@@ -1,4 +1,4 @@
-/** A SUBSCRIBE with `jangada-last` or `jangada-since`. test/unit/mqtt/delivery/exactly-once.isolated.test.ts puts it through faults. */
+/** Tests replay by `jangada-last` and `jangada-since` in SUBSCRIBE. test/unit/mqtt/delivery/exactly-once.isolated.test.ts adds faults. */
 import {
   generate,
   type IConnectPacket,
@@ -32,7 +32,7 @@ const last = (count: number): UserProperties => ({ "jangada-last": String(count)
 const KEPT = { sessionExpiryInterval: 60 };
 const LOGIN = { username: "a", password: Buffer.from("pw") };
 
-/** The payload is the position. */
+/** Publishes one message to each topic, with its position as the payload. */
 async function publish(topics: string, more: Partial<OutgoingMessage> = {}): Promise<void> {
   const { broker } = server;
   for (const topic of topics.split(" "))
@@ -62,7 +62,7 @@ function subscription(
 class Reader {
   readonly raw: RawClient;
   connack: Packet | undefined;
-  /** Messages that came before an awaited answer. */
+  /** Messages that arrived while waiting for an acknowledgement. */
   readonly #early: IPublishPacket[] = [];
 
   constructor(raw: RawClient) {
@@ -116,7 +116,7 @@ class Reader {
     return packet;
   }
 
-  /** All that comes before a live message, which is published to this topic now. */
+  /** Publishes a live message to this topic, and returns all messages that arrive before it. */
   async rest(topic: string): Promise<IPublishPacket[]> {
     await publish(topic);
     const packets: IPublishPacket[] = [];
@@ -137,12 +137,12 @@ class Reader {
 
 describe.each([
   ["clean", {}],
-  ["kept", KEPT],
-])("a %s session", (_, session) => {
+  ["persistent", KEPT],
+])("replay for a %s session", (_, session) => {
   const connect = (more: IConnectPacket["properties"] = {}, login = {}) =>
     Reader.connect({ ...session, ...more }, login);
 
-  it("gets the last messages of all its filters together, with their time, and then live ones", async () => {
+  it("sends the last messages across all filters, with their timestamps, and then live ones", async () => {
     await publish("a b/1 c a");
     await publish("b/1", { properties: bytes("26 00 01 'k' 00 01 'v'") });
     const reader = await connect();
@@ -178,7 +178,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual(expected);
   });
 
-  it.each([0, 1] as const)("gets a past of several pages at QoS %i", async (qos) => {
+  it.each([0, 1] as const)("sends a history of several pages at QoS %i", async (qos) => {
     const all = Array.from({ length: 2_500 }, (_, index) => index + 1);
     await Promise.all(all.map((position) => publish("a", { qos, payload: Buffer.from(String(position)) })));
     const reader = await connect();
@@ -186,13 +186,13 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual(all);
   });
 
-  it("goes live on an empty node", async () => {
+  it("continues with live messages on an empty node", async () => {
     const reader = await connect();
     await reader.subscribe("a", last(5));
     expect(await reader.rest("a")).toEqual([]);
   });
 
-  it("gets retained and stored messages once and in order, whatever retention has left", async () => {
+  it("sends retained and stored messages once and in order, whatever retention has removed", async () => {
     for (let seed = 1; seed <= 15; seed += 1) {
       const { unit } = seededRandom(seed);
       const below = (count: number): number => Math.floor(unit() * count);
@@ -223,7 +223,7 @@ describe.each([
     expect(server.metrics.droppedTotal()).toBe(0);
   });
 
-  it("misses nothing that is published during the search, and has one search at a time", async () => {
+  it("misses nothing that is published during the history search, and runs one search at a time", async () => {
     await publish("a a b");
     const { store } = server.broker;
     const real = store.startOfHistory.bind(store);
@@ -238,7 +238,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([2, 4, 5, 3]);
   });
 
-  it("gets nothing again for a filter that it has, until it unsubscribes", async () => {
+  it("does not repeat for an existing filter until it is unsubscribed", async () => {
     await publish("a b", { retain: true });
     const reader = await connect();
     await reader.subscribe("a", ALL);
@@ -259,7 +259,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([1, 3, 4]);
   });
 
-  it("gets the backlog of an overlapping subscription first, and then the whole past under the new identifier", async () => {
+  it("sends the backlog of an overlapping subscription first, then the history under the new identifier", async () => {
     await publish("a");
     const reader = await connect({ receiveMaximum: 1 });
     await reader.subscribe("#");
@@ -274,7 +274,7 @@ describe.each([
     ).toBe("2: 3: 4: 1:7 2:7 4:7 5:7");
   });
 
-  it("ends the past of a filter at its UNSUBSCRIBE, also if it subscribes again", async () => {
+  it("stops for a filter on UNSUBSCRIBE, even if the client subscribes again", async () => {
     await publish("a b a b a c");
     const reader = await connect({ receiveMaximum: 1 });
     await reader.subscribe("a b", ALL);
@@ -288,7 +288,7 @@ describe.each([
     await until(() => server.broker.state.sessions.byClientId("c")!.passes.length === 0);
   });
 
-  it("gets the past of each of many SUBSCRIBEs, between ordinary ones", async () => {
+  it("works for each of many SUBSCRIBEs, mixed with ordinary ones", async () => {
     const topics = Array.from({ length: 200 }, (_, index) => `t/${index}`);
     for (const [index, topic] of topics.entries()) await publish(topic, { retain: index % 2 === 1 });
     const reader = await connect({ receiveMaximum: 1 });
@@ -299,7 +299,7 @@ describe.each([
     );
   });
 
-  it("goes on when the topic is deleted midway", async () => {
+  it("continues with live messages when the topic is deleted midway", async () => {
     await publish("a a a");
     const reader = await connect({ receiveMaximum: 1 });
     await reader.subscribe("a", ALL);
@@ -308,7 +308,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([1]);
   });
 
-  it("goes on when retention overtakes it, which is counted", async () => {
+  it("continues when retention overtakes it, and counts the dropped messages", async () => {
     await publish("a a a a a", { payload: Buffer.from("1".padEnd(300_000)) });
     await publish("a");
     const reader = await connect({ receiveMaximum: 1 });
@@ -321,7 +321,7 @@ describe.each([
     expect(server.metrics.of("dropped trimmed")).toBe(6 - got.length);
   });
 
-  it("leaves out its own messages under No Local, and those that expire before their turn", async () => {
+  it("skips the client's own messages under No Local, and those that expire before they are sent", async () => {
     const reader = await connect({ receiveMaximum: 1 });
     reader.send({ cmd: "publish", topic: "a", payload: "1", qos: 1, messageId: 9, dup: false, retain: true });
     await reader.answer();
@@ -335,7 +335,7 @@ describe.each([
     expect(got[1]!.properties!.messageExpiryInterval).toBe(50);
   });
 
-  it("gets a message without its time if only that fits its maximum packet size", async () => {
+  it("omits a message's timestamp if it would exceed the maximum packet size", async () => {
     for (const [index, length] of [1, 100, 200].entries())
       await publish("a", { payload: Buffer.from(String(index + 1).padEnd(length)) });
     const reader = await connect({ maximumPacketSize: 120 });
@@ -351,7 +351,7 @@ describe.each([
     });
   });
 
-  it("is refused a share with a past, but not the other filters", async () => {
+  it("is refused for a shared subscription, but not for the other filters", async () => {
     await publish("a");
     const reader = await connect();
     expect(await reader.subscribe("$share/g/a $SYS/# a", ALL)).toMatchObject({
@@ -364,7 +364,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([1]);
   });
 
-  it("takes turns between its past and a busy share", async () => {
+  it("alternates with a busy shared subscription", async () => {
     await publish(Array(20).fill("a").join(" "));
     const reader = await connect({ receiveMaximum: 1 });
     await reader.subscribe("$share/g/s");
@@ -375,7 +375,7 @@ describe.each([
     expect(topics).toMatch(/a.*s.*a.*s/);
   });
 
-  it("counts and gets only what it may read", async () => {
+  it("counts and sends only the messages that the user may read", async () => {
     await publish("x x secret x secret");
     await server.broker.perform(change(user("a"), grant("a", "read", "x")));
     const reader = await connect({}, LOGIN);
@@ -385,7 +385,7 @@ describe.each([
   });
 });
 
-describe("a kept session that is cut off midway", () => {
+describe("a persistent session that disconnects during a replay", () => {
   async function begun(login = {}): Promise<Reader> {
     const reader = await Reader.connect({ ...KEPT, receiveMaximum: 1 }, login);
     await reader.subscribe("#", ALL);
@@ -394,7 +394,7 @@ describe("a kept session that is cut off midway", () => {
     return reader;
   }
 
-  it("goes on where it stopped, also at QoS 0, although its library subscribes again", async () => {
+  it("resumes where it stopped, also at QoS 0, even if its client subscribes again", async () => {
     await publish("r", { retain: true });
     await publish("a a");
     await publish("a", { qos: 0 });
@@ -407,7 +407,7 @@ describe("a kept session that is cut off midway", () => {
     expect(got.map(({ dup }) => dup)).toEqual([true, false, false, false]);
   });
 
-  it("by a revocation gets the rest without the lost topic", async () => {
+  it("because of a revocation gets the rest without the revoked topic", async () => {
     await publish("x y x y x");
     await server.broker.perform(change(user("a"), grant("a", "read", "x"), grant("a", "read", "y")));
     const first = await begun(LOGIN);
@@ -417,7 +417,7 @@ describe("a kept session that is cut off midway", () => {
     expect(positions(await reader.rest("x"))).toEqual([3, 5]);
   });
 
-  it("frees the identifiers of messages that are gone, when the next message needs one", async () => {
+  it("frees the packet id of a removed message when the next message needs it", async () => {
     await server.close();
     server = await startMqtt({ packetIds: 1 });
     await publish("a a a");
@@ -426,7 +426,7 @@ describe("a kept session that is cut off midway", () => {
     expect(positions(await (await Reader.connect(KEPT)).rest("a"))).toEqual([3]);
   });
 
-  it("by a takeover does not keep its shares waiting for the whole past", async () => {
+  it("because of a takeover serves its shared subscriptions before the replay ends", async () => {
     await publish(Array(50).fill("a").join(" "));
     await begun();
     await publish("a");
@@ -437,7 +437,7 @@ describe("a kept session that is cut off midway", () => {
     expect(got.slice(0, got.indexOf(50))).toContain(52);
   });
 
-  it("is told what retention has taken since", async () => {
+  it("gets jangada-lost for the messages that retention removed meanwhile", async () => {
     await publish("a a a a");
     await (await begun()).leave();
     trim("a", 3);
@@ -447,7 +447,7 @@ describe("a kept session that is cut off midway", () => {
   });
 });
 
-describe("SUBACK names the cause", () => {
+describe("a replay request is refused", () => {
   it.each([
     ...["", "-1", "1.5", "1e3", "ten", "100001"].map((text): [UserProperties, string] => [
       { "jangada-last": text },
@@ -458,7 +458,7 @@ describe("SUBACK names the cause", () => {
     [{ "jangada-since": "1700000000" }, "looks like seconds"],
     [{ "jangada-since": "yesterday" }, "jangada-since is a duration"],
     [{ "jangada-since": "2030-02-30T00:00:00Z" }, "jangada-since is a duration"],
-  ])("for %j, and nothing is subscribed", async (asked, cause) => {
+  ])("for the invalid %j, with the cause in SUBACK, and nothing is subscribed", async (asked, cause) => {
     const reader = await Reader.connect();
     expect(await reader.subscribe("a b", asked)).toMatchObject({
       granted: [0x83, 0x83],
@@ -469,7 +469,7 @@ describe("SUBACK names the cause", () => {
     expect(await reader.rest("c")).toEqual([]);
   });
 
-  it("for too many user properties, which are ignored without a request", async () => {
+  it("for oversized user properties, which an ordinary SUBSCRIBE may have", async () => {
     const reader = await Reader.connect();
     const other = Array(3).fill("x".repeat(30_000));
     expect((await reader.subscribe("a", { other, ...ALL })).properties?.reasonString).toContain(
@@ -478,13 +478,13 @@ describe("SUBACK names the cause", () => {
     expect((await reader.subscribe("a", { other })).granted).toEqual([1]);
   });
 
-  it("but not to a client that wants no problem information (MQTT-3.1.2-29)", async () => {
+  it("without a reason string if the client wants no problem information (MQTT-3.1.2-29)", async () => {
     const reader = await Reader.connect({ requestProblemInformation: false });
     reader.send(subscription("a", last(-1)));
     await reader.raw.expect("90 04 00 01 00 83");
   });
 
-  it("for a kept session during an upgrade, while a clean one is served", async () => {
+  it("for a persistent session during an upgrade, but not for a clean one", async () => {
     await server.close();
     server = await startMqtt({ broker: new FakeBroker(systemClock, 6) });
     await publish("a");
@@ -498,7 +498,7 @@ describe("SUBACK names the cause", () => {
     expect(positions(await clean.rest("a"))).toEqual([1]);
   });
 
-  it("for a search that fails; one that may succeed elsewhere ends the connection", async () => {
+  it("when the history search fails, and a retryable failure closes the connection", async () => {
     vi.spyOn(server.broker.store, "startOfHistory")
       .mockRejectedValueOnce(new Error("EIO"))
       .mockRejectedValueOnce(new JangadaError("not_ready", "paused"));

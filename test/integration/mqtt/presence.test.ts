@@ -1,4 +1,4 @@
-/** Presence by the user properties of CONNECT, and the announcements of clients under $clients/, on a whole node. */
+/** Tests presence through the user properties of CONNECT, and client events under $clients/, on a real node. */
 import type { IClientOptions } from "mqtt";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
@@ -17,7 +17,7 @@ async function connect(userProperties: Record<string, string | string[]> = {}, m
   return connectMqttJs(node.mqttPort, { properties, ...more });
 }
 
-/** The payloads of a topic, parsed, once there are so many. */
+/** Waits until a topic has `count` messages, and returns their parsed payloads. */
 function history(topic: string, count: number) {
   return eventually(async () => {
     const { messages = [] } = (await ask(node.url, `GET /topic/messages?topic=${encodeURIComponent(topic)}`))
@@ -31,7 +31,7 @@ const announce = (enabled: boolean) =>
   fetch(`${node.url}/presence/clients`, { method: "PUT", body: JSON.stringify({ enabled }) });
 
 describe("jangada-presence", () => {
-  it("is one presence for two connections, which ends with the last", async () => {
+  it("two connections share one presence, which ends when the last of them closes", async () => {
     const asked = { "jangada-presence": "online/ann", "jangada-grace": "0" };
     const first = await connect({ ...asked, "jangada-info": 'at "home"', other: "x" });
     const second = await connect(asked);
@@ -51,13 +51,13 @@ describe("jangada-presence", () => {
     [{ "jangada-presence": "a", "jangada-grace": "soon" }, 0x83],
     [{ "jangada-presence": "a", "jangada-info": "x".repeat(1_025) }, 0x83],
     [{ "jangada-grace": "5" }, 0x83],
-  ])("is refused in case %#", async (properties, code) => {
+  ])("a CONNECT with invalid presence properties is refused (case %#)", async (properties, code) => {
     await expect(connect(properties)).rejects.toMatchObject({ code });
   });
 });
 
 describe("$clients/", () => {
-  it("tells of those that are connected when it is turned on, and of each coming and going with its reason", async () => {
+  it("once enabled, reports the connected clients, then every connect and disconnect with its reason", async () => {
     const clientId = "hall/lamp#1";
     const topic = "$clients/hall%2Flamp%231";
     await connect({}, { clientId });
@@ -86,7 +86,7 @@ describe("$clients/", () => {
     });
   });
 
-  it("is read by its own filter alone, takes no publish, and keeps no state once it is turned off", async () => {
+  it("is not matched by #, rejects publishes, and clears its retained messages when disabled", async () => {
     await announce(true);
     const client = await connect({}, { clientId: "watcher" });
     const topics: string[] = [];
@@ -104,7 +104,7 @@ describe("$clients/", () => {
     );
   });
 
-  it("lets a client in when there is no room for its topic", async () => {
+  it("still accepts a client when the topic limit prevents creating its topic", async () => {
     await node.close();
     node = await startTestNode({ topicsMax: 1 });
     await announce(true);

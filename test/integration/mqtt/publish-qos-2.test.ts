@@ -1,4 +1,4 @@
-/** QoS 2 towards the server (MQTT 3.1.1 and 5.0, 4.3.3): once per packet identifier until PUBREL, byte for byte. */
+/** Tests inbound QoS 2 byte for byte (MQTT 3.1.1 and 5.0, 4.3.3): a packet identifier is published only once until PUBREL. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -24,7 +24,7 @@ function published(): string[] {
 interface Kind {
   readonly open: () => Promise<RawClient>;
   readonly publish: (id: number, payload: string, first?: number) => Buffer;
-  /** PUBCOMP of an identifier that is not in use. */
+  /** The expected PUBCOMP for an identifier that is not in use. */
   readonly unknown: string;
 }
 
@@ -54,10 +54,10 @@ function of3(connect: string): Kind {
 }
 
 const KINDS: readonly (readonly [string, Kind])[] = [
-  ["5.0, a session that ends with its connection", of5({}, "70 02 00 09")],
-  ["5.0, a session that is kept", of5(KEPT, "70 02 00 09")],
+  ["5.0, a clean session", of5({}, "70 02 00 09")],
+  ["5.0, a persistent session", of5(KEPT, "70 02 00 09")],
   ["3.1.1, a clean session", of3("10 0e 00 04 'MQTT' 04 02 00 00 00 02 'ab'")],
-  ["3.1.1, a session that is kept", of3("10 0e 00 04 'MQTT' 04 00 00 00 00 02 'ab'")],
+  ["3.1.1, a persistent session", of3("10 0e 00 04 'MQTT' 04 00 00 00 00 02 'ab'")],
 ];
 
 describe.each(KINDS)("%s", (_what, { open, publish, unknown }) => {
@@ -66,7 +66,7 @@ describe.each(KINDS)("%s", (_what, { open, publish, unknown }) => {
     client = await open();
   });
 
-  it("PUBREC when it is committed, not before; PUBCOMP after PUBREL (MQTT-4.3.3-8, 4.3.3-11)", async () => {
+  it("PUBREC is sent only after the commit, and PUBCOMP after PUBREL (MQTT-4.3.3-8, 4.3.3-11)", async () => {
     const commit = server.broker.holdCommits();
     client.send(publish(1, "x"));
     await until(() => server.broker.publishes.length === 1);
@@ -78,7 +78,7 @@ describe.each(KINDS)("%s", (_what, { open, publish, unknown }) => {
     expect(published()).toEqual(["x"]);
   });
 
-  it("the same identifier before PUBREL is the same message, with DUP or without (MQTT-4.3.3-10)", async () => {
+  it("an identifier that is repeated before PUBREL is stored once, with or without DUP (MQTT-4.3.3-10)", async () => {
     client.send(Buffer.concat([publish(1, "x"), publish(1, "x", 0x3c)]));
     await client.expect("50 02 00 01 50 02 00 01");
     client.send(publish(1, "x"));
@@ -86,7 +86,7 @@ describe.each(KINDS)("%s", (_what, { open, publish, unknown }) => {
     expect(published()).toEqual(["x"]);
   });
 
-  it("the same identifier after PUBCOMP is another message (MQTT-4.3.3-12)", async () => {
+  it("an identifier that is reused after PUBCOMP is a new message (MQTT-4.3.3-12)", async () => {
     for (const payload of ["x", "y"]) {
       client.send(publish(1, payload));
       await client.expect("50 02 00 01");
@@ -96,19 +96,19 @@ describe.each(KINDS)("%s", (_what, { open, publish, unknown }) => {
     expect(published()).toEqual(["x", "y"]);
   });
 
-  it("PUBRECs come in the order of the PUBLISHes, PUBCOMPs in that of the PUBRELs (MQTT-4.6.0-3, 4.6.0-4)", async () => {
+  it("PUBRECs follow the order of the PUBLISHes, and PUBCOMPs that of the PUBRELs (MQTT-4.6.0-3, 4.6.0-4)", async () => {
     client.send(Buffer.concat([publish(7, "a"), publish(3, "b"), publish(300, "c")]));
     await client.expect("50 02 00 07 50 02 00 03 50 02 01 2c");
     client.send("62 02 00 03 62 02 01 2c 62 02 00 07");
     await client.expect("70 02 00 03 70 02 01 2c 70 02 00 07");
   });
 
-  it("PUBREL of an identifier that is not in use is answered (3.7.2.1)", async () => {
+  it("a PUBREL for an unused identifier gets a PUBCOMP (3.7.2.1)", async () => {
     client.send("62 02 00 09");
     await client.expect(unknown);
   });
 
-  it("of a repeated PUBREL too", async () => {
+  it("a repeated PUBREL gets a PUBCOMP", async () => {
     client.send(publish(9, "x"));
     await client.expect("50 02 00 09");
     client.send("62 02 00 09");
@@ -118,7 +118,7 @@ describe.each(KINDS)("%s", (_what, { open, publish, unknown }) => {
   });
 });
 
-/** Comes back to its session. */
+/** Reconnects and resumes the session. */
 async function resumed(): Promise<RawClient> {
   const client = await RawClient.open(server.port);
   client.send(connectPacket("publisher", KEPT));
@@ -126,8 +126,8 @@ async function resumed(): Promise<RawClient> {
   return client;
 }
 
-describe("a session that is kept goes on", () => {
-  it("on another connection: what was received is not published again, and can be let go of", async () => {
+describe("QoS 2 after a reconnect", () => {
+  it("a persistent session does not store a resent message again, and accepts its PUBREL", async () => {
     const first = await connected(server.port, "publisher", KEPT);
     first.send(
       Buffer.concat([publishPacket("a", "x", { id: 1, qos: 2 }), publishPacket("a", "y", { id: 2, qos: 2 })]),
@@ -143,7 +143,7 @@ describe("a session that is kept goes on", () => {
     await until(() => server.broker.state.sessions.byClientId("publisher")?.incoming.size === 0);
   });
 
-  it("PUBREL whose PUBCOMP was lost is repeated, and that is no error (3.7.2.1)", async () => {
+  it("a PUBREL that is resent because its PUBCOMP was lost succeeds (3.7.2.1)", async () => {
     const first = await connected(server.port, "publisher", KEPT);
     first.send(publishPacket("a", "x", { id: 1, qos: 2 }));
     await first.expect("50 02 00 01");
@@ -155,7 +155,7 @@ describe("a session that is kept goes on", () => {
     await second.expect("70 02 00 01");
   });
 
-  it("not one that ended: the same identifier is another message there", async () => {
+  it("a new session treats an identifier of the ended session as a new message", async () => {
     const first = await connected(server.port, "publisher");
     first.send(publishPacket("a", "x", { id: 1, qos: 2 }));
     await first.expect("50 02 00 01");
@@ -167,22 +167,25 @@ describe("a session that is kept goes on", () => {
   });
 });
 
-describe("refused", () => {
+describe("when the commit is rejected", () => {
   it.each([
-    ["that ends with its connection", {}],
-    ["that is kept", KEPT],
-  ])("a session %s: the reason is in PUBREC, and the identifier is free (4.3.3)", async (_what, options) => {
-    const client = await connected(server.port, "publisher", options);
-    server.broker.refusal = "disk_full";
-    client.send(publishPacket("a", "x", { id: 1, qos: 2 }));
-    await client.expect("50 03 00 01 97");
-    server.broker.refusal = null;
-    client.send(publishPacket("a", "y", { id: 1, qos: 2 }));
-    await client.expect("50 02 00 01");
-    expect(published()).toEqual(["y"]);
-  });
+    ["clean", {}],
+    ["persistent", KEPT],
+  ])(
+    "a %s session gets the reason in PUBREC, and may reuse the identifier (4.3.3)",
+    async (_what, options) => {
+      const client = await connected(server.port, "publisher", options);
+      server.broker.refusal = "disk_full";
+      client.send(publishPacket("a", "x", { id: 1, qos: 2 }));
+      await client.expect("50 03 00 01 97");
+      server.broker.refusal = null;
+      client.send(publishPacket("a", "y", { id: 1, qos: 2 }));
+      await client.expect("50 02 00 01");
+      expect(published()).toEqual(["y"]);
+    },
+  );
 
-  it("a PUBREL that cannot be committed ends the connection: the client asks again on the next", async () => {
+  it("a PUBREL closes the connection, and succeeds after a reconnect", async () => {
     const client = await connected(server.port, "publisher", KEPT);
     client.send(publishPacket("a", "x", { id: 1, qos: 2 }));
     await client.expect("50 02 00 01");
@@ -197,26 +200,29 @@ describe("refused", () => {
   });
 });
 
-describe("publishes without a last answer (MQTT-3.3.4-9)", () => {
+describe("many unacknowledged publishes (MQTT-3.3.4-9)", () => {
   const many = (count: number, from = 1): Buffer =>
     Buffer.concat(Array.from({ length: count }, (_, i) => publishPacket("a", "x", { id: from + i, qos: 2 })));
 
   it.each([
-    ["that ends with its connection", {}],
-    ["that is kept", KEPT],
-  ])("a session %s: as many as there are identifiers, which Receive Maximum says", async (_what, options) => {
-    await server.broker.perform({ kind: "adopt-behaviour", clusterVersion: 2 });
-    const client = await connected(server.port, "publisher", options);
-    for (let from = 1; from <= 65_535; from += 13_107) {
-      client.send(many(13_107, from));
-      await client.take(4 * 13_107);
-    }
-    expect(published()).toHaveLength(65_535);
-    client.send("62 02 ff ff");
-    await client.expect("70 02 ff ff");
-  });
+    ["clean", {}],
+    ["persistent", KEPT],
+  ])(
+    "a %s session may have 65,535 unreleased QoS 2 messages, as Receive Maximum says",
+    async (_what, options) => {
+      await server.broker.perform({ kind: "adopt-behaviour", clusterVersion: 2 });
+      const client = await connected(server.port, "publisher", options);
+      for (let from = 1; from <= 65_535; from += 13_107) {
+        client.send(many(13_107, from));
+        await client.take(4 * 13_107);
+      }
+      expect(published()).toHaveLength(65_535);
+      client.send("62 02 ff ff");
+      await client.expect("70 02 ff ff");
+    },
+  );
 
-  it("a client that publishes faster at QoS 1 is only slowed, and so is one of 3.1.1", async () => {
+  it("a burst over the in-flight limit is fully acknowledged, at QoS 1 in 5.0 and at QoS 2 in 3.1.1", async () => {
     const client = await connected(server.port, "publisher");
     const total = 3 * limits.unreleasedMax;
     client.send(
@@ -231,8 +237,8 @@ describe("publishes without a last answer (MQTT-3.3.4-9)", () => {
   });
 });
 
-describe("5.0, a session that is kept, when the broker takes nothing", () => {
-  it("a message that it has is not refused when it comes again: its identifier would be free (MQTT-4.3.3-9)", async () => {
+describe("QoS 2 in an MQTT 5.0 persistent session while the broker rejects publishes", () => {
+  it("a resent message that is already stored still gets a successful PUBREC (MQTT-4.3.3-9)", async () => {
     const first = await connected(server.port, "publisher", KEPT);
     const commit = server.broker.holdCommits();
     first.send(publishPacket("a", "x", { id: 2, qos: 2 }));
@@ -253,7 +259,7 @@ describe("5.0, a session that is kept, when the broker takes nothing", () => {
     expect(published()).toEqual(["x", "y"]);
   });
 
-  it("a new one is refused, and its identifier is free (MQTT-4.3.3-9)", async () => {
+  it("a new message is refused with the reason in PUBREC (MQTT-4.3.3-9)", async () => {
     const client = await connected(server.port, "publisher", KEPT);
     server.broker.refusal = "disk_full";
     client.send(publishPacket("a", "x", { id: 2, qos: 2 }));
@@ -261,7 +267,7 @@ describe("5.0, a session that is kept, when the broker takes nothing", () => {
     expect(published()).toEqual([]);
   });
 
-  it("one that a full session has no room for is refused, and the connection goes on: only its client can make room", async () => {
+  it("a message over the session's limit of unreleased ones is refused, and accepted after a PUBREL", async () => {
     await server.close();
     server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_CLUSTER_VERSION) });
     const lost = await connected(server.port, "publisher", KEPT);

@@ -1,4 +1,4 @@
-/** PUBLISH and PUBACK towards the server (MQTT 3.1.1, 3.3 and 3.4). */
+/** Tests inbound PUBLISH and its PUBACK (MQTT 3.1.1, 3.3 and 3.4). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -8,7 +8,7 @@ import { until } from "../../support/until.js";
 import { publishPacket, RawClient } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";
 
-/** Answers commands when the test says so, with what it says. */
+/** A broker that lets the test choose the result of each publish, and when it arrives. */
 class UndecidedBroker extends FakeBroker {
   readonly waiting: ((result: CommandResult) => void)[] = [];
 
@@ -50,7 +50,7 @@ function published(): { topic: string; payload: string; qos: number; retain: boo
   }));
 }
 
-describe("QoS 1", () => {
+describe("a QoS 1 publish", () => {
   it("is acknowledged once it is committed, not before", async () => {
     const commit = server.broker.holdCommits();
     client.send("32 09 00 03 'a/b' 00 0a 'hi'");
@@ -68,12 +68,12 @@ describe("QoS 1", () => {
     expect(published().map(({ topic }) => topic)).toEqual(ids.map((id) => `t${id}`));
   });
 
-  it("with DUP is published like any other: nothing is remembered of an earlier connection", async () => {
+  it("with DUP set is acknowledged like any other", async () => {
     client.send("3a 06 00 01 'a' 00 01 'x'");
     await client.expect("40 02 00 01");
   });
 
-  it("counts what was taken in", async () => {
+  it("and a QoS 0 one are both counted in the message and byte metrics", async () => {
     client.send(Buffer.concat([publishPacket("a", "12345", 1), publishPacket("a", "678")]));
     await client.expect("40 02 00 01");
     await until(() => server.metrics.of("messagesIn") === 2);
@@ -90,7 +90,7 @@ describe("QoS 1", () => {
     },
   );
 
-  it("behind one that finds no room is acknowledged only if its topic is another", async () => {
+  it("that follows a retention_full failure is acknowledged only if it is for another topic", async () => {
     const broker = new UndecidedBroker();
     const undecided = await startMqtt({ broker });
     const other = await RawClient.connected(undecided.port, "publisher");
@@ -103,7 +103,7 @@ describe("QoS 1", () => {
     await undecided.close();
   });
 
-  it("is not acknowledged once one before it is unknown, although it was committed: the client sends both again", async () => {
+  it("that follows one with an unknown outcome gets no PUBACK, so that the client resends both", async () => {
     const broker = new UndecidedBroker();
     const undecided = await startMqtt({ broker });
     const other = await RawClient.connected(undecided.port, "publisher");
@@ -117,7 +117,7 @@ describe("QoS 1", () => {
     await undecided.close();
   });
 
-  it("what was committed before one that ends the connection is acknowledged, even in the same log entry", async () => {
+  it("that was committed is acknowledged although the next one fails and closes the connection", async () => {
     const broker = new UndecidedBroker();
     const undecided = await startMqtt({ broker });
     const other = await RawClient.connected(undecided.port, "publisher");
@@ -132,15 +132,15 @@ describe("QoS 1", () => {
   });
 });
 
-describe("QoS 0", () => {
-  it("is published and not answered", async () => {
+describe("a QoS 0 publish", () => {
+  it("is stored without an acknowledgement", async () => {
     client.send("30 07 00 03 'a/b' 'hi'");
     await client.expectNothing();
     await until(() => published().length === 1);
     expect(published()).toEqual([{ topic: "a/b", payload: "hi", qos: 0, retain: false }]);
   });
 
-  it("that the node refuses is dropped and counted; the connection stays", async () => {
+  it("that the node refuses is dropped and counted, and the connection stays open", async () => {
     server.broker.refusal = "overloaded";
     client.send(publishPacket("a", "x"));
     await client.expectNothing();
@@ -148,27 +148,27 @@ describe("QoS 0", () => {
   });
 });
 
-describe("packets in pieces", () => {
-  it("a payload of many chunks arrives byte for byte", async () => {
+describe("payload sizes", () => {
+  it("a payload that spans many chunks is stored byte for byte", async () => {
     const payload = Buffer.from(Array.from({ length: 700_000 }, (_, i) => (i * 31) % 256));
     client.send(publishPacket("big", payload, 1));
     await client.expect("40 02 00 01");
     expect(Buffer.from(server.broker.store.messages[0]!.payload).equals(payload)).toBe(true);
   });
 
-  it("the largest payload passes", async () => {
+  it("the largest allowed payload is accepted", async () => {
     client.send(publishPacket("a".repeat(limits.topicBytesMax), Buffer.alloc(1024 * 1024), 1));
     await client.expect("40 02 00 01");
   });
 
-  it("an empty payload passes", async () => {
+  it("an empty payload is accepted", async () => {
     client.send("32 05 00 01 'a' 00 01");
     await client.expect("40 02 00 01");
     expect(published()).toEqual([{ topic: "a", payload: "", qos: 1, retain: false }]);
   });
 });
 
-it("a topic is not made when the node makes none by itself", async () => {
+it("with auto-creation off, a publish to an unknown topic is dropped and creates no topic", async () => {
   const strict = await startMqtt({ autoCreate: false });
   const other = await RawClient.connected(strict.port, "publisher");
   other.send(publishPacket("missing", "x"));

@@ -17,7 +17,7 @@ import * as v5 from "./support/v5.js";
 
 type Level = 4 | 5;
 
-/** The publishes that pass without a delay at ten per second. */
+/** The number of publishes that pass without a delay at ten per second. */
 const BURST = 11;
 const DISCONNECT = bytes("e0 00");
 
@@ -145,12 +145,12 @@ describe("after a takeover on another node", () => {
     await expect.poll(stored).toEqual(readings(BURST));
   });
 
-  it("the queue is stored", async () => {
+  it("the publishes queued by the rate limit are stored", async () => {
     takeOverElsewhere();
     await expect.poll(stored).toEqual(readings(200).toSpliced(BURST, 0, "will"));
   });
 
-  it("the queue is counted and logged if the cluster rejects it as too late", async () => {
+  it("the queued publishes are counted and logged if the cluster rejects them as too late", async () => {
     server.broker.refusal = "session_displaced";
     takeOverElsewhere();
     await expect.poll(() => server.metrics.of("dropped session_displaced")).toBe(200 - BURST);
@@ -162,7 +162,7 @@ describe("after a takeover on another node", () => {
 it.each<[string, AccessChange]>([
   ["the user is blocked", { op: "set-user", name: "a", blocked: true }],
   ["the grant is revoked", revoke("a", "write", "#")],
-])("when %s, the queue is counted and not stored", async (_, revocation) => {
+])("when %s, the publishes queued by the rate limit are counted as dropped", async (_, revocation) => {
   const client = await upload(5, 200);
   await set(revocation);
   await client.leave();
@@ -304,7 +304,7 @@ describe("20,000 readings at QoS 0 from a client with a keep-alive", () => {
     expect(warnings).toContainEqual(expect.objectContaining({ clientId: "dev", more: dropped() - 1 }));
   });
 
-  it("at a thousand per second only meet backpressure", async () => {
+  it("at a thousand per second are slowed by backpressure, and none is dropped", async () => {
     await set(limit("a", { publishesPerSecond: 1_000 }));
     (await upload(4, 0, "dev", 60)).send(backlog(4, readings(20_000)));
     await until(() => {
@@ -330,7 +330,7 @@ it("ten devices of one user upload, disconnect and reconnect without a loss or a
   expect(stored()).toEqual(readings(10).flatMap(() => readings(200)));
 });
 
-describe("a user that has exceeded its overdraft by 20 seconds", () => {
+describe("a user that is 20 seconds beyond its rate limit's overdraft", () => {
   const first = readings((limits.userBurstMs + limits.userOverdraftMs) / 1_000 + 20);
   let other: RawClient;
   beforeEach(async () => {
@@ -340,7 +340,7 @@ describe("a user that has exceeded its overdraft by 20 seconds", () => {
     await closed();
   });
 
-  it("still has a queue stored at DISCONNECT, without the will", async () => {
+  it("still has its queued publishes stored at DISCONNECT, without the will", async () => {
     other.send(Buffer.concat([backlog(4, readings(50)), DISCONNECT]));
     await closed("other");
     expect(stored()).toEqual([...first, ...readings(50)]);
@@ -356,7 +356,7 @@ describe("a user that has exceeded its overdraft by 20 seconds", () => {
     expect(server.metrics.of("refused rate_limited")).toBe(1);
   });
 
-  it("has a CONNECT delayed in the last five seconds, and loses nothing sent behind it", async () => {
+  it("has a CONNECT delayed if at most five seconds remain, and loses nothing sent after it", async () => {
     const [connected] = server.mqttServer.clients();
     assert(connected instanceof Client);
     clock.advance(15_000);

@@ -1,6 +1,7 @@
 /**
- * A message that is not taken costs its client nothing but that message (MQTT 5.0, 4.13.2): 5.0 is told in PUBACK or PUBREC, 3.1.1 hears what it always hears
- * (MQTT-3.3.5-2), and what comes behind it on the same connection arrives.
+ * Tests that a rejected message affects only itself (MQTT 5.0, 4.13.2). A 5.0 client gets the reason in PUBACK or
+ * PUBREC, a 3.1.1 client gets a normal acknowledgement (MQTT-3.3.5-2), and later messages on the connection are
+ * stored.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../../src/base/errors.js";
@@ -24,7 +25,7 @@ type Level = 4 | 5;
 interface Message {
   readonly topic: string;
   readonly payload: string | Buffer;
-  /** Of 5.0, in the form of `properties`. */
+  /** MQTT 5.0 properties, in the notation of `properties`. */
   readonly own?: string;
 }
 
@@ -46,18 +47,13 @@ const MIB = 1024 * 1024;
 const longText = `26 00 01 'a' 00 ff '${"v".repeat(255)}'`;
 
 const ALWAYS: readonly (readonly [string, Message, ErrorCode | string, number])[] = [
-  ["a byte too large", { topic: "a", payload: Buffer.alloc(MIB + 1) }, "payload_too_large", 0x97],
-  ["much too large", { topic: "a", payload: Buffer.alloc(1.2 * MIB) }, "payload_too_large", 0x97],
-  [
-    "larger than anybody would keep",
-    { topic: "a", payload: Buffer.alloc(20 * MIB) },
-    "payload_too_large",
-    0x97,
-  ],
+  ["that is one byte too large", { topic: "a", payload: Buffer.alloc(MIB + 1) }, "payload_too_large", 0x97],
+  ["that is 20% too large", { topic: "a", payload: Buffer.alloc(1.2 * MIB) }, "payload_too_large", 0x97],
+  ["that is 20 times too large", { topic: "a", payload: Buffer.alloc(20 * MIB) }, "payload_too_large", 0x97],
   ["to a topic that is too long", { topic: "a".repeat(1_025), payload: "x" }, "invalid_topic", 0x90],
-  ["to the longest topic there can be", { topic: "a".repeat(65_535), payload: "x" }, "invalid_topic", 0x90],
+  ["to a topic of 65,535 bytes", { topic: "a".repeat(65_535), payload: "x" }, "invalid_topic", 0x90],
   [
-    "too large, to the longest topic there can be",
+    "that is too large, to a topic of 64,000 bytes",
     { topic: "é".repeat(32_000), payload: Buffer.alloc(2 * MIB) },
     "invalid_topic",
     0x90,
@@ -68,12 +64,12 @@ const ALWAYS: readonly (readonly [string, Message, ErrorCode | string, number])[
     "invalid_topic",
     0x90,
   ],
-  ["to a topic of the broker's own", { topic: "$SYS/x", payload: "x" }, "invalid_topic", 0x90],
+  ["to a reserved topic", { topic: "$SYS/x", payload: "x" }, "invalid_topic", 0x90],
 ];
 
 const OF_5: typeof ALWAYS = [
   [
-    "with a payload that is not the UTF-8 that it is said to be",
+    "with invalid UTF-8 in a payload that is marked as UTF-8",
     { topic: "a", payload: Buffer.from([0xff]), own: "01 01" },
     "payload_format_invalid",
     0x99,
@@ -91,7 +87,7 @@ const OF_5: typeof ALWAYS = [
     0x97,
   ],
   [
-    "with more properties than are kept of it",
+    "with too many properties and a payload at the size limit",
     { topic: "a", payload: Buffer.alloc(MIB), own: longText.repeat(600) },
     "properties_too_large",
     0x97,
@@ -113,7 +109,7 @@ describe.each(CASES)("MQTT level %i, a message %s", (level, _what, message, code
     expect(server.metrics.of(`dropped ${code}`)).toBe(1);
   });
 
-  it("at QoS 1 is answered, and the next one is published", async () => {
+  it("at QoS 1 gets a PUBACK but is not stored, and the next one is published", async () => {
     const client = await open(level);
     client.send(publishPacket(level, 1, 7, message));
     client.send(publishPacket(level, 1, 8, { topic: "a", payload: "next" }));
@@ -123,7 +119,7 @@ describe.each(CASES)("MQTT level %i, a message %s", (level, _what, message, code
     expect(server.metrics.of(`${level === 4 ? "dropped" : "refused"} ${code}`)).toBe(1);
   });
 
-  it("at QoS 2 has its whole exchange, and its identifier is free for the next one", async () => {
+  it("at QoS 2 completes its exchange but is not stored, and its identifier can be reused", async () => {
     const client = await open(level);
     client.send(publishPacket(level, 2, 7, message));
     if (level === 5) await client.expect(Buffer.from([0x50, 3, 0, 7, reason]));
@@ -140,13 +136,13 @@ describe.each(CASES)("MQTT level %i, a message %s", (level, _what, message, code
   });
 });
 
-describe.each([4, 5] as const)("MQTT level %i, what the group does not take", (level) => {
+describe.each([4, 5] as const)("MQTT level %i, a publish that the broker rejects", (level) => {
   it.each([
     ["topic_not_found", 0x90],
     ["too_many_topics", 0x97],
     ["retained_full", 0x97],
     ["invalid_topic", 0x90],
-  ] as const)("%s", async (code, reason) => {
+  ] as const)("with %s is acknowledged and logged, and the next one is stored", async (code, reason) => {
     const client = await open(level);
     server.broker.refusal = code;
     client.send(publishPacket(level, 1, 7, { topic: "a", payload: "x" }));
@@ -163,7 +159,7 @@ describe.each([4, 5] as const)("MQTT level %i, what the group does not take", (l
   });
 });
 
-it("an alias that comes with a message that is too large stands for its topic all the same (MQTT 5.0, 3.3.2.3.4)", async () => {
+it("a topic alias is set even by a message that is too large (MQTT 5.0, 3.3.2.3.4)", async () => {
   const client = await open(5);
   client.send(publishPacket(5, 0, 0, { topic: "a/b", payload: Buffer.alloc(3 * MIB), own: "23 00 05" }));
   client.send(publishPacket(5, 1, 1, { topic: "", payload: "next", own: "23 00 05" }));
@@ -171,7 +167,7 @@ it("an alias that comes with a message that is too large stands for its topic al
   expect(server.broker.store.messages.map(({ topic }) => topic.name)).toEqual(["a/b"]);
 });
 
-it("a kept session that has a message under the identifier is not told no: the next one under it would be lost (MQTT-4.3.3-9)", async () => {
+it("an oversized resend of a stored QoS 2 message gets a successful PUBREC, so its identifier stays in use (MQTT-4.3.3-9)", async () => {
   const client = await connected(server.port, "culprit", { flags: 0, properties: "11 00 00 0e 10" });
   client.send(publishPacket(5, 2, 7, { topic: "a", payload: "x" }));
   await client.expect("50 02 00 07");
@@ -181,7 +177,7 @@ it("a kept session that has a message under the identifier is not told no: the n
   await client.expect("70 02 00 07");
 });
 
-it("the log names client, topic, cause and size, once for each cause", async () => {
+it("rejected messages are logged once per cause, with the client, topic and size", async () => {
   const client = await open(4);
   for (let i = 0; i < 50; i += 1) {
     client.send(publishPacket(4, 0, 0, { topic: "cam/1", payload: Buffer.alloc(MIB + 1 + i) }));

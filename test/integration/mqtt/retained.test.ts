@@ -22,14 +22,14 @@ async function retain(topic: string, payload: string): Promise<void> {
   await publisher.publish(topic, payload, 1, RETAIN);
 }
 
-it("come after SUBACK, oldest first, with RETAIN set (MQTT-3.3.1-6, 3.3.1-8)", async () => {
+it("retained messages follow SUBACK, oldest first, with RETAIN set (MQTT-3.3.1-6, 3.3.1-8)", async () => {
   await retain("b", "1");
   await retain("a", "2");
   client.send(subscribePacket(1, 1, "#"));
   await client.expect("90 03 00 01 01  33 06 00 01 'b' 00 01 '1'  33 06 00 01 'a' 00 02 '2'");
 });
 
-it("come at the lower of the two QoS", async () => {
+it("a retained message is sent at the lower of its own QoS and the subscription's", async () => {
   await retain("a", "1");
   client.send(subscribePacket(1, 0, "a"));
   await client.expect("90 03 00 01 00  31 04 00 01 'a' '1'");
@@ -40,7 +40,7 @@ it("come at the lower of the two QoS", async () => {
   expect((await client.takePacket()).toString("hex")).toBe("31040001" + "6230");
 });
 
-it("come again when a client subscribes again (MQTT-3.8.4-3)", async () => {
+it("a retained message is sent again on a repeated SUBSCRIBE (MQTT-3.8.4-3)", async () => {
   await retain("a", "1");
   for (const id of [1, 2]) {
     client.send(subscribePacket(id, 0, "a"));
@@ -48,7 +48,7 @@ it("come again when a client subscribes again (MQTT-3.8.4-3)", async () => {
   }
 });
 
-it("only of the filters that are asked for now", async () => {
+it("a SUBSCRIBE gets only the retained messages of its own filters", async () => {
   await retain("a", "1");
   await retain("b", "2");
   client.send(subscribePacket(1, 0, "a"));
@@ -57,7 +57,7 @@ it("only of the filters that are asked for now", async () => {
   await client.expect("90 03 00 02 00  31 04 00 01 'b' '2'");
 });
 
-it("are replaced by the next and deleted by an empty one, which subscribers see like any other (MQTT-3.3.1-10)", async () => {
+it("a retained message is replaced by the next, and deleted by an empty one that subscribers get too (MQTT-3.3.1-10)", async () => {
   await retain("a", "1");
   await retain("a", "2");
   client.send(subscribePacket(1, 0, "a"));
@@ -69,15 +69,15 @@ it("are replaced by the next and deleted by an empty one, which subscribers see 
   await client.expectNothing();
 });
 
-it("are not touched by a message without RETAIN (MQTT-3.3.1-12)", async () => {
+it("a message without RETAIN does not change the retained one (MQTT-3.3.1-12)", async () => {
   await retain("a", "kept");
   await publisher.publish("a", "passing", 2);
   client.send(subscribePacket(1, 0, "a"));
   await client.expect("90 03 00 01 00  31 07 00 01 'a' 'kept'");
 });
 
-describe("looking for them", () => {
-  it("is done once for all SUBSCRIBEs of a chunk, however many there are", async () => {
+describe("the lookup of retained messages", () => {
+  it("runs once for all SUBSCRIBEs in a chunk of input", async () => {
     await retain("a", "1");
     const looked = vi.spyOn(server.broker.messages, "retained");
     const rounds = 5_000;
@@ -90,14 +90,14 @@ describe("looking for them", () => {
       if (first === 0x90) count.suback += 1;
       if (first === 0x31) count.retained += 1;
     }
-    // The last may come after PINGRESP.
+    // The last retained message may arrive after PINGRESP.
     expect(count.suback).toBe(rounds);
     expect(count.retained).toBeLessThan(10);
-    // Once a chunk, and once for each message that is sent.
+    // There is one lookup per chunk, and one for each message that is sent.
     expect(looked.mock.calls.length).toBeLessThan(20);
   });
 
-  it("when others do it too, comes in its turn: after SUBACK and before live messages", async () => {
+  it("is queued when it is slow, and its results still come after SUBACK and before live messages", async () => {
     await retain("a", "kept");
     const clock = new ManualClock();
     const slow = await startMqtt({ clock, broker: server.broker });
@@ -121,7 +121,7 @@ describe("looking for them", () => {
   });
 });
 
-describe("more than the window takes", () => {
+describe("with more retained messages than fit into the in-flight window", () => {
   const topics = Array.from(
     { length: 2 * limits.inflightMax + 100 },
     (_, i) => `r/${String(i).padStart(5, "0")}`,
@@ -145,7 +145,7 @@ describe("more than the window takes", () => {
     return taken;
   }
 
-  it("wait for acknowledgements, and live ones wait for them", async () => {
+  it("the rest wait for acknowledgements, and live messages come after them", async () => {
     await publisher.publish("r/live", "y");
     await until(() => client.receivedBytes === 14 * limits.inflightMax);
     await client.take(0);
@@ -154,7 +154,7 @@ describe("more than the window takes", () => {
     await client.expectNothing();
   });
 
-  it("one that is deleted meanwhile does not come back; one that is replaced comes live, once", async () => {
+  it("one that is deleted or replaced meanwhile is skipped, and the change arrives live", async () => {
     const last = topics.at(-1) ?? "";
     const beforeLast = topics.at(-2) ?? "";
     await retain(last, "");
@@ -165,7 +165,7 @@ describe("more than the window takes", () => {
     await client.expectNothing();
   });
 
-  it("those of a filter that is given up meanwhile do not come any more", async () => {
+  it("the rest are not sent after UNSUBSCRIBE", async () => {
     client.send("a2 07 00 0a 00 03 'r/#'");
     await until(() => client.receivedBytes === 14 * limits.inflightMax + 4);
     await client.take(14 * limits.inflightMax);

@@ -1,6 +1,6 @@
 /**
- * Two subscriptions of one client have the same identifier, and a message matches both. The client gets both identifiers
- * (MQTT 5.0, 3.3.4), each in a packet of its own: at two in one packet libmosquitto ends the connection.
+ * Tests a message that matches two subscriptions of one client with the same identifier. The client gets the
+ * identifier twice (MQTT 5.0, 3.3.4), in separate packets, because libmosquitto disconnects if one packet has both.
  */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
@@ -20,28 +20,31 @@ beforeEach(async () => {
 afterEach(() => server.close());
 
 it.each([
-  ["ends with its connection", {}],
-  ["is kept", { clean: false, clientId: "kept", properties: { sessionExpiryInterval: 60 } }],
-])("MQTT.js gets the identifier for each subscription of a session that %s", async (_name, options) => {
-  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${server.port}`, {
-    protocolVersion: 5,
-    ...options,
-  });
-  const got: string[] = [];
-  client.on("message", (topic, _payload, { qos, properties }) => {
-    got.push(`${topic} QoS ${qos} identifier ${properties?.subscriptionIdentifier}`);
-  });
-  const properties = { subscriptionIdentifier: 7 };
-  await client.subscribeAsync("x/#", { qos: 1, properties });
-  await client.subscribeAsync("x/a", { qos: 1, properties });
-  await client.publishAsync("x/a", "1", { qos: 1 });
-  await client.publishAsync("x/b", "2", { qos: 1 });
-  await eventually(() => expect(got).toContain("x/b QoS 1 identifier 7"));
-  expect(got).toEqual(["x/a QoS 1 identifier 7", "x/a QoS 1 identifier 7", "x/b QoS 1 identifier 7"]);
-  await client.endAsync();
-});
+  ["clean", {}],
+  ["persistent", { clean: false, clientId: "kept", properties: { sessionExpiryInterval: 60 } }],
+])(
+  "MQTT.js with a %s session gets one copy per subscription, each with the identifier",
+  async (_name, options) => {
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${server.port}`, {
+      protocolVersion: 5,
+      ...options,
+    });
+    const got: string[] = [];
+    client.on("message", (topic, _payload, { qos, properties }) => {
+      got.push(`${topic} QoS ${qos} identifier ${properties?.subscriptionIdentifier}`);
+    });
+    const properties = { subscriptionIdentifier: 7 };
+    await client.subscribeAsync("x/#", { qos: 1, properties });
+    await client.subscribeAsync("x/a", { qos: 1, properties });
+    await client.publishAsync("x/a", "1", { qos: 1 });
+    await client.publishAsync("x/b", "2", { qos: 1 });
+    await eventually(() => expect(got).toContain("x/b QoS 1 identifier 7"));
+    expect(got).toEqual(["x/a QoS 1 identifier 7", "x/a QoS 1 identifier 7", "x/b QoS 1 identifier 7"]);
+    await client.endAsync();
+  },
+);
 
-it("libmosquitto takes both copies", async (context) => {
+it("libmosquitto accepts both copies of a message whose subscriptions share an identifier", async (context) => {
   const program = findProgram("mosquitto_sub") ?? context.skip("mosquitto_sub is not installed here");
   const publisher = await connected(server.port, "publisher");
   await publish(publisher, "ready", "subscribed", { retain: true });

@@ -1,4 +1,4 @@
-/** The MQTT server as the node sees it: start, stop, ceilings. */
+/** Tests the MQTT server's lifecycle and connection limits. */
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it } from "vitest";
 import { FatalError } from "../../../src/base/errors.js";
@@ -8,7 +8,7 @@ import { until } from "../../support/until.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
 import { startMqtt } from "./support/server.js";
 
-it("a port that is taken is named, with the flag that changes it", async () => {
+it("a port in use fails with an error that names the port and --mqtt-port", async () => {
   const holder = createServer();
   await new Promise<void>((resolve) => holder.listen(0, "127.0.0.1", resolve));
   const { port } = holder.address() as AddressInfo;
@@ -20,18 +20,18 @@ it("a port that is taken is named, with the flag that changes it", async () => {
   await new Promise((resolve) => holder.close(resolve));
 });
 
-it("an address that is not this machine's is a clear error", async () => {
+it("an address that is not local fails with listen_failed", async () => {
   const failure = await startMqtt({ host: "192.0.2.1" }).catch((error: unknown) => error);
   expect(failure).toMatchObject({ code: "listen_failed" });
 });
 
-it("a server that never listened can be stopped", async () => {
+it("a server can be stopped twice", async () => {
   const server = await startMqtt();
   await server.close();
   await server.close();
 });
 
-it("takes no new connections after stopAccepting, and serves those that are there", async () => {
+it("after stopAccepting, new connections are refused and existing ones are served", async () => {
   const server = await startMqtt();
   const client = await RawClient.connected(server.port, "early");
   server.mqttServer.stopAccepting();
@@ -41,7 +41,7 @@ it("takes no new connections after stopAccepting, and serves those that are ther
   await client.expectClosed();
 });
 
-it("stop waits for what is being committed, acknowledges it, and reads no more", async () => {
+it("stop() acknowledges pending publishes once they commit, and reads no new ones", async () => {
   const server = await startMqtt();
   const client = await RawClient.connected(server.port, "busy");
   const idle = await RawClient.connected(server.port, "idle");
@@ -60,7 +60,7 @@ it("stop waits for what is being committed, acknowledges it, and reads no more",
   expect(server.broker.publishes.length).toBe(1);
 });
 
-it("stop does not wait for ever: not for a commit, not for a client that reads nothing", async () => {
+it("stop() completes despite a stuck commit and a client that does not read", async () => {
   const server = await startMqtt();
   const client = await RawClient.connected(server.port, "stuck");
   client.send(subscribePacket(1, 0, "big"));
@@ -77,7 +77,7 @@ it("stop does not wait for ever: not for a commit, not for a client that reads n
   client.drop();
 });
 
-it("sockets far beyond the ceiling are closed before they can say anything", async () => {
+it("a socket beyond the limit of pending handshakes is closed before CONNECT", async () => {
   const server = await startMqtt({ connectionsMax: 0 });
   const sockets = await Promise.all(
     Array.from({ length: limits.handshakesMax }, () => RawClient.open(server.port)),
@@ -90,7 +90,7 @@ it("sockets far beyond the ceiling are closed before they can say anything", asy
   await server.close();
 });
 
-it("sockets beyond those of all protocol servers are closed at once, and one that leaves makes room", async () => {
+it("a socket over the limit of all protocols is closed at once, and is accepted once another closes", async () => {
   const server = await startMqtt({ sockets: new SocketBudget(2) });
   const first = await RawClient.connected(server.port, "first");
   await RawClient.connected(server.port, "second");
@@ -103,7 +103,7 @@ it("sockets beyond those of all protocol servers are closed at once, and one tha
   await server.close();
 });
 
-it("counts connections", async () => {
+it("each connection is counted in the metrics", async () => {
   const server = await startMqtt();
   await RawClient.connected(server.port, "a");
   await RawClient.connected(server.port, "b");

@@ -1,4 +1,4 @@
-/** A session that is away, on a whole node whose retention is short: what it needs is held back, up to the cap, and past it it is told. */
+/** Tests an offline session on a real node with short retention: its backlog is kept up to the cap, and any loss is reported. */
 import mqtt, { type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, describe, expect, it } from "vitest";
 import { ageMessages } from "../../support/log-time.js";
@@ -9,13 +9,13 @@ const PAYLOAD = "p".repeat(16 * 1024);
 let node: TestNode;
 afterEach(() => node.close());
 
-/** Retention has its first round when a node starts. */
+/** Restarts the node, because retention runs once at startup. */
 async function restart(overrides: Parameters<typeof startTestNode>[0], once = false): Promise<void> {
   const { dataDir } = node;
   if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir });
-  // A start with stricter settings postpones their removals.
+  // After a start with stricter settings, removals wait for a grace period. Apply them now.
   const applied = await fetch(`${node.url}/retention/apply`, { method: "POST" });
   const { members } = (await applied.json()) as { members: unknown[] };
   if (members.length > 0 && !once) await restart(overrides);
@@ -31,7 +31,7 @@ function connect(clientId: string, clean: boolean): MqttClient {
   });
 }
 
-/** A session with a subscription, which is not connected any more. */
+/** Creates a persistent session with a subscription, and disconnects it. */
 async function away(clientId: string, filter: string): Promise<void> {
   const client = connect(clientId, false);
   await client.subscribeAsync(filter, { qos: 1 });
@@ -44,7 +44,7 @@ async function publish(messages: readonly (readonly [topic: string, payload: str
   await client.endAsync();
 }
 
-/** Comes back, and takes messages until the one that begins with `last`. */
+/** Resumes the session, and reads messages up to the one that begins with `last`. */
 async function comeBack(clientId: string, last: string): Promise<{ lost: number; received: string[] }> {
   const client = connect(clientId, false);
   const received: string[] = [];
@@ -71,10 +71,10 @@ async function lostInMetrics(): Promise<number> {
   return Number(/^jangada_session_messages_lost_total (\S+)$/m.exec(text)?.[1]);
 }
 
-describe("what is too old for its topic", () => {
+describe("a message past its retention age", () => {
   const short = { retentionAgeMs: 1 };
 
-  it("stays as long as a session that is away needs it, and goes when it has got it", async () => {
+  it("is kept while an offline session needs it, and removed after delivery", async () => {
     node = await startTestNode();
     await away("me", "a/+");
     await publish([
@@ -91,7 +91,7 @@ describe("what is too old for its topic", () => {
     expect([await kept("a/1"), await kept("a/2")]).toEqual([0, 0]);
   });
 
-  it("goes when the session is forgotten", async () => {
+  it("is removed once the session that needed it is discarded", async () => {
     node = await startTestNode();
     await away("me", "a");
     await publish([["a", "1"]]);
@@ -103,12 +103,12 @@ describe("what is too old for its topic", () => {
   });
 });
 
-describe("what is too much for the node", () => {
+describe("a backlog above the node's retention size", () => {
   const small = { messageSegmentBytes: 200_000, retentionBytes: 500_000 };
   const names = Array.from({ length: 200 }, (_, i) => `n${i}`);
   const messages = names.map((name) => ["a", `${name} ${PAYLOAD}`] as const);
 
-  it("stays within the cap for sessions, and all of it comes", async () => {
+  it("is kept and fully delivered if it fits the session backlog cap", async () => {
     node = await startTestNode(small);
     await away("me", "a");
     await publish(messages);
@@ -119,11 +119,11 @@ describe("what is too much for the node", () => {
     expect(await lostInMetrics()).toBe(0);
   });
 
-  it("goes past the cap, oldest first: the session is told, the loss is counted, the rest comes in order", async () => {
+  it("loses its oldest messages above the cap, reports and counts the loss, and delivers the rest in order", async () => {
     node = await startTestNode(small);
     await away("me", "a");
     await publish(messages);
-    // A second restart would lose the count of a round that came before it.
+    // A second restart would reset the counter of lost messages.
     await restart({ ...small, sessionBacklogBytes: 1_000_000 }, true);
     await expect.poll(lostInMetrics).toBeGreaterThan(0);
     const counted = await lostInMetrics();
@@ -134,7 +134,7 @@ describe("what is too much for the node", () => {
     expect(lost).toBeGreaterThanOrEqual(missing);
     expect(counted).toBeGreaterThanOrEqual(missing);
     expect(counted).toBeLessThan(names.length);
-    // The cap is used: more than the node's own limit is still there.
+    // The cap applies: more data remains than the node's own retention size allows.
     expect(received.length * PAYLOAD.length).toBeGreaterThan(small.retentionBytes);
   });
 });

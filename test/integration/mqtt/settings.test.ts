@@ -1,9 +1,9 @@
-/** What `jangada serve` is told of MQTT clients reaches them. */
+/** Tests that the MQTT options of `jangada serve` take effect. */
 import { it } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 import { RawClient, subscribePacket } from "./support/raw-client.js";
 
-it("--max-subscriptions", async () => {
+it("a filter over --max-subscriptions is refused in SUBACK", async () => {
   const node = await startTestNode({ subscriptionsMax: 2 });
   const client = await RawClient.connected(node.mqttPort, "hub");
   client.send(subscribePacket(1, 0, "a", "b", "c"));

@@ -1,4 +1,4 @@
-/** Clients whose line takes little at a time: answers come soon, and messages that they do not want any more stay away. */
+/** Tests clients on slow links: responses do not queue behind a long backlog, and unsubscribed messages are not sent. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { until } from "../../support/until.js";
@@ -6,7 +6,7 @@ import { packet, publishPacket, RawClient, subscribePacket, text } from "./suppo
 import { startMqtt, type TestServer } from "./support/server.js";
 
 const KIB = 1024;
-/** An answer never waits behind more. It is a quarter of that, unless the machine is so busy that the client counts as silent. */
+/** The most data that may be queued ahead of a response. It is a quarter of this, unless a busy machine makes the client seem idle. */
 const UNDER_WAY_MAX = 64 * KIB;
 const MESSAGES = 1_500;
 const PINGRESP = Buffer.from("d000", "hex");
@@ -24,7 +24,7 @@ afterEach(async () => {
   await server.close();
 });
 
-/** CONNECT of 3.1.1. */
+/** Builds an MQTT 3.1.1 CONNECT. */
 function connectPacket(id: string, isClean: boolean): Buffer {
   return packet(0x10, text("MQTT"), Buffer.from([4, isClean ? 2 : 0, 0, 0]), text(id));
 }
@@ -39,7 +39,7 @@ async function publish(topic: string, count: number, bytes: number): Promise<voi
   await publisher.take(4 * count);
 }
 
-/** Topics of the next PUBLISH packets up to one of `last`, each acknowledged as it comes; other packets are passed over. */
+/** Reads and acknowledges PUBLISH packets until one has the topic `last`, and returns their topics. Other packets are skipped. */
 async function readTo(client: RawClient, last: string): Promise<string[]> {
   const topics: string[] = [];
   while (topics.at(-1) !== last) {
@@ -54,7 +54,7 @@ async function readTo(client: RawClient, last: string): Promise<string[]> {
   return topics;
 }
 
-it("a client that comes back to many messages has its answers behind a few of them", async () => {
+it("a client that resumes with a large backlog gets its PINGRESP after only a few messages", async () => {
   const first = await RawClient.open(server.port);
   first.send(connectPacket("c", false));
   await first.expect("20 02 00 00");
@@ -66,7 +66,7 @@ it("a client that comes back to many messages has its answers behind a few of th
   const client = await RawClient.open(proxy.address.port);
   proxy.pause("client");
   client.send(connectPacket("c", false));
-  // The server has sent all that it will when nothing comes between two answers.
+  // The server has sent all that it will send once two PINGRESPs arrive with nothing between them.
   for (let before = 0, now = 4; before < 100 || now > before + PINGRESP.length; ) {
     before = now;
     client.send("c0 00");
@@ -80,10 +80,10 @@ it("a client that comes back to many messages has its answers behind a few of th
 });
 
 describe.each([
-  ["that is kept", false],
-  ["that is not kept", true],
-])("a session %s, at QoS 1", (_, isClean) => {
-  it("is served by its new filter, and by the one that it took out no more", async () => {
+  ["persistent", false],
+  ["clean", true],
+])("a %s session at QoS 1 on a slow link", (_, isClean) => {
+  it("gets messages for its new filter, and not the backlog of the filter that it unsubscribed", async () => {
     const client = await RawClient.open(proxy.address.port);
     client.send(connectPacket("c", isClean));
     await client.expect("20 02 00 00");
@@ -104,7 +104,7 @@ describe.each([
   });
 });
 
-it("at QoS 0 as well, beyond what the system has taken", async () => {
+it("at QoS 0, the backlog of an unsubscribed filter is not sent, except what is already in socket buffers", async () => {
   const client = await RawClient.connected(server.port, "c");
   client.send(subscribePacket(1, 0, "#"));
   await client.expect("90 03 00 01 00");

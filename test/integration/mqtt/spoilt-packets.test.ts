@@ -1,4 +1,4 @@
-/** Packets with a few bytes changed, sent to a running server: the client is served or closed, and nothing in the server breaks. */
+/** Sends packets with a few corrupted bytes to a running server. It must serve or close the client without an internal error. */
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
@@ -30,7 +30,7 @@ const changes = fc.array(fc.record({ at: fc.nat(300), byte: fc.integer({ min: 0,
   maxLength: 3,
 });
 
-/** Half of the clients begin with a good CONNECT. */
+/** Sends the corrupted packets, after a valid CONNECT if `isConnected` is set. */
 async function play(
   given: { level: 4 | 5; packets: readonly Buffer[] },
   edits: readonly { at: number; byte: number }[],
@@ -47,7 +47,7 @@ async function play(
   await client.leave();
 }
 
-it("harm nobody", async () => {
+it("corrupted packets cause no internal error and do not affect other clients", async () => {
   const bystander = await RawClient.connected(server.port, "bystander");
   bystander.send(subscribePacket(1, 0, "bystander"));
   await bystander.expect("90 03 00 01 00");

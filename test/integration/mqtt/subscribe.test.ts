@@ -1,4 +1,4 @@
-/** SUBSCRIBE, UNSUBSCRIBE and what they bring (MQTT 3.1.1, 3.8 to 3.11 and 4.7), byte for byte. */
+/** Tests SUBSCRIBE, UNSUBSCRIBE and delivery (MQTT 3.1.1, 3.8 to 3.11 and 4.7), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
@@ -47,7 +47,7 @@ describe("SUBACK", () => {
     ["refuses a filter that is too deep", [[tooDeep, 1]], "90 03 00 01 80"],
     ["grants $ topics", [["$SYS/#", 0]], "90 03 00 01 00"],
     [
-      "counts a repeated filter once, the last QoS holds (MQTT-3.8.4-3)",
+      "grants a filter that is repeated in one packet each time (MQTT-3.8.4-3)",
       [
         ["a", 0],
         ["a", 1],
@@ -68,14 +68,14 @@ describe("SUBACK", () => {
   });
 });
 
-describe("what is delivered", () => {
-  it("at QoS 0: no packet id (MQTT-2.3.1-5)", async () => {
+describe("a message is delivered", () => {
+  it("at QoS 0 without a packet id (MQTT-2.3.1-5)", async () => {
     await subscribe(1, 0, "a/b");
     await publisher.publish("a/b", "hi");
     await client.expect("30 07 00 03 'a/b' 'hi'");
   });
 
-  it("at QoS 1: packet ids that are not 0 and not in use (MQTT-2.3.1-1, 2.3.1-4)", async () => {
+  it("at QoS 1 with a non-zero packet id that is not in use (MQTT-2.3.1-1, 2.3.1-4)", async () => {
     await subscribe(1, 1, "a/b");
     await publisher.publish("a/b", "one");
     await publisher.publish("a/b", "two");
@@ -85,7 +85,7 @@ describe("what is delivered", () => {
     await client.expect("32 0c 00 03 'a/b' 00 03 'three'");
   });
 
-  it("at the lower of the two QoS (3.8.4)", async () => {
+  it("at the lower of its own QoS and the subscription's (3.8.4)", async () => {
     await subscribe(1, 1, "a");
     publisher.send(publishPacket("a", "zero"));
     await client.expect("30 07 00 01 'a' 'zero'");
@@ -121,7 +121,7 @@ describe("what is delivered", () => {
     }
   });
 
-  it("of a long topic and a payload in three bytes of remaining length", async () => {
+  it("intact when its remaining length takes three bytes", async () => {
     const topic = `${"x".repeat(limits.topicBytesMax - 2)}é`;
     await subscribe(1, 1, "#");
     const payload = "p".repeat(20_000);
@@ -132,7 +132,7 @@ describe("what is delivered", () => {
     await client.expect(Buffer.concat([Buffer.from(topic), Buffer.from([0, 1]), Buffer.from(payload)]));
   });
 
-  it("not when it has expired", async () => {
+  it("only if it has not expired", async () => {
     await subscribe(1, 0, "a");
     const outgoing = { contentType: "", qos: 1 as const, retain: false };
     const expired = {
@@ -154,7 +154,7 @@ describe("what is delivered", () => {
     expect(server.metrics.of("messagesOut")).toBe(1);
   });
 
-  it("counts messages and bytes on the wire", async () => {
+  it("and counted in the message and byte metrics", async () => {
     await subscribe(1, 0, "a");
     await publisher.publish("a", "xyz");
     await client.expect("30 06 00 01 'a' 'xyz'");
@@ -179,7 +179,7 @@ describe("wildcards (4.7)", () => {
     ["A", "a", false],
     ["praça/+", "praça/1", true],
   ];
-  it.each(rows)("%s, %s: %s", async (filter, topic, matches) => {
+  it.each(rows)("the filter %s matches the topic %s: %s", async (filter, topic, matches) => {
     await subscribe(1, 0, filter);
     await publisher.publish(topic, "x");
     await publisher.publish(topic, "y");
@@ -189,7 +189,7 @@ describe("wildcards (4.7)", () => {
 });
 
 describe("UNSUBSCRIBE", () => {
-  it("stops what was published later, and is answered (MQTT-3.10.4-2, 3.10.4-4)", async () => {
+  it("gets an UNSUBACK, and stops later messages (MQTT-3.10.4-2, 3.10.4-4)", async () => {
     await subscribe(1, 0, "a", "b");
     client.send("a2 05 00 02 00 01 'a'");
     await client.expect("b0 02 00 02");
@@ -199,7 +199,7 @@ describe("UNSUBSCRIBE", () => {
     expect(subscribed()).toEqual(["b"]);
   });
 
-  it("of the last filter, of one that is not there, and of several (MQTT-3.10.4-5)", async () => {
+  it("gets an UNSUBACK for the last filter, for an unknown one and for several (MQTT-3.10.4-5)", async () => {
     await subscribe(1, 0, "a");
     client.send("a2 08 00 02 00 01 'a' 00 01 'z'");
     await client.expect("b0 02 00 02");
@@ -220,8 +220,8 @@ describe("UNSUBSCRIBE", () => {
   });
 });
 
-describe("topics", () => {
-  it("are not made by a subscription, which gets what the first publish brings", async () => {
+describe("a subscription", () => {
+  it("creates no topic, and gets the first message when a publish creates it", async () => {
     await subscribe(1, 0, "made/later", "not/+", "$SYS/x");
     await client.expectNothing();
     expect(server.broker.topics.page("", null, 10)).toEqual([]);
@@ -229,7 +229,7 @@ describe("topics", () => {
     await client.expect("30 0d 00 0a 'made/later' 'x'");
   });
 
-  it("a subscription outlives its topic: what a new one of that name brings is delivered", async () => {
+  it("survives the deletion of its topic, and gets the messages of a new topic of that name", async () => {
     await subscribe(1, 1, "a");
     await publisher.publish("a", "x");
     await client.expect("32 06 00 01 'a' 00 01 'x'");
@@ -238,7 +238,7 @@ describe("topics", () => {
     await client.expect("32 06 00 01 'a' 00 02 'y'");
   });
 
-  it("a topic that is deleted and made again in one breath loses nothing", async () => {
+  it("misses nothing when its topic is deleted and immediately created again", async () => {
     await server.broker.perform({ kind: "create-topic", topic: "a", retention: {}, ifMissing: false });
     await subscribe(1, 0, "a");
     const removed = server.broker.perform({ kind: "delete-topic", topic: "a" });

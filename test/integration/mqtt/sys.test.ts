@@ -1,4 +1,4 @@
-/** `$SYS/broker/...` as clients get it: names and values, options of MQTT 5, kept sessions, what may not be published. */
+/** Tests `$SYS/broker/...`: names and values, MQTT 5 subscription options, persistent sessions and rejected publishes. */
 import mqtt, { type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -41,8 +41,8 @@ async function open(options: IClientOptions = {}): Promise<Watcher> {
   return { client, packets, values };
 }
 
-describe("the topics", () => {
-  it("say what there is", async () => {
+describe("the $SYS topics", () => {
+  it("report the node's clients, subscriptions, messages and load", async () => {
     const { client, values } = await open();
     await client.subscribeAsync({ "$SYS/#": { qos: 2 }, "other/#": { qos: 0 }, "$share/s/c": { qos: 1 } });
     const kept = await open({ clientId: "kept", properties: { sessionExpiryInterval: 60 } });
@@ -98,7 +98,7 @@ describe("the topics", () => {
     ]);
   });
 
-  it("are no topics of the group: history, streams and lists do not have them", async () => {
+  it("are not stored, so HTTP neither lists nor returns them", async () => {
     const { client, packets } = await open();
     await client.subscribeAsync("$SYS/#");
     await until(() => packets.length > 0);
@@ -110,8 +110,8 @@ describe("the topics", () => {
   });
 });
 
-describe("a subscription", () => {
-  it("gets present values as retained ones, later ones without RETAIN, all at QoS 0", async () => {
+describe("a $SYS subscription", () => {
+  it("gets current values with RETAIN and later ones without, all at QoS 0", async () => {
     const { client, packets } = await open();
     await client.subscribeAsync("$SYS/broker/+/messages/received", { qos: 2 });
     await until(() => packets.length === 1);
@@ -124,7 +124,7 @@ describe("a subscription", () => {
     ]);
   });
 
-  it("may have RETAIN as published, and its identifier in every packet", async () => {
+  it("supports Retain As Published and a subscription identifier", async () => {
     const { client, packets } = await open();
     await client.subscribeAsync("$SYS/broker/bytes/sent", {
       qos: 0,
@@ -137,7 +137,7 @@ describe("a subscription", () => {
     );
   });
 
-  it("gets nothing at once where that was not asked for (MQTT-3.3.1-10, 3.3.1-11)", async () => {
+  it("follows Retain Handling for the current values (MQTT-3.3.1-10, 3.3.1-11)", async () => {
     const { client, packets } = await open();
     const topic = "$SYS/broker/version";
     await client.subscribeAsync(topic, { qos: 0, rh: 2 });
@@ -151,7 +151,7 @@ describe("a subscription", () => {
     await until(() => packets.length === 2);
   });
 
-  it("that is ended gets nothing more", async () => {
+  it("gets nothing after UNSUBSCRIBE", async () => {
     const { client, packets } = await open();
     await client.subscribeAsync("$SYS/broker/bytes/sent");
     await until(() => packets.length >= 2);
@@ -163,7 +163,7 @@ describe("a subscription", () => {
     expect(packets.length).toBe(count);
   });
 
-  it("of a share gets nothing", async () => {
+  it("that is shared gets nothing", async () => {
     const { client, packets } = await open();
     await client.subscribeAsync("$share/s/$SYS/#");
     const other = await open();
@@ -172,7 +172,7 @@ describe("a subscription", () => {
     expect(packets).toEqual([]);
   });
 
-  it("of MQTT 3.1.1 works as well", async () => {
+  it("works in MQTT 3.1.1", async () => {
     const { client, packets } = await open({ protocolVersion: 4 });
     await client.subscribeAsync("$SYS/broker/version", { qos: 1 });
     await until(() => packets.length === 1);
@@ -180,14 +180,14 @@ describe("a subscription", () => {
   });
 });
 
-describe("a session that is kept", () => {
+describe("a persistent session", () => {
   const options: IClientOptions = {
     clientId: "keeper",
     clean: false,
     properties: { sessionExpiryInterval: 60 },
   };
 
-  it("gets them as long as it is connected, and goes on when it is again, with nothing stored", async () => {
+  it("gets $SYS values while connected and after a reconnect, with no backlog", async () => {
     const first = await open(options);
     await first.client.subscribeAsync("$SYS/broker/bytes/sent", { qos: 1 });
     await until(() => first.packets.length >= 2);
@@ -204,7 +204,7 @@ describe("a session that is kept", () => {
     expect(again.packets.length).toBe(count);
   });
 
-  it("is not told the present values again by a subscription that it had", async () => {
+  it("does not get current values again when it resubscribes with Retain Handling 1", async () => {
     const { client, packets } = await open(options);
     const topic = "$SYS/broker/version";
     await client.subscribeAsync(topic, { qos: 0, rh: 1 });
@@ -215,15 +215,15 @@ describe("a session that is kept", () => {
   });
 });
 
-describe("publishing there", () => {
-  it("is refused, in MQTT 5 with a reason", async () => {
+describe("a publish to $SYS", () => {
+  it("is refused with 0x90 in MQTT 5", async () => {
     const { client } = await open();
     await expect(client.publishAsync("$SYS/broker/uptime", "0", { qos: 1 })).rejects.toMatchObject({
       code: 0x90,
     });
   });
 
-  it("changes nothing for who watches", async () => {
+  it("in MQTT 3.1.1 does not reach subscribers", async () => {
     const { client, packets } = await open();
     await client.subscribeAsync("$SYS/broker/version");
     await until(() => packets.length === 1);
@@ -237,7 +237,7 @@ describe("publishing there", () => {
   });
 });
 
-it("with --sys-interval 0 there are none", async () => {
+it("with --sys-interval 0, no $SYS values are sent", async () => {
   const quiet = await startTestNode({ sysIntervalMs: 0 });
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${quiet.mqttPort}`);
   const received: string[] = [];

@@ -30,7 +30,7 @@ function addBacklog(client: Client): void {
   // The queue must move even in a test that stops the server's clock.
   Object.assign(client.context.gate.usage, { clock: systemClock });
   const { account } = client.access;
-  // The time stands still meanwhile, so that a busy machine cannot let the backlog through.
+  // Freeze the clock, so that a busy machine cannot let the backlog through unthrottled.
   const frozen = vi.spyOn(systemClock, "monotonicMs").mockReturnValue(systemClock.monotonicMs());
   while (account.waitMs === 0) account.publish(1, 0);
   const { slowed } = account;
@@ -53,7 +53,7 @@ beforeEach(() => {
 
 afterEach(() => void vi.restoreAllMocks());
 
-// The query makes a separate module, because this process may also run the file by itself.
+// The query string creates a separate module instance, because this process may also run the file on its own.
 describe.each(SUITES)("%s, throttled", async (suite) => {
   afterAll(() => {
     const results = new Set(throttled.values());

@@ -1,4 +1,4 @@
-/** What a client has so much time for: CONNECT, and the next packet (MQTT 3.1.1, 3.1.2.10). */
+/** Tests the CONNECT timeout and the keep-alive (MQTT 3.1.1, 3.1.2.10). */
 import { Duplex } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import { afterEach, beforeEach, expect, it } from "vitest";
@@ -18,14 +18,14 @@ beforeEach(async () => {
 });
 afterEach(() => server.close());
 
-/** A stream whose bytes are there as soon as they are sent. */
+/** Attaches an in-memory stream, whose bytes reach the server without network delay. */
 function stranger(): Duplex {
   const stream = new Duplex({ read: () => undefined, write: (_bytes, _encoding, done) => done() });
   server.mqttServer.attach(stream, "a slow line");
   return stream;
 }
 
-it("a stranger that says nothing is closed", async () => {
+it("a connection that sends nothing is closed at the CONNECT timeout", async () => {
   const client = await RawClient.open(server.port);
   await until(() => clock.nextTimerMs !== null);
   clock.advance(limits.connectTimeoutMs - 1);
@@ -35,7 +35,7 @@ it("a stranger that says nothing is closed", async () => {
   expect(server.metrics.of("refused connect_timeout")).toBe(1);
 });
 
-it.each([8_000, 29_000])("a modem that needs %i ms for the first byte is served", async (ms) => {
+it.each([8_000, 29_000])("a client that takes %i ms to send its first byte is accepted", async (ms) => {
   const client = await RawClient.open(server.port);
   await until(() => clock.nextTimerMs !== null);
   clock.advance(ms);
@@ -43,7 +43,7 @@ it.each([8_000, 29_000])("a modem that needs %i ms for the first byte is served"
   await client.expect("20 02 00 00");
 });
 
-it("a CONNECT that keeps coming over a slow line is let in, however slowly", async () => {
+it("a CONNECT that keeps arriving on a slow link is accepted, however long it takes", async () => {
   const line = stranger();
   const connect = connectPacket("slow");
   for (const byte of connect) {
@@ -57,7 +57,7 @@ it("a CONNECT that keeps coming over a slow line is let in, however slowly", asy
   line.destroy();
 });
 
-it("strangers who say nothing keep nobody out: while many wait each has five seconds", async () => {
+it("when silent connections fill the handshake limit, a shorter timeout frees slots for other clients", async () => {
   const full = CONNECTIONS_MAX + limits.handshakesMax;
   const lines = Array.from({ length: full }, stranger);
   const refused = await RawClient.open(server.port);
@@ -69,7 +69,7 @@ it("strangers who say nothing keep nobody out: while many wait each has five sec
   for (const line of lines) line.destroy();
 });
 
-it("a client that pings in time stays; one and a half times the keep-alive after the last packet it goes (MQTT-3.1.2-24)", async () => {
+it("a client that pings stays connected, and is closed after 1.5 times the keep-alive of silence (MQTT-3.1.2-24)", async () => {
   const client = await RawClient.connected(server.port, "alive", 10);
   for (let i = 0; i < 5; i += 1) {
     clock.advance(14_900);
@@ -82,7 +82,7 @@ it("a client that pings in time stays; one and a half times the keep-alive after
   expect(server.metrics.of("refused keep_alive_timeout")).toBe(1);
 });
 
-it("bytes that make no packet do not count as life", async () => {
+it("a few bytes of an incomplete packet do not reset the keep-alive timer", async () => {
   const client = await RawClient.connected(server.port, "trickle", 10);
   client.send("30 7f 00");
   clock.advance(14_900);
@@ -92,14 +92,14 @@ it("bytes that make no packet do not count as life", async () => {
   expect(server.metrics.of("refused keep_alive_timeout")).toBe(1);
 });
 
-it("keep-alive 0 switches it off", async () => {
+it("a keep-alive of 0 disables the timeout", async () => {
   const client = await RawClient.connected(server.port, "patient", 0);
   expect(clock.nextTimerMs).toBeNull();
   clock.advance(1_000_000_000);
   await client.expectNothing();
 });
 
-it("a client that the server does not read is not silent", async () => {
+it("the keep-alive does not expire while the server has paused reading from the client", async () => {
   const client = await RawClient.connected(server.port, "held", 10);
   server.broker.isSaturated = true;
   await client.publish("a", "1");

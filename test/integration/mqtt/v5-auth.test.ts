@@ -16,7 +16,7 @@ const AUTH = `f0 08 18 06 ${METHOD}`;
 it.each([
   ["a method", METHOD, ""],
   ["a method and data", `${METHOD} 16 00 01 ff`, ""],
-  ["a method, and AUTH behind it", METHOD, AUTH],
+  ["a method, followed by AUTH,", METHOD, AUTH],
 ])("CONNECT with %s gets 0x8C (MQTT-4.12.0-1)", async (_what, properties, behind) => {
   const client = await RawClient.open(server.port);
   client.send(Buffer.concat([connectPacket("a", { properties }), bytes(behind)]));
@@ -27,13 +27,13 @@ it.each([
 });
 
 it.each([
-  ["goes on", AUTH, "82"],
-  ["begins again, with data", `f0 0c 19 0a ${METHOD} 16 00 01 ff`, "82"],
+  ["continues an authentication", AUTH, "82"],
+  ["starts a re-authentication with data", `f0 0c 19 0a ${METHOD} 16 00 01 ff`, "82"],
   ["has no body, which means success (3.15.2.1)", "f0 00", "82"],
-  ["has a reason of servers (MQTT-3.15.2-1)", `f0 08 00 06 ${METHOD}`, "82"],
+  ["has a reason code that only servers send (MQTT-3.15.2-1)", `f0 08 00 06 ${METHOD}`, "82"],
   ["has no method (3.15.2.2.2)", "f0 02 18 00", "82"],
   ["has no properties", "f0 01 18", "81"],
-  ["has bytes left over", `f0 09 18 06 ${METHOD} 00`, "81"],
+  ["has trailing bytes", `f0 09 18 06 ${METHOD} 00`, "81"],
 ])("AUTH that %s ends the connection (MQTT-4.12.0-7)", async (_what, packet, reason) => {
   const client = await connected(server.port, "a");
   client.send(packet);
@@ -41,7 +41,7 @@ it.each([
   await client.expectClosed();
 });
 
-it("AUTH right behind a CONNECT without a method is refused after CONNACK", async () => {
+it("AUTH right after a CONNECT without a method is refused after CONNACK", async () => {
   const client = await RawClient.open(server.port);
   client.send(Buffer.concat([connectPacket("a"), bytes(AUTH)]));
   await client.expect(connack(0));

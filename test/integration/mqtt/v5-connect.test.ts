@@ -19,24 +19,27 @@ async function answer(packet: Buffer, port = server.port): Promise<RawClient> {
 }
 
 describe("a CONNECT that is accepted", () => {
-  it("is told the server's limits (3.2.2.3)", async () => {
+  it("gets the server's limits in CONNACK (3.2.2.3)", async () => {
     const client = await answer(connectPacket("a"));
     await client.expect("20 0e 00 00 0b 21 ff ff 27 0f ff ff ff 22 00 40");
     await client.expectNothing();
   });
 
   it.each([
-    ["user name and password", { flags: 0xc2, rest: "00 01 'u' 00 01 'p'" }],
+    ["a user name and a password", { flags: 0xc2, rest: "00 01 'u' 00 01 'p'" }],
     ["a password alone (3.1.2.9)", { flags: 0x42, rest: "00 01 'p'" }],
     ["a will", { flags: 0x06, rest: "00 00 01 't' 00 01 'w'" }],
-    ["all limits of its own", { properties: "21 00 01 22 00 01 27 00 00 01 00" }],
+    [
+      "Receive Maximum, Topic Alias Maximum and Maximum Packet Size",
+      { properties: "21 00 01 22 00 01 27 00 00 01 00" },
+    ],
     ["user properties", { properties: "26 00 01 'a' 00 01 'b' 26 00 01 'a' 00 01 'b'" }],
   ])("may have %s", async (_what, options) => {
     const client = await connected(server.port, "a", options);
     await client.expectNothing();
   });
 
-  it("without a client id is told the one that it gets (3.2.2.3.7)", async () => {
+  it("without a client id gets an Assigned Client Identifier (3.2.2.3.7)", async () => {
     const client = await answer(connectPacket(""));
     const packet = await client.takePacket();
     const id = server.mqttServer.clients()[0]?.id;
@@ -44,12 +47,12 @@ describe("a CONNECT that is accepted", () => {
     expect(packet).toEqual(connack(0, { middle: `12 00 1c '${id}'` }));
   });
 
-  it("is told where answers to its requests may go, if it asks (3.1.2.11.6)", async () => {
+  it("gets Response Information if it asks for it (3.1.2.11.6)", async () => {
     const client = await answer(connectPacket("a/b c", { properties: "19 01" }));
     await client.expect(connack(0, { last: "1a 00 13 '_response/a%2Fb%20c'" }));
   });
 
-  it("is told that its keep-alive is too long, or that it has one (MQTT-3.2.2-21, 3.2.2-22)", async () => {
+  it("gets a Server Keep Alive if its keep-alive is 0 or too long (MQTT-3.2.2-21, 3.2.2-22)", async () => {
     const strict = await startMqtt({ keepAliveSecondsMax: 30 });
     for (const [id, keepAlive, told] of [
       ["a", 60, "13 00 1e"],
@@ -62,14 +65,14 @@ describe("a CONNECT that is accepted", () => {
     await strict.close();
   });
 
-  it("is told that its session will not last so long (3.2.2.3.2)", async () => {
+  it("gets a shorter Session Expiry Interval if it asks for more than the limit (3.2.2.3.2)", async () => {
     const strict = await startMqtt({ sessionExpirySecondsMax: 100 });
     const client = await answer(connectPacket("a", { properties: "11 ff ff ff ff" }), strict.port);
     await client.expect(connack(0, { first: "11 00 00 00 64" }));
     await strict.close();
   });
 
-  it("is told whether its session was there (MQTT-3.2.2-2, 3.2.2-3, 3.1.2-4 to 3.1.2-6)", async () => {
+  it("gets Session Present only if it resumes a session (MQTT-3.2.2-2, 3.2.2-3, 3.1.2-4 to 3.1.2-6)", async () => {
     const first = await answer(connectPacket("a", KEPT));
     await first.expect(connack(0));
     first.send("e0 00");
@@ -82,7 +85,7 @@ describe("a CONNECT that is accepted", () => {
     await third.expect(connack(0));
   });
 
-  it("has no session left when that was to end with the connection (MQTT-3.1.2-23)", async () => {
+  it("finds no session if the previous one had an expiry of 0 (MQTT-3.1.2-23)", async () => {
     const first = await connected(server.port, "a", { flags: 0 });
     first.send("e0 00");
     await first.expectClosed();
@@ -90,10 +93,10 @@ describe("a CONNECT that is accepted", () => {
   });
 });
 
-describe("a CONNECT that is refused", () => {
+describe("a CONNECT is refused", () => {
   const rows: readonly (readonly [string, string | Buffer, string, string])[] = [
     [
-      "an unknown level (MQTT-3.1.2-2)",
+      "an unknown protocol level (MQTT-3.1.2-2)",
       "10 0f 00 04 'MQTT' 06 02 00 3c 00 00 02 'ab'",
       "84",
       "unsupported_protocol_version",
@@ -111,7 +114,7 @@ describe("a CONNECT that is refused", () => {
       "81",
       "malformed_packet",
     ],
-    ["no keep-alive", "10 08 00 04 'MQTT' 05 02", "81", "malformed_packet"],
+    ["a missing keep-alive field", "10 08 00 04 'MQTT' 05 02", "81", "malformed_packet"],
     [
       "a user name that is missing (MQTT-3.1.2-17)",
       connectPacket("a", { flags: 0x82 }),
@@ -119,7 +122,7 @@ describe("a CONNECT that is refused", () => {
       "malformed_packet",
     ],
     [
-      "a property of another packet (2.2.2.2)",
+      "a property of another packet type (2.2.2.2)",
       connectPacket("a", { properties: "23 00 01" }),
       "81",
       "malformed_packet",
@@ -139,19 +142,19 @@ describe("a CONNECT that is refused", () => {
     ["a client id with NUL (MQTT-1.5.4-2)", connectPacket("a\0"), "85", "malformed_packet"],
     ["a client id with a control character (3.1.3.1)", connectPacket("a\n"), "85", "identifier_rejected"],
     [
-      "an authentication method that is not served (MQTT-4.12.0-1)",
+      "an unsupported authentication method (MQTT-4.12.0-1)",
       connectPacket("a", { properties: "15 00 01 'm'" }),
       "8c",
       "bad_authentication_method",
     ],
     [
-      "a will to a wildcard",
+      "a will topic with a wildcard",
       connectPacket("a", { flags: 0x06, rest: "00 00 01 '#' 00 01 'w'" }),
       "90",
       "invalid_topic",
     ],
     [
-      "a will that is said to be UTF-8 and is not (3.1.3.2.3)",
+      "invalid UTF-8 in a will that is marked as UTF-8 (3.1.3.2.3)",
       connectPacket("a", { flags: 0x06, rest: "02 01 01 00 01 't' 00 01 ff" }),
       "99",
       "payload_format_invalid",
@@ -166,7 +169,7 @@ describe("a CONNECT that is refused", () => {
     expect(server.mqttServer.clients()).toEqual([]);
   });
 
-  it("past the ceiling of connections (3.2.2.2: server busy)", async () => {
+  it("over the connection limit (3.2.2.2: server busy)", async () => {
     const small = await startMqtt({ connectionsMax: 1 });
     await connected(small.port, "a");
     const second = await answer(connectPacket("b"), small.port);
@@ -182,7 +185,7 @@ describe("a CONNECT that is refused", () => {
     await client.expectClosed();
   });
 
-  it("is told in words, unless it does not want them (3.1.2.11.7)", async () => {
+  it("with a reason string by default (3.1.2.11.7)", async () => {
     const packet = bytes("10 13 00 04 'MQTT' 05 02 00 3c 04 15 00 01 'm' 00 02 'ab'");
     const client = await answer(packet);
     const refusal = await client.takePacket();
@@ -191,48 +194,48 @@ describe("a CONNECT that is refused", () => {
     await client.expectClosed();
   });
 
-  it("is not told anything when the answer is longer than it takes (MQTT-3.1.2-24)", async () => {
+  it("without a CONNACK if that would exceed the client's maximum packet size (MQTT-3.1.2-24)", async () => {
     const client = await answer(connectPacket("a", { properties: "27 00 00 00 04" }));
     await client.expectClosed();
     expect(server.metrics.of("refused packet_too_large")).toBe(1);
   });
 
   it.each([
-    ["another first packet (MQTT-3.1.0-1)", "c0 00"],
-    ["AUTH first (MQTT-3.1.0-1)", "f0 00"],
+    ["a first packet of another type (MQTT-3.1.0-1)", "c0 00"],
+    ["AUTH as the first packet (MQTT-3.1.0-1)", "f0 00"],
     ["flags in the fixed header (MQTT-2.1.3-1)", "11 0f 00 04 'MQTT' 05 02 00 3c 00 00 02 'ab'"],
     ["another protocol (MQTT-3.1.2-1)", "10 0f 00 04 'MOTT' 05 02 00 3c 00 00 02 'ab'"],
     ["a remaining length of five bytes (1.5.5)", "10 80 80 80 80 01"],
-  ])("without a word for %s", async (_what, script) => {
+  ])("without a CONNACK for %s", async (_what, script) => {
     const client = await RawClient.open(server.port);
     client.send(script);
     await client.expectClosed();
   });
 });
 
-describe("a connection that the server ends", () => {
-  it("because of a second CONNECT (MQTT-3.1.0-2)", async () => {
+describe("the server sends DISCONNECT", () => {
+  it("after a second CONNECT (MQTT-3.1.0-2)", async () => {
     const client = await connected(server.port, "a");
     client.send(connectPacket("a"));
     await client.expect("e0 01 82");
     await client.expectClosed();
   });
 
-  it("because another took over its session (MQTT-3.1.4-3)", async () => {
+  it("when another connection takes over the session (MQTT-3.1.4-3)", async () => {
     const first = await connected(server.port, "twin");
     await connected(server.port, "twin");
     await first.expect("e0 01 8e");
     await first.expectClosed();
   });
 
-  it("because an operator wants it", async () => {
+  it("when an operator disconnects the client", async () => {
     const client = await connected(server.port, "a");
     server.mqttServer.kick("a");
     await client.expect("e0 01 98");
     await client.expectClosed();
   });
 
-  it("because the node stops", async () => {
+  it("when the node stops", async () => {
     const other = await startMqtt();
     const client = await connected(other.port, "a");
     await other.close();
@@ -240,7 +243,7 @@ describe("a connection that the server ends", () => {
     await client.expectClosed();
   });
 
-  it("because it was silent for too long (MQTT-3.1.2-22)", async () => {
+  it("when the keep-alive expires (MQTT-3.1.2-22)", async () => {
     const clock = new ManualClock();
     const slow = await startMqtt({ clock });
     const client = await connected(slow.port, "a", { keepAlive: 10 });
@@ -250,7 +253,7 @@ describe("a connection that the server ends", () => {
     await slow.close();
   });
 
-  it("in words for who wants them (3.14.2.2.3)", async () => {
+  it("with a reason string by default (3.14.2.2.3)", async () => {
     const client = await answer(bytes("10 0f 00 04 'MQTT' 05 02 00 3c 00 00 02 'ab'"));
     await client.expect(connack(0));
     server.mqttServer.kick("ab");
@@ -260,9 +263,9 @@ describe("a connection that the server ends", () => {
     await client.expectClosed();
   });
 
-  it("without DISCONNECT when that is longer than it takes (MQTT-3.1.2-24)", async () => {
+  it("without a reason string if that would exceed the client's maximum packet size (MQTT-3.1.2-24)", async () => {
     const client = await RawClient.open(server.port);
-    // CONNACK takes 16 bytes; with words DISCONNECT would take more, without them it takes three.
+    // The limit fits the 16 bytes of CONNACK. DISCONNECT exceeds it with a reason string, and takes three bytes without one.
     client.send("10 14 00 04 'MQTT' 05 02 00 3c 05 27 00 00 00 10 00 02 'ab'");
     await client.expect(connack(0));
     server.mqttServer.kick("ab");
@@ -270,7 +273,7 @@ describe("a connection that the server ends", () => {
     await client.expectClosed();
   });
 
-  it("nothing after the bad packet is handled, and what came before is", async () => {
+  it("after a malformed packet, and processes only the packets before it", async () => {
     const client = await connected(server.port, "a");
     client.send(Buffer.concat([publishPacket("t/1", "x"), bytes("c1 00"), publishPacket("t/2", "x")]));
     await client.expect("e0 01 81");
@@ -280,9 +283,9 @@ describe("a connection that the server ends", () => {
   });
 });
 
-describe("DISCONNECT of the client (3.14)", () => {
+describe("a client's DISCONNECT (3.14)", () => {
   it.each(["e0 00", "e0 01 00", "e0 02 00 00", "e0 01 04", "e0 01 80", "e0 08 81 06 1f 00 03 'why'"])(
-    "%s is taken and not answered",
+    "%s is accepted without a response",
     async (script) => {
       const client = await connected(server.port, "a");
       client.send(script);
@@ -291,14 +294,14 @@ describe("DISCONNECT of the client (3.14)", () => {
     },
   );
 
-  it("may not keep a session that was to end with the connection (3.14.2.2.2)", async () => {
+  it("that sets a session expiry after a CONNECT with 0 is a protocol error (3.14.2.2.2)", async () => {
     const client = await connected(server.port, "a");
     client.send("e0 07 00 05 11 00 00 00 01");
     await client.expect("e0 01 82");
     await client.expectClosed();
   });
 
-  it("may end its session, or make it last longer", async () => {
+  it("may end the session, or extend its expiry", async () => {
     const first = await answer(connectPacket("a", KEPT));
     await first.expect(connack(0));
     first.send("e0 07 00 05 11 00 00 00 00");
@@ -310,7 +313,7 @@ describe("DISCONNECT of the client (3.14)", () => {
     await until(() => server.broker.state.sessions.byClientId("a")?.expirySeconds === 0xffff_ffff);
   });
 
-  it("with a reason that clients do not have is closed without a word (MQTT-3.14.2-1)", async () => {
+  it("with a reason code that only servers send closes the connection without a response (MQTT-3.14.2-1)", async () => {
     const client = await connected(server.port, "a");
     client.send("e0 01 8b");
     await client.expectClosed();

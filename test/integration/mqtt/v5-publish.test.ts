@@ -1,4 +1,4 @@
-/** PUBLISH of MQTT 5.0 and its answers (3.3 to 3.7), byte for byte, from one client to another. */
+/** Tests MQTT 5.0 PUBLISH and its acknowledgements (3.3 to 3.7), byte for byte, from one client to another. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { bytes, RawClient, subscribePacket as subscribe4 } from "./support/raw-client.js";
@@ -18,15 +18,15 @@ afterEach(async () => {
   await server.close();
 });
 
-describe("QoS (4.3)", () => {
-  it("0 is not answered", async () => {
+describe("quality of service (4.3)", () => {
+  it("QoS 0 is delivered without an acknowledgement", async () => {
     await subscribe(subscriber, "a", 2);
     publisher.send(publishPacket("a", "hi"));
     await subscriber.expect(publishPacket("a", "hi"));
     await publisher.expectNothing();
   });
 
-  it("1 is answered with PUBACK, both ways", async () => {
+  it("QoS 1 is acknowledged with PUBACK in both directions", async () => {
     await subscribe(subscriber, "a", 2);
     publisher.send(publishPacket("a", "hi", { id: 0x1234 }));
     await publisher.expect("40 02 12 34");
@@ -35,7 +35,7 @@ describe("QoS (4.3)", () => {
     await subscriber.expectNothing();
   });
 
-  it("2 takes four packets, both ways", async () => {
+  it("QoS 2 uses the four-packet exchange in both directions", async () => {
     await subscribe(subscriber, "a", 2);
     publisher.send(publishPacket("a", "hi", { id: 0x1234, qos: 2 }));
     await publisher.expect("50 02 12 34");
@@ -48,7 +48,7 @@ describe("QoS (4.3)", () => {
     await subscriber.expectNothing();
   });
 
-  it("2 is appended once, as often as it comes before PUBREL (MQTT-4.3.3-10)", async () => {
+  it("a QoS 2 message is stored once, however often it is resent before PUBREL (MQTT-4.3.3-10)", async () => {
     await subscribe(subscriber, "a", 0);
     for (const dup of [false, true, true]) {
       publisher.send(publishPacket("a", "hi", { id: 7, qos: 2, dup }));
@@ -63,17 +63,17 @@ describe("QoS (4.3)", () => {
     await subscriber.expectNothing();
   });
 
-  it("PUBREL of an identifier that is not in use is told so (3.7.2.1)", async () => {
+  it("PUBREL for an unused identifier gets a successful PUBCOMP (3.7.2.1)", async () => {
     publisher.send("62 02 12 34");
     await publisher.expect("70 02 12 34");
   });
 
-  it("PUBREC of an identifier that is not in use is told so (3.6.2.1)", async () => {
+  it("PUBREC for an unused identifier gets a PUBREL with 0x92 (3.6.2.1)", async () => {
     subscriber.send("50 02 12 34");
     await subscriber.expect("62 03 12 34 92");
   });
 
-  it("PUBREC with an error, of an identifier that is not in use, ends nothing and begins nothing (4.3.3)", async () => {
+  it("PUBREC with an error for an unused identifier is ignored (4.3.3)", async () => {
     subscriber.send("50 03 12 34 80");
     await subscriber.expectNothing();
   });
@@ -92,7 +92,7 @@ describe("QoS (4.3)", () => {
     await subscriber.expectClosed();
   });
 
-  it("PUBACK of a QoS 2 message after its PUBREC is one too, and PUBREC once more is not (4.3.3)", async () => {
+  it("after PUBREC, a repeated PUBREC is allowed but a PUBACK is a protocol error (4.3.3)", async () => {
     await subscribe(subscriber, "a", 2);
     publisher.send(publishPacket("a", "hi", { id: 1, qos: 2 }));
     await subscriber.expect(publishPacket("a", "hi", { id: 1, qos: 2 }));
@@ -104,7 +104,7 @@ describe("QoS (4.3)", () => {
     await subscriber.expect("e0 01 82");
   });
 
-  it("an error in PUBREC ends the exchange (3.5.2.1), one in PUBACK too", async () => {
+  it("an error code in PUBREC or PUBACK ends the exchange (3.5.2.1)", async () => {
     await subscribe(subscriber, "a", 2);
     await publish(publisher, "a", "one");
     await subscriber.expect(publishPacket("a", "one", { id: 1 }));
@@ -116,7 +116,7 @@ describe("QoS (4.3)", () => {
     await subscriber.expectNothing();
   });
 
-  it("is the lower of what was published and what was granted (3.8.4)", async () => {
+  it("a message is delivered at the lower of the published and the granted QoS (3.8.4)", async () => {
     await subscribe(subscriber, "a", 1);
     publisher.send(publishPacket("a", "hi", { id: 9, qos: 2 }));
     await publisher.expect("50 02 00 09");
@@ -124,43 +124,39 @@ describe("QoS (4.3)", () => {
   });
 });
 
-describe("what is refused without an end of the connection", () => {
+describe("a rejected publish", () => {
   it.each([
-    ["a topic of the broker's own", publishPacket("$SYS/x", "b", { id: 5 }), "40 03 00 05 90"],
+    ["a reserved topic", publishPacket("$SYS/x", "b", { id: 5 }), "40 03 00 05 90"],
     [
       "a topic that is too deep",
       publishPacket("/".repeat(limits.topicLevelsMax), "b", { id: 5 }),
       "40 03 00 05 90",
     ],
+    ["a reserved topic at QoS 2", publishPacket("$SYS/x", "b", { id: 5, qos: 2 }), "50 03 00 05 90"],
     [
-      "a topic of the broker's own, at QoS 2",
-      publishPacket("$SYS/x", "b", { id: 5, qos: 2 }),
-      "50 03 00 05 90",
-    ],
-    [
-      "a payload that is said to be UTF-8 and is not (3.3.2.3.2)",
+      "invalid UTF-8 in a payload that is marked as UTF-8 (3.3.2.3.2)",
       publishPacket("a", Buffer.from([0xff]), { id: 5, properties: "01 01" }),
       "40 03 00 05 99",
     ],
-  ])("%s", async (_what, packet, refusal) => {
+  ])("with %s gets a reason code, and the connection stays open", async (_what, packet, refusal) => {
     publisher.send(packet);
     await publisher.expect(refusal);
     await publisher.expectNothing();
   });
 
-  it("at QoS 0 it is dropped and counted", async () => {
+  it("at QoS 0 is dropped and counted", async () => {
     publisher.send(publishPacket("$SYS/x", "b"));
     await publisher.expectNothing();
     expect(server.metrics.of("dropped invalid_topic")).toBe(1);
   });
 
-  it("what the group does not take is told with the reason that fits best (3.4.2.1)", async () => {
+  it("gets the closest reason code for the broker's error (3.4.2.1)", async () => {
     server.broker.refusal = "disk_full";
     publisher.send(publishPacket("a", "b", { id: 5 }));
     await publisher.expect("40 03 00 05 97");
     publisher.send(publishPacket("a", "b", { id: 6, qos: 2 }));
     await publisher.expect("50 03 00 06 97");
-    // It was not received, and can be let go of all the same.
+    // The message was not accepted, but its PUBREL still gets a PUBCOMP.
     publisher.send("62 02 00 06");
     await publisher.expect("70 02 00 06");
   });
@@ -170,18 +166,18 @@ describe("what is refused without an end of the connection", () => {
     ["not_ready", 2],
     ["overloaded", 1],
   ] as const)(
-    "but for what may go well later: %s at QoS %i ends the connection, as clients forget what is refused (MQTT-4.4.0-2)",
+    "with the retryable error %s at QoS %i closes the connection, so that the client resends it (MQTT-4.4.0-2)",
     async (code, qos) => {
       server.broker.refusal = code;
       publisher.send(publishPacket("a", "b", { id: 5, qos }));
       const said = await publisher.takePacket();
-      // Server busy.
+      // 0x89 is Server busy.
       expect([said[0], said[2]]).toEqual([0xe0, 0x89]);
     },
   );
 });
 
-describe("a refusal in words (3.4.2.2)", () => {
+describe("the reason string in PUBACK (3.4.2.2)", () => {
   const connect = (properties: string): Buffer =>
     bytes(
       `10 ${properties === "" ? "0f" : "14"} 00 04 'MQTT' 05 02 00 3c ${properties === "" ? "00" : `05 ${properties}`} 00 02 'ab'`,
@@ -196,19 +192,19 @@ describe("a refusal in words (3.4.2.2)", () => {
     return client.takePacket();
   }
 
-  it("goes to who wants them", async () => {
+  it("is sent by default", async () => {
     const puback = await refused("");
     expect(puback.subarray(2, 5)).toEqual(bytes("00 05 97"));
     expect(puback[6]).toBe(0x1f);
     expect(puback.subarray(9).toString()).toMatch(/^the disk is full/);
   });
 
-  it("and takes so much (MQTT-3.4.2-2)", async () => {
+  it("is omitted if it would exceed the client's maximum packet size (MQTT-3.4.2-2)", async () => {
     expect(await refused("27 00 00 00 20")).toEqual(bytes("40 03 00 05 97"));
   });
 });
 
-it("a publish of which nobody knows whether it was taken is not answered: the client asks again", async () => {
+it("a publish with an unknown outcome gets DISCONNECT instead of PUBACK, so that the client resends it", async () => {
   server.broker.refusal = "outcome_unknown";
   publisher.send(publishPacket("a", "b", { id: 5 }));
   await publisher.expect("e0 01 80");
@@ -216,7 +212,7 @@ it("a publish of which nobody knows whether it was taken is not answered: the cl
 });
 
 describe("properties (3.3.2.3)", () => {
-  it("go on unaltered and in their order (MQTT-3.3.2-4, 3.3.2-15 to 3.3.2-18)", async () => {
+  it("are forwarded unchanged and in order (MQTT-3.3.2-4, 3.3.2-15 to 3.3.2-18)", async () => {
     await subscribe(subscriber, "a", 0);
     const forwarded =
       "26 00 01 'z' 00 01 '1' 01 01 08 00 03 'r/1' 09 00 02 00 ff 26 00 01 'a' 00 01 '2' 26 00 01 'z' 00 00";
@@ -224,7 +220,7 @@ describe("properties (3.3.2.3)", () => {
     await subscriber.expect(publishPacket("a", "hi", { properties: forwarded }));
   });
 
-  it("go on without what is for the server, and with content type and what is left of the expiry (MQTT-3.3.2-6, 3.3.2-20)", async () => {
+  it("are forwarded with the content type and the remaining expiry, but no topic alias (MQTT-3.3.2-6, 3.3.2-20)", async () => {
     await subscribe(subscriber, "a", 0);
     await publish(publisher, "a", "hi", {
       properties: "26 00 01 'z' 00 01 '1' 02 00 00 00 0a 03 00 03 'a/b' 23 00 07 01 01",
@@ -234,13 +230,13 @@ describe("properties (3.3.2.3)", () => {
     );
   });
 
-  it("of a payload format of 0 go on as well (3.3.2.3.2)", async () => {
+  it("are forwarded even if only a payload format of 0 is set (3.3.2.3.2)", async () => {
     await subscribe(subscriber, "a", 0);
     await publish(publisher, "a", "hi", { properties: "01 00" });
     await subscriber.expect(publishPacket("a", "hi", { properties: "01 00" }));
   });
 
-  it("do not reach who speaks 3.1.1, and are none for what it publishes", async () => {
+  it("are dropped for a 3.1.1 subscriber, and are empty for a 3.1.1 publisher", async () => {
     const older = await RawClient.connected(server.port, "older");
     older.send(subscribe4(1, 0, "a"));
     await older.expect("90 03 00 01 00");
@@ -251,7 +247,7 @@ describe("properties (3.3.2.3)", () => {
     await subscriber.expect(publishPacket("b", "yo"));
   });
 
-  it("a message that has expired is not delivered, and what is left is told (MQTT-3.3.2-5, 3.3.2-6)", async () => {
+  it("an expired message is not delivered, and others carry their remaining expiry (MQTT-3.3.2-5, 3.3.2-6)", async () => {
     await publish(publisher, "a", "short", { retain: true, properties: "02 00 00 00 02" });
     await publish(publisher, "b", "long", { retain: true, properties: "02 00 00 00 0a" });
     server.broker.timeMs += 3_000;
@@ -262,7 +258,7 @@ describe("properties (3.3.2.3)", () => {
 });
 
 describe("topic aliases (3.3.2.3.4)", () => {
-  it("of the client stand for a topic, and for another when it says so", async () => {
+  it("of the client resolve to their topics, and can be redefined", async () => {
     await subscribe(subscriber, "#", 0);
     await publish(publisher, "a", "1", { properties: "23 00 01" });
     await publish(publisher, "", "2", { properties: "23 00 01" });
@@ -275,14 +271,14 @@ describe("topic aliases (3.3.2.3.4)", () => {
     }
   });
 
-  it("of one connection are not those of another (MQTT-3.3.2-7)", async () => {
+  it("of one connection are unknown on another (MQTT-3.3.2-7)", async () => {
     await publish(publisher, "a", "1", { properties: "23 00 01" });
     subscriber.send(publishPacket("", "2", { properties: "23 00 01" }));
     await subscriber.expect("e0 01 82");
     await subscriber.expectClosed();
   });
 
-  it("of the server are within what the client allows (MQTT-3.1.2-26)", async () => {
+  it("of the server stay within the client's Topic Alias Maximum (MQTT-3.1.2-26)", async () => {
     const thrifty = await connected(server.port, "thrifty", { properties: "22 00 01" });
     await subscribe(thrifty, "#", 0);
     await publish(publisher, "a", "1");
@@ -294,8 +290,8 @@ describe("topic aliases (3.3.2.3.4)", () => {
   });
 });
 
-describe("limits of the client", () => {
-  it("receive maximum holds QoS 1 and 2 back, and not QoS 0 (MQTT-3.3.4-7, 3.3.4-9)", async () => {
+describe("delivery to a client", () => {
+  it("waits at its Receive Maximum until an acknowledgement arrives (MQTT-3.3.4-7, 3.3.4-9)", async () => {
     const slow = await connected(server.port, "slow", { properties: "21 00 02" });
     await subscribe(slow, "#", 2);
     for (const payload of ["1", "2", "3"]) await publish(publisher, "a", payload);
@@ -312,7 +308,7 @@ describe("limits of the client", () => {
     await slow.expect("62 02 00 04");
   });
 
-  it("maximum packet size: what is longer is not sent, as if it had been (MQTT-3.1.2-24, 3.1.2-25)", async () => {
+  it("skips a message above its Maximum Packet Size (MQTT-3.1.2-24, 3.1.2-25)", async () => {
     const small = await connected(server.port, "small", { properties: "27 00 00 00 14" });
     await subscribe(small, "#", 1);
     await publish(publisher, "a", "x".repeat(14));
@@ -322,7 +318,7 @@ describe("limits of the client", () => {
   });
 });
 
-it("subscriptions that overlap give a PUBLISH for each identifier, at its own QoS (MQTT-3.3.4-2 to 3.3.4-5)", async () => {
+it("sends one PUBLISH per identifier of overlapping subscriptions, each at its own QoS (MQTT-3.3.4-2 to 3.3.4-5)", async () => {
   await subscribe(subscriber, "a/+", 1, "0b 01");
   await subscribe(subscriber, "a/#", 0, "0b 80 01");
   await subscribe(subscriber, "a/b", 0);
@@ -334,13 +330,13 @@ it("subscriptions that overlap give a PUBLISH for each identifier, at its own Qo
   await subscriber.expect(publishPacket("a", "yo", { properties: "0b 80 01" }));
 });
 
-it("an identifier that several of them have comes for each (3.3.4)", async () => {
+it("sends one PUBLISH per subscription when several share an identifier (3.3.4)", async () => {
   for (const filter of ["a/+", "a/b", "+/b"]) await subscribe(subscriber, filter, 0, "0b 07");
   await publish(publisher, "a/b", "hi");
   for (const _ of [1, 2, 3]) await subscriber.expect(publishPacket("a/b", "hi", { properties: "0b 07" }));
 });
 
-it("connects again and its aliases are gone (MQTT-3.3.2-7)", async () => {
+it("does not remember its topic aliases after a reconnect (MQTT-3.3.2-7)", async () => {
   await publish(publisher, "a", "1", { properties: "23 00 01" });
   publisher.send("e0 00");
   await publisher.expectClosed();

@@ -1,6 +1,7 @@
 /**
- * Bytes that no client of MQTT 5.0 may send: DISCONNECT says why, the connection ends, and everybody else is served as before. The decoders'
- * own tables are longer; here each kind of refusal goes through a running server.
+ * Tests packets that no MQTT 5.0 client may send: DISCONNECT gives the reason, the connection is closed, and other
+ * clients are unaffected. The decoders have longer tables of their own. Here each kind of refusal goes through a
+ * running server.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
@@ -28,13 +29,13 @@ type Row = readonly [what: string, script: string | Buffer, reason: string, code
 
 const rows: readonly Row[] = [
   ["type 0 (2.1.2)", "00 00", "82", "protocol_violation"],
-  ["type 0, by its first byte alone (2.1.2)", "0a", "82", "protocol_violation"],
-  ["CONNACK, which servers send (2.1.2)", "20 03 00 00 00", "82", "protocol_violation"],
+  ["type 0, refused by its first byte alone (2.1.2)", "0a", "82", "protocol_violation"],
+  ["CONNACK, which only servers send (2.1.2)", "20 03 00 00 00", "82", "protocol_violation"],
   ["PINGREQ with reserved flags (MQTT-2.1.3-1)", "c1 00", "81", "malformed_packet"],
   ["PINGREQ with a body (3.12)", "c0 01 00", "81", "malformed_packet"],
   ["PUBREL with flags 0 (MQTT-3.6.1-1)", "60 02 00 01", "81", "malformed_packet"],
   [
-    "AUTH from who did not begin with it (MQTT-4.12.0-7)",
+    "AUTH after a CONNECT without an authentication method (MQTT-4.12.0-7)",
     "f0 06 19 04 15 00 01 'm'",
     "82",
     "protocol_violation",
@@ -58,13 +59,13 @@ const rows: readonly Row[] = [
     "malformed_packet",
   ],
   [
-    "PUBLISH with a property of another packet (2.2.2.2)",
+    "PUBLISH with a property of another packet type (2.2.2.2)",
     publishPacket("a", "b", { properties: "11 00 00 00 01" }),
     "81",
     "malformed_packet",
   ],
   [
-    "PUBLISH with a property that there is not (2.2.2.2)",
+    "PUBLISH with an unknown property (2.2.2.2)",
     publishPacket("a", "b", { properties: "04 01" }),
     "81",
     "malformed_packet",
@@ -94,7 +95,7 @@ const rows: readonly Row[] = [
     "topic_alias_invalid",
   ],
   [
-    "PUBLISH with an alias that stands for nothing (3.3.2.3.4)",
+    "PUBLISH with an undefined topic alias (3.3.2.3.4)",
     publishPacket("", "b", { properties: "23 00 01" }),
     "82",
     "protocol_violation",
@@ -102,13 +103,8 @@ const rows: readonly Row[] = [
   ["a huge SUBSCRIBE, refused by its header alone", "82 ff ff ff 7f", "97", "packet_too_large"],
   ["PUBACK with packet id 0 (MQTT-2.2.1-3)", "40 02 00 00", "82", "protocol_violation"],
   ["PUBACK that is too short", "40 01 00", "81", "malformed_packet"],
-  ["PUBACK with a reason that it does not have (MQTT-3.4.2-1)", "40 03 00 01 92", "82", "protocol_violation"],
-  [
-    "PUBCOMP with a reason that it does not have (MQTT-3.7.2-1)",
-    "70 03 00 01 80",
-    "82",
-    "protocol_violation",
-  ],
+  ["PUBACK with an invalid reason code (MQTT-3.4.2-1)", "40 03 00 01 92", "82", "protocol_violation"],
+  ["PUBCOMP with an invalid reason code (MQTT-3.7.2-1)", "70 03 00 01 80", "82", "protocol_violation"],
   [
     "PUBREC with a reason string twice (3.5.2.2.2)",
     "50 0c 00 01 00 08 1f 00 01 'a' 1f 00 01 'a'",
@@ -122,17 +118,22 @@ const rows: readonly Row[] = [
     "protocol_violation",
   ],
   [
-    "SUBSCRIBE to a share with no local (MQTT-3.8.3-4)",
+    "SUBSCRIBE to a shared subscription with No Local (MQTT-3.8.3-4)",
     "82 10 00 01 00 00 0a '$share/g/a' 04",
     "82",
     "protocol_violation",
   ],
-  ["SUBSCRIBE to what is no filter (MQTT-4.7.1-1)", "82 08 00 01 00 00 02 'a#' 00", "81", "malformed_packet"],
+  [
+    "SUBSCRIBE with a malformed filter (MQTT-4.7.1-1)",
+    "82 08 00 01 00 00 02 'a#' 00",
+    "81",
+    "malformed_packet",
+  ],
   ["UNSUBSCRIBE without a filter (MQTT-3.10.3-2)", "a2 03 00 01 00", "81", "malformed_packet"],
   ["a remaining length in more bytes than it needs (MQTT-1.5.5-1)", "c0 80 00", "81", "malformed_packet"],
 ];
 
-describe("the client is told why, and closed", () => {
+describe("an invalid packet gets a DISCONNECT with the reason, and the connection closes", () => {
   it.each(rows)("%s", async (_what, script, reason, code) => {
     const client = await connected(server.port, "culprit");
     client.send(script);
@@ -148,7 +149,7 @@ describe("the client is told why, and closed", () => {
   });
 });
 
-it("five bytes of remaining length may be anything, and are closed without a word (1.5.5)", async () => {
+it("a remaining length of five bytes closes the connection without a DISCONNECT (1.5.5)", async () => {
   const client = await connected(server.port, "culprit");
   client.send("30 80 80 80 80 01");
   await client.expectClosed();

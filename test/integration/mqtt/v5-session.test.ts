@@ -1,4 +1,4 @@
-/** Sessions that outlive their connection (MQTT 5.0, 4.1, 4.4, 4.6), byte for byte. Over one broker: what nodes do among them is tested elsewhere. */
+/** Tests persistent sessions (MQTT 5.0, 4.1, 4.4, 4.6), byte for byte, on one broker. Failover between nodes is tested elsewhere. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";
@@ -13,7 +13,7 @@ beforeEach(async () => {
 });
 afterEach(() => server.close());
 
-/** Comes back to its session. */
+/** Reconnects and resumes the session. */
 async function resumed(id = "sleeper"): Promise<RawClient> {
   const client = await RawClient.open(server.port);
   client.send(connectPacket(id, KEPT));
@@ -21,20 +21,20 @@ async function resumed(id = "sleeper"): Promise<RawClient> {
   return client;
 }
 
-/** The connection breaks, and the group knows. */
+/** Drops the connection, and waits until the session is recorded as offline. */
 async function lose(client: RawClient): Promise<void> {
   client.drop();
   await until(() => server.broker.state.sessions.byClientId("sleeper")?.owner === null);
 }
 
-describe("a client that comes back", () => {
+describe("a client that resumes its session", () => {
   let client: RawClient;
   beforeEach(async () => {
     client = await connected(server.port, "sleeper", KEPT);
     await subscribe(client, "a/#", 2);
   });
 
-  it("gets what it missed, in order, QoS 0 aside (MQTT-4.5.0-1, 4.6.0-6)", async () => {
+  it("gets the messages that it missed, in order, except those at QoS 0 (MQTT-4.5.0-1, 4.6.0-6)", async () => {
     await lose(client);
     await publish(publisher, "a/1", "one");
     publisher.send(publishPacket("a/2", "zero"));
@@ -46,7 +46,7 @@ describe("a client that comes back", () => {
     await again.expectNothing();
   });
 
-  it("gets again what it did not acknowledge, with DUP and the same identifiers (MQTT-4.4.0-1)", async () => {
+  it("gets unacknowledged messages again, with DUP and the same identifiers (MQTT-4.4.0-1)", async () => {
     await publish(publisher, "a/1", "one");
     await publish(publisher, "a/2", "two");
     await client.expect(publishPacket("a/1", "one", { id: 1 }));
@@ -59,7 +59,7 @@ describe("a client that comes back", () => {
     await again.expectNothing();
   });
 
-  it("gets PUBREL again, and nothing but that, for what it has received (MQTT-4.3.3-5)", async () => {
+  it("gets only PUBREL again for a message whose PUBREC it has sent (MQTT-4.3.3-5)", async () => {
     publisher.send(publishPacket("a/1", "one", { id: 1, qos: 2 }));
     await client.expect(publishPacket("a/1", "one", { id: 1, qos: 2 }));
     client.send("50 02 00 01");
@@ -84,7 +84,7 @@ describe("a client that comes back", () => {
     again.send("62 02 00 09");
     await again.expect("70 02 00 09");
     expect(server.broker.topics.get("b")?.nextOffset).toBe(1);
-    // Repeated by who may not have heard the answer on an earlier connection: no error (3.7.2.1).
+    // A client may repeat PUBREL if the PUBCOMP was lost on an earlier connection, so it is not an error (3.7.2.1).
     again.send("62 02 00 09");
     await again.expect("70 02 00 09");
   });
@@ -97,7 +97,7 @@ describe("a client that comes back", () => {
     await again.expect(publishPacket("a/1", "live", { id: 1 }));
   });
 
-  it("has none of it after a clean start (MQTT-3.1.2-4)", async () => {
+  it("has no subscriptions or backlog after a clean start (MQTT-3.1.2-4)", async () => {
     await lose(client);
     await publish(publisher, "a/1", "one");
     const again = await connected(server.port, "sleeper", { ...KEPT, flags: 0x02 });
@@ -105,7 +105,7 @@ describe("a client that comes back", () => {
     await again.expectNothing();
   });
 
-  it("has none of it after its expiry (3.1.2.11.2)", async () => {
+  it("finds no session after its expiry (3.1.2.11.2)", async () => {
     await lose(client);
     await server.broker.advance(3_601_000);
     await publish(publisher, "a/1", "one");
@@ -114,7 +114,7 @@ describe("a client that comes back", () => {
     await again.expect(connack(0));
   });
 
-  it("gets no messages that have expired meanwhile (MQTT-3.3.2-5), and of the others what is left (MQTT-3.3.2-6)", async () => {
+  it("gets no expired messages (MQTT-3.3.2-5), and the others with their remaining expiry (MQTT-3.3.2-6)", async () => {
     await lose(client);
     await publish(publisher, "a/1", "short", { properties: "02 00 00 00 02" });
     await publish(publisher, "a/2", "long", { properties: "02 00 00 00 0a" });
@@ -134,7 +134,7 @@ describe("a client that comes back", () => {
       await publish(publisher, "a/3", "lasting");
       const { broker } = server;
       broker.timeMs += 3_000;
-      // The packets wait for the report that the first message was passed over.
+      // The packets wait for the commit of the progress report that skips the first message.
       const submit = broker.submit.bind(broker);
       broker.submit = (command, ...rest) => {
         if (command.kind === "progress") broker.timeMs += 10_000;
@@ -151,7 +151,7 @@ describe("a client that comes back", () => {
     },
   );
 
-  it("in the middle of a connection takes it over, with all that it holds (MQTT-3.1.4-3)", async () => {
+  it("while still connected takes the session over, with its unacknowledged messages (MQTT-3.1.4-3)", async () => {
     await publish(publisher, "a/1", "one");
     await client.expect(publishPacket("a/1", "one", { id: 1 }));
     const again = await resumed();
@@ -161,8 +161,8 @@ describe("a client that comes back", () => {
   });
 });
 
-describe("a client that says, before it is sent again, that it has received what it got at its last connection", () => {
-  /** Two messages at QoS 2, received and not acknowledged. */
+describe("a client that reconnects and sends PUBREC for a message before the server has resent it", () => {
+  /** Leaves the session offline with two QoS 2 messages that were delivered but not acknowledged. */
   async function holding(filter: string, isRetained: boolean): Promise<void> {
     const client = await connected(server.port, "sleeper", KEPT);
     if (!isRetained) await subscribe(client, filter, 2);
@@ -179,16 +179,16 @@ describe("a client that says, before it is sent again, that it has received what
 
   it.each([
     ["live messages", "a/+", false],
-    ["messages of a share", "$share/g/a/+", false],
+    ["messages of a shared subscription", "$share/g/a/+", false],
     ["retained messages", "a/+", true],
-  ])("is not told that there is no such message: %s (4.3.3, 4.4)", async (_what, filter, retain) => {
+  ])("gets no 0x92 (packet identifier not found): %s (4.3.3, 4.4)", async (_what, filter, retain) => {
     await holding(filter, retain);
     const again = await RawClient.open(server.port);
-    // One at a time: the second waits for the first.
+    // With a Receive Maximum of 1, the second message waits for the first.
     again.send(connectPacket("sleeper", { ...KEPT, properties: `${KEPT.properties} 21 00 01` }));
     await again.expect(connack(1));
     await again.expect(publishPacket("a/1", "x", { id: 1, qos: 2, dup: true, retain }));
-    // PUBREL would make it deliver the message, and take it for another when it comes again.
+    // A PUBREL now would make the client deliver the message, and treat the resent copy as a new one.
     again.send("50 02 00 02");
     await again.expectNothing();
     again.send("50 02 00 01");
@@ -200,7 +200,7 @@ describe("a client that says, before it is sent again, that it has received what
   });
 });
 
-it("a session of 3.1.1 without clean session is there for who comes back with 5.0", async () => {
+it("a persistent session of MQTT 3.1.1 can be resumed with MQTT 5.0", async () => {
   const older = await RawClient.open(server.port);
   older.send("10 13 00 04 'MQTT' 04 00 00 00 00 07 'sleeper'");
   await older.expect("20 02 00 00");

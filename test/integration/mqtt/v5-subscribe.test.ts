@@ -7,7 +7,7 @@ import { connected, KEPT, publish, publishPacket, subscribe, subscribePacket } f
 
 let server: TestServer;
 let client: RawClient;
-/** Another client: answers to what a client publishes and what it is sent come in no certain order. */
+/** A separate publisher, because the order of a client's acknowledgements and its deliveries is not fixed. */
 let publisher: RawClient;
 beforeEach(async () => {
   server = await startMqtt({ denySubscribe: ["secret/#"] });
@@ -30,19 +30,19 @@ describe("SUBACK", () => {
       "90 06 00 01 00 02 00 01",
     ],
     [
-      "refuses what is too deep, and nothing else of the packet (3.9.3)",
+      "refuses a filter that is too deep, and grants the others in the packet (3.9.3)",
       [
         [tooDeep, 1],
         ["b", 1],
       ],
       "90 05 00 01 00 8f 01",
     ],
-    ["refuses what nobody may have (3.9.3)", [["secret/#", 1]], "90 04 00 01 00 87"],
-    ["refuses a share without a name (MQTT-4.8.2-1)", [["$share//a", 1]], "90 04 00 01 00 8f"],
-    ["grants shares (4.8.2)", [["$share/g/a", 2]], "90 04 00 01 00 02"],
-    ["grants topics of the broker's own", [["$SYS/#", 0]], "90 04 00 01 00 00"],
+    ["refuses a filter on the deny list (3.9.3)", [["secret/#", 1]], "90 04 00 01 00 87"],
+    ["refuses a shared subscription without a name (MQTT-4.8.2-1)", [["$share//a", 1]], "90 04 00 01 00 8f"],
+    ["grants a shared subscription (4.8.2)", [["$share/g/a", 2]], "90 04 00 01 00 02"],
+    ["grants $SYS filters", [["$SYS/#", 0]], "90 04 00 01 00 00"],
     [
-      "counts a repeated filter once, the last options hold (MQTT-3.8.4-3)",
+      "grants a filter that is repeated in one packet each time (MQTT-3.8.4-3)",
       [
         ["a", 0],
         ["a", 1],
@@ -58,7 +58,7 @@ describe("SUBACK", () => {
 });
 
 describe("UNSUBACK (3.11.3)", () => {
-  it("tells what there was, in order (MQTT-3.11.3-2)", async () => {
+  it("reports for each filter whether it existed, in order (MQTT-3.11.3-2)", async () => {
     await subscribe(client, "a", 0);
     client.send("a2 09 00 02 00 00 01 'a' 00 01 'b'");
     await client.expect("b0 05 00 02 00 00 11");
@@ -66,7 +66,7 @@ describe("UNSUBACK (3.11.3)", () => {
     await client.expectNothing();
   });
 
-  it("of a share", async () => {
+  it("reports whether a shared subscription existed", async () => {
     await subscribe(client, "$share/g/a", 0);
     client.send("a2 0f 00 02 00 00 0a '$share/g/a'");
     await client.expect("b0 04 00 02 00 00");
@@ -74,14 +74,14 @@ describe("UNSUBACK (3.11.3)", () => {
     await client.expect("b0 04 00 03 00 11");
   });
 
-  it("of what cannot be", async () => {
+  it("reports 0x8f for an invalid filter", async () => {
     client.send("a2 0c 00 02 00 00 07 '$share/'");
     await client.expect("b0 04 00 02 00 8f");
   });
 });
 
-describe("options (3.8.3.1)", () => {
-  it("no local: not what it published itself (MQTT-3.8.3-3)", async () => {
+describe("subscription options (3.8.3.1)", () => {
+  it("with No Local a client does not get its own messages (MQTT-3.8.3-3)", async () => {
     await subscribe(client, "a", 4);
     await publish(client, "a", "mine");
     await publish(publisher, "a", "theirs");
@@ -90,10 +90,10 @@ describe("options (3.8.3.1)", () => {
   });
 
   it.each([
-    ["ends with its connection", {}],
-    ["is kept", KEPT],
+    ["clean", {}],
+    ["persistent", KEPT],
   ])(
-    "no local: nor what it had retained before, in a session that %s (MQTT-3.8.3-3)",
+    "with No Local a %s session does not get its own retained messages (MQTT-3.8.3-3)",
     async (_what, options) => {
       await publish(client, "a", "mine", { retain: true });
       await publish(publisher, "b", "theirs", { retain: true });
@@ -104,13 +104,13 @@ describe("options (3.8.3.1)", () => {
     },
   );
 
-  it("without no local it hears itself", async () => {
+  it("without No Local a client gets its own messages", async () => {
     await subscribe(client, "a", 0);
     client.send(publishPacket("a", "mine"));
     await client.expect(publishPacket("a", "mine"));
   });
 
-  it("retain as published: the flag goes on (MQTT-3.3.1-13), otherwise not (MQTT-3.3.1-12)", async () => {
+  it("the RETAIN flag is forwarded only with Retain As Published (MQTT-3.3.1-13, MQTT-3.3.1-12)", async () => {
     const other = await connected(server.port, "other");
     await subscribe(client, "a", 8);
     await subscribe(other, "a", 0);
@@ -120,9 +120,9 @@ describe("options (3.8.3.1)", () => {
   });
 
   it.each([
-    ["0: at every SUBSCRIBE (MQTT-3.3.1-9)", 0x00, [true, true]],
-    ["1: if it is new (MQTT-3.3.1-10)", 0x10, [true, false]],
-    ["2: never (MQTT-3.3.1-11)", 0x20, [false, false]],
+    ["0 sends retained messages on every SUBSCRIBE (MQTT-3.3.1-9)", 0x00, [true, true]],
+    ["1 sends retained messages only for a new subscription (MQTT-3.3.1-10)", 0x10, [true, false]],
+    ["2 sends no retained messages (MQTT-3.3.1-11)", 0x20, [false, false]],
   ] as const)("retain handling %s", async (_what, options, comes) => {
     await publish(publisher, "a", "kept", { retain: true });
     for (const isSent of comes) {
@@ -140,7 +140,7 @@ describe("options (3.8.3.1)", () => {
     );
   });
 
-  it("of a filter that is subscribed to again are replaced, without a gap (MQTT-3.8.4-3, 3.8.4-4)", async () => {
+  it("a repeated SUBSCRIBE replaces the filter's options (MQTT-3.8.4-3, 3.8.4-4)", async () => {
     await subscribe(client, "a", 1, "0b 07");
     await subscribe(client, "a", 0, "0b 08");
     await publish(publisher, "a", "x");
@@ -149,7 +149,7 @@ describe("options (3.8.3.1)", () => {
   });
 });
 
-describe("shares (4.8.2)", () => {
+describe("shared subscriptions (4.8.2)", () => {
   it("give each message to one member", async () => {
     const other = await connected(server.port, "other");
     for (const member of [client, other]) await subscribe(member, "$share/g/a/+", 1);
@@ -171,7 +171,7 @@ describe("shares (4.8.2)", () => {
     await client.expectNothing();
   });
 
-  it("and subscriptions of its own are two things", async () => {
+  it("deliver a separate copy to a client that also has an ordinary subscription", async () => {
     await subscribe(client, "a", 0);
     await subscribe(client, "$share/g/a", 0);
     await publish(publisher, "a", "x");

@@ -1,4 +1,4 @@
-/** Wills of MQTT 5.0 (3.1.2.5, 3.1.3.2): with properties, with a delay, and with a goodbye. */
+/** Tests MQTT 5.0 wills (3.1.2.5, 3.1.3.2): properties, the will delay and the reason codes of DISCONNECT. */
 import { afterEach, beforeEach, describe, it } from "vitest";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";
@@ -18,18 +18,18 @@ const WILL = "00 00 07 'wills/m' 00 04 'gone'";
 const DELAYED = "05 18 00 00 00 05 00 07 'wills/m' 00 04 'gone'";
 const GONE = publishPacket("wills/m", "gone");
 
-/** The connection breaks, and the group knows. */
+/** Drops the connection, and waits until the session is recorded as offline. */
 async function lose(client: RawClient): Promise<void> {
   client.drop();
   await until(() => server.broker.state.sessions.byClientId("mortal")?.owner === null);
 }
 
-/** Time goes on, and some command brings it to the machine. */
+/** Advances the time, and applies a command so that the state machine sees the new time. */
 async function later(ms: number): Promise<void> {
   await server.broker.advance(ms);
 }
 
-it("goes out with its properties (3.1.3.2)", async () => {
+it("a will is published with its properties (3.1.3.2)", async () => {
   const properties = "18 01 01 02 00 00 00 09 03 00 01 'c' 08 00 01 'r' 09 00 01 ff 26 00 00 00 00";
   const mortal = await connected(server.port, "mortal", {
     flags: 0x06,
@@ -45,10 +45,10 @@ it("goes out with its properties (3.1.3.2)", async () => {
 
 describe("DISCONNECT", () => {
   it.each([
-    ["0x00 takes it back (MQTT-3.14.4-3)", "e0 00", false],
-    ["0x00 in full takes it back", "e0 02 00 00", false],
-    ["0x04 is a goodbye with the will (3.14.2.1)", "e0 01 04", true],
-    ["an error leaves it (MQTT-3.1.2-8)", "e0 01 81", true],
+    ["with 0x00 discards the will (MQTT-3.14.4-3)", "e0 00", false],
+    ["with an explicit 0x00 and empty properties discards the will", "e0 02 00 00", false],
+    ["with 0x04 publishes the will (3.14.2.1)", "e0 01 04", true],
+    ["with an error code publishes the will (MQTT-3.1.2-8)", "e0 01 81", true],
   ])("%s", async (_what, script, comes) => {
     const mortal = await connected(server.port, "mortal", { flags: 0x06, rest: WILL });
     mortal.send(script);
@@ -58,7 +58,7 @@ describe("DISCONNECT", () => {
   });
 });
 
-describe("a delay (3.1.3.2.2)", () => {
+describe("a will with a delay (3.1.3.2.2)", () => {
   const options = { flags: 0x04, properties: "11 00 00 00 0a", rest: DELAYED };
   let mortal: RawClient;
   beforeEach(async () => {
@@ -67,7 +67,7 @@ describe("a delay (3.1.3.2.2)", () => {
     await watcher.expectNothing();
   });
 
-  it("passes before it goes out", async () => {
+  it("is published once, after the delay", async () => {
     await later(4_900);
     await watcher.expectNothing();
     await later(200);
@@ -76,14 +76,14 @@ describe("a delay (3.1.3.2.2)", () => {
     await watcher.expectNothing();
   });
 
-  it("is cut short by the end of the session", async () => {
+  it("is published early if the session ends", async () => {
     await later(4_000);
-    // A clean start ends it.
+    // A clean start ends the session.
     await connected(server.port, "mortal");
     await watcher.expect(GONE);
   });
 
-  it("is over when the client comes back (MQTT-3.1.3-9)", async () => {
+  it("is cancelled if the client reconnects in time (MQTT-3.1.3-9)", async () => {
     await later(4_000);
     const again = await RawClient.open(server.port);
     again.send(connectPacket("mortal", { flags: 0, properties: "11 00 00 00 0a" }));
@@ -93,19 +93,19 @@ describe("a delay (3.1.3.2.2)", () => {
   });
 });
 
-it("with a delay and a session that ends with the connection goes out at once (3.1.3.2.2)", async () => {
+it("a delayed will is published at once if the session ends with the connection (3.1.3.2.2)", async () => {
   const mortal = await connected(server.port, "mortal", { flags: 0x06, rest: DELAYED });
   mortal.drop();
   await watcher.expect(GONE);
 });
 
-it("of a session that is taken over goes out too (3.1.4)", async () => {
+it("the will of a connection that is taken over is published (3.1.4)", async () => {
   await connected(server.port, "mortal", { flags: 0x06, rest: WILL });
   await connected(server.port, "mortal");
   await watcher.expect(GONE);
 });
 
-it("that is retained is found later (MQTT-3.1.2-15)", async () => {
+it("a retained will reaches later subscribers (MQTT-3.1.2-15)", async () => {
   const mortal = await connected(server.port, "mortal", { flags: 0x26, rest: WILL });
   mortal.drop();
   await watcher.expect(GONE);

@@ -1,4 +1,4 @@
-/** MQTT over WebSocket on a whole node (MQTT 5.0, 6): packets in any pieces, both protocol servers as one, clients of others. */
+/** Tests MQTT over WebSocket on a real node (MQTT 5.0, 6): framing, interoperation with TCP and HTTP, and third-party clients. */
 import { once } from "node:events";
 import mqtt, { type IDisconnectPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterAll, afterEach, beforeAll, describe, expect, it, test } from "vitest";
@@ -20,7 +20,7 @@ afterEach(() => {
   for (const socket of opened.splice(0)) socket.terminate();
 });
 
-/** A WebSocket and everything that came on it, message by message. */
+/** Opens a WebSocket, and records each message that it receives. */
 async function open(port = node.httpPort): Promise<{ socket: WebSocket; messages: Buffer[]; all(): string }> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/mqtt`, "mqtt");
   opened.push(socket);
@@ -43,7 +43,7 @@ const metric = async (name: string): Promise<number> => {
   return Number(line?.split(" ").at(-1) ?? 0);
 };
 
-describe("packets and messages have nothing to do with each other (MQTT-6.0.0-2)", () => {
+describe("MQTT packets are parsed regardless of WebSocket message boundaries (MQTT-6.0.0-2)", () => {
   const session = [
     connectPacket("pieces"),
     // SUBSCRIBE 1 to ws/# at QoS 0, PUBLISH "hello" to ws/a at QoS 1 as 2, PINGREQ.
@@ -58,11 +58,14 @@ describe("packets and messages have nothing to do with each other (MQTT-6.0.0-2)
     );
 
   test.each<[string, Buffer[]]>([
-    ["all in one", [whole]],
-    ["a packet each", session],
-    ["a byte each", pieces(1)],
-    ["seven bytes each", pieces(7)],
-    ["empty ones between", session.flatMap((packet) => [Buffer.alloc(0), packet, Buffer.alloc(0)])],
+    ["all packets in one message", [whole]],
+    ["one packet per message", session],
+    ["one byte per message", pieces(1)],
+    ["seven bytes per message", pieces(7)],
+    [
+      "empty messages between the packets",
+      session.flatMap((packet) => [Buffer.alloc(0), packet, Buffer.alloc(0)]),
+    ],
   ])("%s", async (_name, sent) => {
     const { socket, all } = await open();
     for (const message of sent) socket.send(message);
@@ -78,14 +81,14 @@ describe("packets and messages have nothing to do with each other (MQTT-6.0.0-2)
     expect(all().startsWith(CONNACK)).toBe(true);
   });
 
-  it("fragments of a message are one", async () => {
+  it("one message in several fragments", async () => {
     const { socket, all } = await open();
     for (const piece of pieces(5)) socket.send(piece, { fin: false });
     socket.send(Buffer.alloc(0), { fin: true });
     await until(() => all().includes("d000"));
   });
 
-  it("every message of ours is binary", async () => {
+  it("and the server responds with binary messages", async () => {
     const { socket } = await open();
     const first = once(socket, "message");
     socket.send(connectPacket("binary"));
@@ -93,8 +96,8 @@ describe("packets and messages have nothing to do with each other (MQTT-6.0.0-2)
   });
 });
 
-describe("what is not MQTT", () => {
-  it("text closes the connection, and the will is published (MQTT-6.0.0-1)", async () => {
+describe("invalid input on a WebSocket", () => {
+  it("a text message closes the connection, and the will is published (MQTT-6.0.0-1)", async () => {
     const watcher = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`);
     const heard = nextMessage(watcher);
     await watcher.subscribeAsync("ws/will");
@@ -109,7 +112,7 @@ describe("what is not MQTT", () => {
     await watcher.endAsync();
   });
 
-  it("another packet before CONNECT closes it as it does over TCP", async () => {
+  it("another packet before CONNECT closes the connection, as it does over TCP", async () => {
     const refused = 'jangada_refused_total{edge="mqtt",code="protocol_violation"}';
     const before = await metric(refused);
     const { socket } = await open();
@@ -118,7 +121,7 @@ describe("what is not MQTT", () => {
     expect(await metric(refused)).toBe(before + 1);
   });
 
-  it("a text above all that is a CONNECT counts as a stranger's", async () => {
+  it("a CONNECT in a text message closes the connection with 1003", async () => {
     const { socket } = await open();
     const closed = once(socket, "close");
     socket.send(connectPacket("as-text").toString("latin1"));
@@ -126,12 +129,12 @@ describe("what is not MQTT", () => {
   });
 });
 
-describe("clients of others", () => {
+describe("MQTT.js over WebSocket", () => {
   const connected = (options: mqtt.IClientOptions = {}) =>
     connectMqttJs(`ws://127.0.0.1:${node.httpPort}/mqtt`, { protocolVersion: 4, ...options });
 
   test.each([4, 5] as const)(
-    "MQTT.js with level %i: every QoS, both ways, with what HTTP publishes",
+    "at protocol level %i publishes and receives at every QoS, and receives an HTTP publish",
     async (protocolVersion) => {
       const client = await connected({ protocolVersion });
       const received: string[] = [];
@@ -144,7 +147,7 @@ describe("clients of others", () => {
       const url = `${node.url}/topics/${encodeURIComponent(`${topic}/http`)}/messages`;
       await fetch(url, { method: "POST", body: "http" });
       await until(() => received.length === 4);
-      // This client hands on what came with QoS 2 at its PUBREL.
+      // Sort, because MQTT.js delivers a QoS 2 message only at its PUBREL.
       expect(received.sort()).toEqual([
         `${topic}/0 0 ws`,
         `${topic}/1 1 ws`,
@@ -154,7 +157,7 @@ describe("clients of others", () => {
     },
   );
 
-  it("a payload of a megabyte, and a thousand small ones in one burst", async () => {
+  it("receives a burst of 1,000 small messages and one of a megabyte", async () => {
     const client = await connected({ protocolVersion: 5 });
     const sizes: number[] = [];
     client.on("message", (_topic, payload) => sizes.push(payload.length));
@@ -167,7 +170,7 @@ describe("clients of others", () => {
     expect(sizes.at(-1)).toBe(1024 * 1024);
   });
 
-  it("a client is listed with its address, disconnected by its id, and taken over from TCP", async () => {
+  it("is listed with its address, can be disconnected by its id, and can be taken over from TCP", async () => {
     const first = await connected({ protocolVersion: 5, clientId: "ws-client" });
     const { clients: listed } = (await (await fetch(`${node.url}/clients`)).json()) as {
       clients: { id: string; edge: string; address: string }[];
@@ -189,7 +192,7 @@ describe("clients of others", () => {
     await over.endAsync();
   });
 
-  it("what MQTT says in properties, HTTP shows, and the other way round", async () => {
+  it("exchanges MQTT 5 properties with HTTP clients in both directions", async () => {
     const client = await connected({ protocolVersion: 5 });
     const heard = nextMessage(client);
     await client.subscribeAsync("properties/http", { qos: 1 });
@@ -236,7 +239,7 @@ describe("clients of others", () => {
 });
 
 describe("a subscriber that does not read", () => {
-  it("is caught up from the store when it does, and the node's memory does not hold its messages", async () => {
+  it("falls behind, and gets every message once it reads again", async () => {
     const { socket, messages, all } = await open();
     socket.send(Buffer.concat([connectPacket("slow"), bytes("82 09 00 01 00 04 'slow' 00")]));
     await until(() => all() === `${CONNACK}9003000100`);
@@ -264,7 +267,7 @@ describe("a subscriber that does not read", () => {
 });
 
 describe("when the node stops", () => {
-  it("clients are told that it goes away, in both protocols", async () => {
+  it("clients get DISCONNECT 0x8b in MQTT 5.0 and close code 1001 in 3.1.1", async () => {
     const other = await startTestNode();
     const client = await mqtt.connectAsync(`ws://127.0.0.1:${other.httpPort}/mqtt`, {
       protocolVersion: 5,
@@ -281,7 +284,7 @@ describe("when the node stops", () => {
     await client.endAsync(true);
   });
 
-  it("strangers that never said anything do not hold it up", async () => {
+  it("a WebSocket that never sent CONNECT does not delay the stop", async () => {
     const other = await startTestNode();
     const { socket } = await open(other.httpPort);
     const closed = once(socket, "close");

@@ -1,4 +1,4 @@
-/** The MQTT server on a whole node: the log, the disk and the HTTP server behind it are real. */
+/** Tests the MQTT server on a real node, with its log, disk and HTTP server. */
 import mqtt from "mqtt";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -12,8 +12,8 @@ beforeEach(async () => {
 });
 afterEach(() => node.close());
 
-describe("byte for byte", () => {
-  it("connects, subscribes, publishes at QoS 0 and 1, unsubscribes, pings and leaves", async () => {
+describe("a raw MQTT client", () => {
+  it("connects, subscribes, publishes at QoS 0 and 1, unsubscribes, pings and disconnects", async () => {
     const subscriber = await RawClient.connected(node.mqttPort, "subscriber", 60);
     subscriber.send("82 08 00 07 00 03 'a/+' 01");
     await subscriber.expect("90 03 00 07 01");
@@ -29,7 +29,7 @@ describe("byte for byte", () => {
     await subscriber.expectClosed();
   });
 
-  it("a client that breaks the protocol harms nobody", async () => {
+  it("that breaks the protocol is disconnected, and other clients are unaffected", async () => {
     const honest = await RawClient.connected(node.mqttPort, "honest");
     honest.send(subscribePacket(1, 0, "#"));
     await honest.expect("90 03 00 01 00");
@@ -50,7 +50,7 @@ describe("byte for byte", () => {
 });
 
 describe("with HTTP", () => {
-  it("what is posted reaches MQTT, what is published can be read over HTTP", async () => {
+  it("an HTTP publish reaches MQTT subscribers, and an MQTT publish appears in the history", async () => {
     const subscriber = await RawClient.connected(node.mqttPort, "subscriber");
     subscriber.send(subscribePacket(1, 1, "praça/#"));
     await subscriber.expect("90 03 00 01 01");
@@ -78,7 +78,7 @@ describe("with HTTP", () => {
   });
 });
 
-it("retained messages of a client with many filters: those that match, each once", async () => {
+it("a client with many filters gets each matching retained message once", async () => {
   const publisher = await RawClient.connected(node.mqttPort, "publisher");
   for (const [index, topic] of ["m/1/x", "m/2/y", "other/1", "m/39"].entries()) {
     publisher.send(publishPacket(topic, topic, index + 1, 1));
@@ -93,7 +93,7 @@ it("retained messages of a client with many filters: those that match, each once
   await subscriber.expectNothing();
 });
 
-it("what was acknowledged and retained is there after a restart", async () => {
+it("an acknowledged retained message survives a restart", async () => {
   const publisher = await RawClient.connected(node.mqttPort, "publisher");
   await publisher.publish("state", "on", 1, 1);
   await node.stop();
@@ -105,7 +105,7 @@ it("what was acknowledged and retained is there after a restart", async () => {
   await late.expect("90 03 00 01 01 33 0b 00 05 'state' 00 01 'on'");
 });
 
-it("a node that stops has told the group: wills are published, sessions go on where they stood, nothing counts as connected", async () => {
+it("after a clean restart, wills have been published and sessions resume with their unacknowledged messages", async () => {
   const kept = { ...KEPT, flags: 0x24, rest: "00 00 04 'will' 00 01 'w'" };
   const client = await connected(node.mqttPort, "me", kept);
   await subscribe(client, "a", 1);
@@ -125,7 +125,7 @@ it("a node that stops has told the group: wills are published, sessions go on wh
   await again.expect(v5.publishPacket("will", "w", { retain: true }));
 });
 
-it("MQTT.js 5.0: QoS 2 through a session that is broken off again and again, every message once and in order", async () => {
+it("an MQTT.js 5.0 subscriber that keeps losing its connection gets every QoS 2 message once and in order", async () => {
   const url = `mqtt://127.0.0.1:${node.mqttPort}`;
   const subscriber = mqtt.connect(url, {
     protocolVersion: 5,
@@ -152,7 +152,7 @@ it("MQTT.js 5.0: QoS 2 through a session that is broken off again and again, eve
   await Promise.all([subscriber, publisher].map((client) => client.endAsync(true)));
 });
 
-it("MQTT.js: many publishers, one subscriber, nothing lost, order kept per publisher", async () => {
+it("an MQTT.js subscriber gets every message of five publishers, in order per publisher", async () => {
   const url = `mqtt://127.0.0.1:${node.mqttPort}`;
   const options = { protocolVersion: 4, reconnectPeriod: 0 } as const;
   const subscriber = await mqtt.connectAsync(url, options);

@@ -38,28 +38,28 @@ beforeEach(async () => {
 });
 afterEach(() => server.close());
 
-it("published when the connection breaks (MQTT-3.1.2-8)", async () => {
+it("the will is published when the connection breaks (MQTT-3.1.2-8)", async () => {
   mortal.drop();
   await watcher.expect(WILL_AT_QOS_0);
 });
 
-it("published after a protocol error (MQTT-3.1.2-8)", async () => {
+it("the will is published after a protocol error (MQTT-3.1.2-8)", async () => {
   mortal.send("c1 00");
   await mortal.expectClosed();
   await watcher.expect(WILL_AT_QOS_0);
 });
 
-it("published when another connection takes the client id (MQTT-3.1.4-2)", async () => {
+it("the will is published when another connection takes the client id (MQTT-3.1.4-2)", async () => {
   await RawClient.connected(server.port, "mortal");
   await watcher.expect(WILL_AT_QOS_0);
 });
 
-it("published when an operator disconnects the client", async () => {
+it("the will is published when an operator disconnects the client", async () => {
   server.mqttServer.kick("mortal");
   await watcher.expect(WILL_AT_QOS_0);
 });
 
-it("not published after DISCONNECT (MQTT-3.14.4-3)", async () => {
+it("the will is not published after DISCONNECT (MQTT-3.14.4-3)", async () => {
   mortal.send("e0 00");
   await mortal.expectClosed();
   await watcher.expectNothing();
@@ -68,7 +68,7 @@ it("not published after DISCONNECT (MQTT-3.14.4-3)", async () => {
 });
 
 it.each(["ends", "breaks"])(
-  "not published when DISCONNECT comes behind a burst and the connection %s at once: all of it is read",
+  "when the connection %s right after a burst and DISCONNECT, the burst is stored and the will is not",
   async (how) => {
     const total = 3 * limits.publishesInFlightMax;
     const burst = Array.from({ length: total }, (_, i) => publishPacket("burst", String(i)));
@@ -81,7 +81,7 @@ it.each(["ends", "breaks"])(
   },
 );
 
-it("at a topic of the broker's own is taken, and goes nowhere", async () => {
+it("a will for a reserved topic is accepted in CONNECT, but never published", async () => {
   const bridge = await RawClient.open(server.port);
   bridge.send(connectWithWill("bridge", "$SYS/broker/uptime", "0"));
   await bridge.expect("20 02 00 00");
@@ -90,7 +90,7 @@ it("at a topic of the broker's own is taken, and goes nowhere", async () => {
   expect(server.broker.store.messages).toEqual([]);
 });
 
-it("published once", async () => {
+it("the will is published once when a protocol error and a close coincide", async () => {
   mortal.send("c1 00");
   await mortal.expectClosed();
   mortal.drop();
@@ -98,7 +98,7 @@ it("published once", async () => {
   await watcher.expectNothing();
 });
 
-it("published with its QoS and its RETAIN flag (MQTT-3.1.2-16, 3.1.2-17)", async () => {
+it("the will is published with its QoS and its RETAIN flag (MQTT-3.1.2-16, 3.1.2-17)", async () => {
   mortal.send("e0 00");
   await mortal.expectClosed();
   await connectMortal(server, 0x2e);
@@ -109,7 +109,7 @@ it("published with its QoS and its RETAIN flag (MQTT-3.1.2-16, 3.1.2-17)", async
   await late.expect("90 03 00 01 00 31 0d 00 07 'wills/m' 'gone'");
 });
 
-it("may be empty", async () => {
+it("a will with an empty payload is published", async () => {
   const silent = await RawClient.open(server.port);
   silent.send(packet(0x10, text("MQTT"), Buffer.from([4, 6, 0, 0]), text("s"), text("wills/s"), text("")));
   await silent.expect("20 02 00 00");
@@ -117,7 +117,7 @@ it("may be empty", async () => {
   await watcher.expect("30 09 00 07 'wills/s'");
 });
 
-it("published in the end when the node refuses at first to hear that the connection is over", async () => {
+it("the will is still published if the node at first rejects the command that closes the session", async () => {
   server.broker.refusal = "overloaded";
   mortal.send("c1 00");
   await mortal.expectClosed();
@@ -127,8 +127,8 @@ it("published in the end when the node refuses at first to hear that the connect
   await watcher.expectNothing();
 });
 
-describe("silence", () => {
-  it("is not what a slow line makes of a large message", async () => {
+describe("the keep-alive timeout", () => {
+  it("does not expire while a large message arrives over a slow link", async () => {
     const clock = new ManualClock();
     const slow = await startMqtt({ clock });
     mortal = await RawClient.open(slow.port);
@@ -140,7 +140,7 @@ describe("silence", () => {
     const large = publishPacket("large", Buffer.alloc(8_000), 1);
     for (let at = 0; at < large.length; at += 1_000) {
       mortal.send(large.subarray(at, at + 1_000));
-      // Read by then: what came before it on the other connection.
+      // After this round trip, the server has also read what was sent on the first connection.
       await other.expectNothing();
       clock.advance(7_000);
     }
@@ -148,7 +148,7 @@ describe("silence", () => {
     await slow.close();
   });
 
-  it("beyond one and a half times the keep-alive (MQTT-3.1.2-24)", async () => {
+  it("expires after 1.5 times the keep-alive, and the will is published (MQTT-3.1.2-24)", async () => {
     const clock = new ManualClock();
     const quiet = await startMqtt({ clock });
     await watch(quiet);

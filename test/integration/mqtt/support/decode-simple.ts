@@ -1,11 +1,11 @@
-/** Packets that one decoder each reads whole, as the connection picks it: all but CONNECT and PUBLISH. */
+/** Picks the decoder for a packet type, as a connection does. It covers all types except CONNECT and PUBLISH. */
 import { type AckType, decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
 import { checkAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
 import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
 import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
 import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.js";
 
-/** The body of a packet of this type lies from `start` to `end`. Throws `PacketRefused`. */
+/** Decodes the packet body between `start` and `end`. Throws `PacketRefused`. */
 export function decodeSimple(level: 4 | 5, type: number, chunk: Buffer, start: number, end: number): unknown {
   switch (type) {
     case PacketType.Subscribe:

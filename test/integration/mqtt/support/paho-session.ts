@@ -1,4 +1,4 @@
-/** A short session of a paho-mqtt client (Python), as a program that prints what it saw as one JSON line. Arguments: host, port, version. */
+/** A Python program that runs a short paho-mqtt session and prints the results as one JSON line. Arguments: host, port, version. */
 export const PAHO_SESSION = `
 import json, sys, threading
 import paho.mqtt.client as mqtt

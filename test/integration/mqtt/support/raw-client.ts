@@ -1,6 +1,6 @@
 /**
- * A client that is nothing but a socket: a conversation is bytes out and bytes in, compared to the last bit. Bytes are
- * written as hex with spaces; text in quotes stands for its UTF-8.
+ * An MQTT client on a bare socket, for tests that send and compare exact bytes. Bytes are written as hex pairs with
+ * spaces between them, and text in quotes stands for its UTF-8 bytes.
  */
 import { connect, type Socket } from "node:net";
 import { packet, text } from "../../../../load/lib/mqtt-packets.js";
@@ -8,7 +8,7 @@ import { PATIENCE_MS } from "../../../support/until.js";
 
 export { packet, text };
 
-/** `"10 05 'ab' 00"` and so on. */
+/** Parses a script such as `"10 05 'ab' 00"` into bytes. */
 export function bytes(script: string): Buffer {
   const parts = script.match(/'[^']*'|[0-9a-fA-F]{2}|\S+/g) ?? [];
   return Buffer.concat(
@@ -45,7 +45,7 @@ export class RawClient {
     return new RawClient(socket);
   }
 
-  /** Connected with CONNECT and CONNACK 0. */
+  /** Opens a connection, sends CONNECT and expects a successful CONNACK. */
   static async connected(port: number, id: string, keepAlive = 0): Promise<RawClient> {
     const client = await RawClient.open(port);
     client.send(connectPacket(id, keepAlive));
@@ -63,14 +63,14 @@ export class RawClient {
     await this.expect(Buffer.from([0x40, 2, id >> 8, id & 255]));
   }
 
-  /** The next bytes are exactly these. */
+  /** Expects the next bytes to be exactly these. */
   async expect(script: string | Buffer): Promise<void> {
     const wanted = typeof script === "string" ? bytes(script) : script;
     const received = await this.take(wanted.length);
     if (!received.equals(wanted)) throw new Error(`received ${hex(received)}, not ${hex(wanted)}`);
   }
 
-  /** The next `length` bytes. */
+  /** Waits for the next `length` bytes and returns them. */
   async take(length: number): Promise<Buffer> {
     await this.#until(
       () => this.#received.length >= length,
@@ -81,7 +81,7 @@ export class RawClient {
     return taken;
   }
 
-  /** The next packet: fixed header, variable header and payload. */
+  /** Waits for the next whole packet and returns it. */
   async takePacket(): Promise<Buffer> {
     let headerBytes = 2;
     let length = 0;
@@ -98,13 +98,13 @@ export class RawClient {
     return this.take(headerBytes + length);
   }
 
-  /** Nothing comes before the answer to a PINGREQ. */
+  /** Sends PINGREQ, and expects no other packet before the PINGRESP. */
   async expectNothing(): Promise<void> {
     this.send("c0 00");
     await this.expect("d0 00");
   }
 
-  /** The server ends the connection and sends nothing more before. */
+  /** Expects the server to close the connection without sending anything more. */
   async expectClosed(): Promise<void> {
     await this.#until(
       () => this.#isEnded,
@@ -113,7 +113,7 @@ export class RawClient {
     if (this.#received.length > 0) throw new Error(`received ${hex(this.#received)} before the end`);
   }
 
-  /** Sends nothing more and waits for the end, whatever still comes. */
+  /** Half-closes the connection and waits for the server to close it, ignoring any further data. */
   async leave(): Promise<void> {
     this.#socket.end();
     await this.#until(
@@ -126,7 +126,7 @@ export class RawClient {
     return this.#received.length;
   }
 
-  /** Reads nothing more, so that the server's writes pile up. */
+  /** Stops reading, so that the server's writes pile up. */
   stall(): void {
     this.#socket.pause();
   }
@@ -135,12 +135,12 @@ export class RawClient {
     this.#socket.resume();
   }
 
-  /** Is gone, with a reset, when the system has taken all that was sent. */
+  /** Resets the connection once all sent data has reached the operating system. */
   dropWhenSent(): void {
     this.#socket.write("", () => this.#socket.resetAndDestroy());
   }
 
-  /** Ends without DISCONNECT. */
+  /** Closes the connection without DISCONNECT. */
   drop(): void {
     this.#socket.destroy();
   }
@@ -165,28 +165,28 @@ function hex(received: Buffer): string {
   return received.toString("hex").replace(/(..)(?=.)/g, "$1 ");
 }
 
-/** With its length in front, as a variable byte integer (MQTT 5.0, 1.5.5). */
+/** Prefixes the body with its length as a variable byte integer (MQTT 5.0, 1.5.5). */
 export function measured(body: Buffer): Buffer {
   return packet(0, body).subarray(1);
 }
 
-/** CONNECT of 3.1.1 with a clean session. */
+/** Builds an MQTT 3.1.1 CONNECT with a clean session. */
 export function connectPacket(id: string, keepAlive = 0): Buffer {
   return packet(0x10, text("MQTT"), Buffer.from([4, 2, keepAlive >> 8, keepAlive & 255]), text(id));
 }
 
-/** CONNECT with a will. */
+/** Builds a CONNECT with a will. */
 export function connectWithWill(id: string, topic: string, payload: string, flags = 0x06): Buffer {
   return packet(0x10, text("MQTT"), Buffer.from([4, flags, 0, 0]), text(id), text(topic), text(payload));
 }
 
-/** PUBLISH; a packet id makes it QoS 1. */
+/** Builds a PUBLISH, at QoS 1 if it has a packet id. */
 export function publishPacket(topic: string, payload: string | Buffer, id = 0, flags = 0): Buffer {
   const idBytes = id === 0 ? [] : [Buffer.from([id >> 8, id & 255])];
   return packet(0x30 | flags | (id === 0 ? 0 : 2), text(topic), ...idBytes, Buffer.from(payload));
 }
 
-/** SUBSCRIBE to filters at one QoS. */
+/** Builds a SUBSCRIBE for several filters at one QoS. */
 export function subscribePacket(id: number, qos: number, ...filters: readonly string[]): Buffer {
   const asked = filters.map((filter) => Buffer.concat([text(filter), Buffer.from([qos])]));
   return packet(0x82, Buffer.from([id >> 8, id & 255]), ...asked);

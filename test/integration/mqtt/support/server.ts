@@ -1,4 +1,4 @@
-/** The MQTT server on a free port with a broker that the test has in hand. */
+/** Starts the MQTT server on a free port, with a fake broker that the test controls. */
 
 import { systemClock } from "../../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
@@ -16,7 +16,7 @@ import { FakeBroker } from "../../../support/fake-broker.js";
 import { plainGate } from "../../../support/gate.js";
 import { seededRandom } from "../../../support/seeded-random.js";
 
-/** What was counted. */
+/** Protocol metrics that a test can read by name. */
 export class CountingMetrics implements ProtocolMetrics {
   readonly counts = new Map<string, number>();
   readonly messagesIn = this.#count("messagesIn");

@@ -1,21 +1,21 @@
-/** MQTT 5.0 packets for conversations, and a client that has connected with them. */
+/** Builders for MQTT 5.0 packets, and helpers that connect, subscribe and publish with them. */
 import { bytes, measured, packet, RawClient, text } from "./raw-client.js";
 
-/** Properties with their length in front (2.2.2). */
+/** Encodes properties with their length prefix (2.2.2). */
 export function properties(script: string): Buffer {
   return measured(bytes(script));
 }
 
 export interface ConnectOptions {
-  /** Connect flags; clean start alone when nothing is said. */
+  /** The connect flags. The default is Clean Start alone. */
   readonly flags?: number;
   readonly keepAlive?: number;
   readonly properties?: string;
-  /** Will properties, topic and payload; user name; password: what the flags promise. */
+  /** The fields that the flags announce: the will's properties, topic and payload, the user name and the password. */
   readonly rest?: string;
 }
 
-/** Request Problem Information 0 (3.1.2.11.7): refusals come without words, so that their bytes are known. */
+/** Request Problem Information 0 (3.1.2.11.7). It turns off reason strings, so that the bytes of errors are predictable. */
 const NO_WORDS = "17 00";
 
 /** CONNECT (3.1). */
@@ -25,17 +25,17 @@ export function connectPacket(id: string, options: ConnectOptions = {}): Buffer 
   return packet(0x10, text("MQTT"), head, properties(`${NO_WORDS} ${asked}`), text(id), bytes(rest));
 }
 
-/** What every CONNACK says of this server: Receive Maximum, Maximum Packet Size, Topic Alias Maximum (3.2.2.3). */
+/** The limits in every CONNACK of this server: Receive Maximum, Maximum Packet Size and Topic Alias Maximum (3.2.2.3). */
 const LIMITS = { receiveMax: "21 ff ff", packetBytesMax: "27 0f ff ff ff", topicAliasMax: "22 00 40" };
 
-/** CONNACK of success (3.2); further properties stand where the server puts them. */
+/** Builds a successful CONNACK (3.2). `first`, `middle` and `last` insert further properties in the server's order. */
 export function connack(sessionPresent: 0 | 1, { first = "", middle = "", last = "" } = {}): Buffer {
   const { receiveMax, packetBytesMax, topicAliasMax } = LIMITS;
   const all = `${first} ${receiveMax} ${packetBytesMax} ${middle} ${topicAliasMax} ${last}`;
   return packet(0x20, Buffer.from([sessionPresent, 0]), properties(all));
 }
 
-/** Connected, with CONNACK taken. */
+/** Opens a connection, sends CONNECT and expects a successful CONNACK. */
 export async function connected(port: number, id: string, options: ConnectOptions = {}): Promise<RawClient> {
   const client = await RawClient.open(port);
   client.send(connectPacket(id, options));
@@ -73,13 +73,13 @@ export function subscribePacket(
   return packet(0x82, Buffer.from([id >> 8, id & 255]), properties(own), ...asked);
 }
 
-/** Subscribes to one filter and takes SUBACK, which grants what was asked for. */
+/** Subscribes to one filter, and expects a SUBACK that grants the requested QoS. */
 export async function subscribe(client: RawClient, filter: string, options: number, own = ""): Promise<void> {
   client.send(subscribePacket(1, [[filter, options]], own));
   await client.expect(Buffer.from([0x90, 4, 0, 1, 0, options & 3]));
 }
 
-/** Publishes at QoS 1 and takes PUBACK of success, with or without somebody who subscribed (3.4.2.1). */
+/** Publishes at QoS 1, and expects a successful PUBACK, whether or not there is a subscriber (3.4.2.1). */
 export async function publish(
   client: RawClient,
   topic: string,
