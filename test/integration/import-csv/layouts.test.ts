@@ -9,7 +9,7 @@ const LATER = "2025-01-21T11:00:00.000Z";
 const ENTITIES = `entity_id,state,last_changed\ngas,unavailable,${LATER}\ngas,7.5,${NOON}\nattic,3,${LATER}`;
 
 it.each<[string, string, string, unknown]>([
-  ["the time last, and one of two sensors", ENTITIES, "--where entity_id=gas", { state: 7.5 }],
+  ["the time in the last column, and one of two sensors", ENTITIES, "--where entity_id=gas", { state: 7.5 }],
   [
     "quoted numbers, and a dot in a name",
     '"time","m3.last"\n"2025-01-20T12:00+01:00","7.5"',
@@ -17,18 +17,18 @@ it.each<[string, string, string, unknown]>([
     { "m3.last": 7.5 },
   ],
   [
-    "a utility's registers",
+    "a utility export with one row per register",
     '\ufeffFrom (date);From (time);Until (date);Until (time);EAN;Register;Volume\r\n20-01-2025;12:00:00;20-01-2025;12:15:00;="0042";In;7,5\r\n20-01-2025;12:00:00;20-01-2025;12:15:00;="0042";Out;1,0\r\n',
     `${BERLIN} --rename 'Volume={Register}'`,
     { In: 7.5, Out: 1 },
   ],
   [
-    "titles, types and units",
+    "header rows with titles, types and units",
     "sep=;\nRoof|v1\n\n;991;991\n;Total;Now\n;Counter;Analog\ndd.MM.yy HH:mm;kWh;kW\n20.01.25 12:00;7,5;NaN\n21.01.25 12:00;-;---",
     BERLIN,
     { Total: 7.5 },
   ],
-  ["tabs, with an empty first name", "\ta\tb\n2025-01-20 12:00\t\t7", BERLIN, { b: 7 }],
+  ["tabs, with an empty first column name", "\ta\tb\n2025-01-20 12:00\t\t7", BERLIN, { b: 7 }],
   ["the zone in the header", "Time (UTC),Wh\n2025-01-20 11:00,7", "", { Wh: 7 }],
   ["a wrong zone in the header", "Time UTC,Wh\n2025-01-20 12:00,7", `${BERLIN} --force-zone`, { Wh: 7 }],
   ["compact dates without a header", "20250120,7.5", "--zone UTC-11", { column2: 7.5 }],
@@ -40,7 +40,7 @@ it.each<[string, string, string, unknown]>([
   ],
   ["a start and an end", `Use (kWh), Start, End\n0.507, ${NOON}, ${LATER}`, "", { "Use (kWh)": 0.507 }],
   [
-    "an address, money and a total",
+    "an address block, currency amounts and a total row",
     'Address,"1 Road, Town"\nAccount,42\n\nTYPE,DATE,START TIME,END TIME,USAGE,COST,NOTES\nGas,1/20/2025,12:00,12:59,7,$0.25,\nTotal,,,,7,$0.25,\nThank you',
     BERLIN,
     { USAGE: 7, COST: 0.25 },
@@ -52,7 +52,7 @@ it.each<[string, string, string, unknown]>([
     { kWh: 7.5, mode: "eco" },
   ],
   [
-    "a weather station",
+    "a weather station export",
     "STATIONS_ID;MESS_DATUM;TT;RF;eor\n  42;2025012011;  -1.5;-999.0;eor",
     "--zone UTC --missing=-999",
     { TT: -1.5 },
@@ -82,9 +82,9 @@ it.each<[string, string, string, unknown]>([
   ],
   ["Wh as kWh", `time,Wh,V\n${NOON},9,230`, "--scale Wh=0.001 --rename Wh=kWh", { kWh: 0.009, V: 230 }],
   ["a plain value", `time,a,b\n${NOON},1,2`, "--field b --rename 'b=(value)'", 2],
-  ["a name that objects inherit", `time,__proto__\n${NOON},1`, "", { ["__proto__"]: 1 }],
+  ["a column named __proto__", `time,__proto__\n${NOON},1`, "", { ["__proto__"]: 1 }],
   [
-    "flags for everything",
+    "a file whose whole format is given by flags",
     `a~b~c\nx~y~z\n${LATER}~${NOON}~1.234`,
     "--separator '~' --header 1 --time b --decimal comma --skip-bad-rows",
     { c: 1234 },
@@ -114,7 +114,7 @@ it.each([
   expect(await preview(`time;W\n${time};1`, flags)).toMatchObject([{ time: NOON }]);
 });
 
-it("lets a column or the field choose the topic", async () => {
+it("a --topic template can use a column and the field name", async () => {
   expect(await preview(ENTITIES, "--topic 'home/{entity_id}/{field}'")).toMatchObject([
     { topic: "home/gas/state" },
     { topic: "home/attic/state" },
@@ -133,12 +133,12 @@ gas,7.5,${NOON}`;
   ]);
 });
 
-it("uses the encoding that is given", async () => {
+it("a file is decoded with the given --encoding", async () => {
   const content = Buffer.from(`time;Zu\xbfycie\n${NOON};7`, "latin1");
   expect(await preview(content, "--encoding windows-1250")).toMatchObject([{ value: { Zużycie: 7 } }]);
 });
 
-it("stores the end of an interval within it, also when the clocks change", async () => {
+it("with --interval-end, a reading is stored one second before its time, also across a DST change", async () => {
   const content = "end,Wh\n2024-03-31 03:00,1\n2024-10-27 02:00,2\n2024-10-27 02:00,3\n2024-10-31 24:00,4";
   expect((await preview(content, `${BERLIN} --interval-end`)).map(({ time }) => time)).toEqual([
     "2024-03-31T00:59:59.000Z",
@@ -152,16 +152,16 @@ it.each([
   ["--interval-end", `Horodate;Valeur\n${NOON};7`],
   ["--interval-end", `Hour Ending;kWh\n${NOON};7`],
   ["--missing=-999.0", `time;T\n${NOON};-7.5\n${LATER};-999.0`],
-])("suggests %s until it is given", async (flag, content) => {
+])("suggests %s where it seems needed, and is silent once it is given", async (flag, content) => {
   expect((await importFile(content, "--dry-run")).stderr).toContain(flag);
   expect((await importFile(content, `--dry-run ${flag}`)).stderr).toBe("");
 });
 
-it("does not warn of -999 among similar numbers", async () => {
+it("-999 among similar numbers gives no warning about missing values", async () => {
   expect((await importFile(`time;W\n${NOON};-870\n${LATER};-999`, "--dry-run")).stderr).toBe("");
 });
 
-it("uses evidence for the date format, decimal mark and encoding from the end of a long file", async () => {
+it("the date format, decimal mark and encoding are detected even if only the last row shows them", async () => {
   const content = `time;W;room\n${"02/01/2025;1.234;a\n".repeat(1_000)}02/13/2025;0,5;€`;
   expect(
     await preview(Buffer.from(content.replace("€", "\x80"), "latin1"), "--zone UTC --topic '{room}'"),
@@ -174,13 +174,13 @@ it.each([
   ["hourly", "01:00 02:00 02:00 03:00", "23:00 00:00 01:00 02:00"],
   ["sorted by local time", "02:00 02:00 02:30 02:30", "00:00 01:00 00:30 01:30"],
   ["present only once", "01:00 02:00 03:00", "23:00 00:00 02:00"],
-])("resolves the repeated hour in autumn: %s", async (_, local, utc) => {
+])("the repeated DST hour is resolved when its rows are %s", async (_, local, utc) => {
   const rows = local.split(" ").map((clock, at) => `2024-10-27 ${clock},${at}`);
   const readings = await preview(`time,W\n${rows.join("\n")}`, BERLIN);
   expect(readings.map(({ time }) => time.slice(11, 16)).join(" ")).toBe(utc);
 });
 
-it("starts a day that has no midnight at its first instant", async () => {
+it("a date whose midnight is skipped by DST is stored at the day's first instant", async () => {
   expect(await preview("date,W\n2024-09-08,1", "--zone America/Santiago")).toMatchObject([
     { time: "2024-09-08T04:00:00.000Z" },
   ]);
@@ -191,39 +191,54 @@ const hours = (name: (hour: number) => string): string =>
 
 it.each<[string, string | Buffer, string, RegExp]>([
   [
-    "day or month first",
+    "dates that could be day first or month first",
     "date,W\n01/01/2025,1\n02/01/2025,2",
     BERLIN,
     /line 3.*--time-format dmy for 02 Jan.*mdy/,
   ],
-  ["day or year first", "date,W\n20/01/25,1", BERLIN, /--time-format ymd.*dmy/],
-  ["both orders", "date,W\n20/01/2025,1\n01/21/2025,2", BERLIN, /different formats.*line 2.*line 3/],
-  ["no zone", "date,W\n2025-01-20,1", "", /--zone/],
+  ["dates that could be day first or year first", "date,W\n20/01/25,1", BERLIN, /--time-format ymd.*dmy/],
+  [
+    "a mix of day-first and month-first dates",
+    "date,W\n20/01/2025,1\n01/21/2025,2",
+    BERLIN,
+    /different formats.*line 2.*line 3/,
+  ],
+  ["local times without a zone", "date,W\n2025-01-20,1", "", /--zone/],
   ["an abbreviation as the zone", "date,W\n2025-01-20,1", "--zone CET", /IANA/],
   ["a zone that contradicts the header", "Time UTC,W\n2025-01-20 11:00,1", BERLIN, /in UTC.*--force-zone/],
-  ["an interval or an offset", `time,W\n${NOON},1\n2025-01-20 04:00-05:00,1`, BERLIN, /line 3/],
+  [
+    "a time that could end in an interval or an offset",
+    `time,W\n${NOON},1\n2025-01-20 04:00-05:00,1`,
+    BERLIN,
+    /line 3/,
+  ],
   ["the hour skipped in spring", "time,W\n2025-03-30 02:30,1", BERLIN, /line 2.*does not exist/],
-  ["an autumn hour three times", `time,W\n${"2024-10-27 02:00,1\n".repeat(3)}`, BERLIN, /occurs twice/],
+  [
+    "the repeated DST hour three times",
+    `time,W\n${"2024-10-27 02:00,1\n".repeat(3)}`,
+    BERLIN,
+    /occurs twice/,
+  ],
   ["an impossible date", `time,W\n2025-02-30,1\n${NOON},1`, BERLIN, /line 2.*not a valid date/],
-  ["a clock that was never set", "time,W\n1970-01-02,1", BERLIN, /line 2.*before March 1973/],
+  ["a date in 1970, from an unset clock", "time,W\n1970-01-02,1", BERLIN, /line 2.*before March 1973/],
   ["a future date", "time,W\n2999-01-01,1", BERLIN, /line 2.*future/],
-  ["serial dates", "time,W\n45677.5,1", BERLIN, /--time-format excel/],
-  ["two times", `read,sent,W\n${NOON},${LATER},1`, "", /read, sent.*--time/],
+  ["Excel serial dates without --time-format", "time,W\n45677.5,1", BERLIN, /--time-format excel/],
+  ["two time columns", `read,sent,W\n${NOON},${LATER},1`, "", /read, sent.*--time/],
   ["a time of day that may be a value", "date,sunrise,W\n2025-01-20,08:05,1", BERLIN, /--time sunrise/],
   ["an ambiguous comma", `time;W\n${NOON};1,234`, "", /line 2.*--decimal/],
   ["both decimal marks", `time;W\n${NOON};1.5\n${LATER};1,5`, "", /line 3.*--decimal/],
   ["an unquoted decimal comma", `time,W\n${NOON},1,5`, "", /line 2.*3 cells/],
   ["a row that lacks a cell", `time,a,b\n${NOON},1,2\n${LATER},2`, "", /line 3.*2 cells/],
-  ["scaled units", `time,P\n${NOON},900 W\n${LATER},1.2 kW`, "", /line 3.*another unit/],
+  ["a column with mixed units", `time,P\n${NOON},900 W\n${LATER},1.2 kW`, "", /line 3.*another unit/],
   [
-    "a typing error after a cell of two lines",
+    "a typo after a multi-line cell, with the right line number",
     `time,W,note\r\n${NOON},1,"a\r\nb"\r\n\r\n${LATER},1O4,`,
     "",
     /line 5: 1O4/,
   ],
-  ["an open quotation mark", `time,W\n${NOON},1\n${LATER},"2\n`, "", /line 3.*quotation/],
-  ["two sensors", ENTITIES, "", /--topic 't\/\{entity_id\}'.*--where entity_id=gas/],
-  ["two numbered sensors", `time,sensor_id,W\n${NOON},1,5\n${LATER},2,6`, "", /\{sensor_id\}/],
+  ["an unclosed quotation mark", `time,W\n${NOON},1\n${LATER},"2\n`, "", /line 3.*quotation/],
+  ["two sensors for one topic", ENTITIES, "", /--topic 't\/\{entity_id\}'.*--where entity_id=gas/],
+  ["two numbered sensors for one topic", `time,sensor_id,W\n${NOON},1,5\n${LATER},2,6`, "", /\{sensor_id\}/],
   [
     "a table for each sensor",
     `Attic\ntime,W\n${NOON},1\nCellar\ntime,W\n${LATER},2`,
@@ -231,21 +246,26 @@ it.each<[string, string | Buffer, string, RegExp]>([
     /line 4.*another sensor/,
   ],
   ["two values for one time", `time,W\n${NOON},1\n${NOON},2`, "", /lines 2 and 3.*--duplicates/],
-  ["a wildcard from a cell", `time,room,W\n${NOON},#1,1`, "--topic '{room}'", /line 2.*not a topic name/],
+  [
+    "a cell that puts a wildcard into the topic",
+    `time,room,W\n${NOON},#1,1`,
+    "--topic '{room}'",
+    /line 2.*not a topic name/,
+  ],
   ["fields that overwrite each other", `time,a,b\n${NOON},1,2`, "--rename 'a=(value)'", /overwrite/],
   ["a misspelt column", `time,kWh\n${NOON},1`, "--rename kwh=E", /kwh; the rows have kWh/],
-  ["a condition that nothing meets", ENTITIES, "--where entity_id=oil", /--where/],
+  ["a --where that matches no row", ENTITIES, "--where entity_id=oil", /--where/],
   ["a column for each hour", hours((hour) => `${hour}:00`), BERLIN, /one column for each time/],
   ["numbered hours", hours((hour) => `H${hour}`), BERLIN, /one column for each time/],
-  ["NEM12", `200,42,E1\n300,20250120${",0.5".repeat(48)},A`, BERLIN, /NEM12/],
+  ["the NEM12 meter format", `200,42,E1\n300,20250120${",0.5".repeat(48)},A`, BERLIN, /NEM12/],
   ["two unrelated tables", `time,W\n${NOON},1\n${LATER},2\nV,date\n1,${NOON}\n2,${LATER}`, "", /--header 4/],
-  ["a factor with a comma", `time,W\n${NOON},1`, "--scale W=0,001", /NAME=FACTOR/],
-  ["a factor for a misspelt column", `time,W\n${NOON},1`, "--scale w=2", /--scale.*the rows have W/],
-  ["a factor for a state", `time,W\n${NOON},on`, "--scale W=2", /line 2.*cannot multiply "on"/],
+  ["a --scale factor with a comma", `time,W\n${NOON},1`, "--scale W=0,001", /NAME=FACTOR/],
+  ["a --scale for a misspelt column", `time,W\n${NOON},1`, "--scale w=2", /--scale.*the rows have W/],
+  ["a --scale for a column of states", `time,W\n${NOON},on`, "--scale W=2", /line 2.*cannot multiply "on"/],
   ["an unknown encoding", ENTITIES, "--encoding ansi", /--encoding: ansi is unknown/],
   ["JSON lines", `{"topic":"a","time":"${NOON}","value":1}`, "", /import json/],
-  ["a workbook", "PK\x03\x04", "", /save it as CSV/],
-  ["a truncated download", gzipSync(ENTITIES).subarray(0, 40), "", /cannot be read/],
+  ["an Excel workbook", "PK\x03\x04", "", /save it as CSV/],
+  ["a truncated gzip file", gzipSync(ENTITIES).subarray(0, 40), "", /cannot be read/],
   ["an empty file", "", "", /no row/],
 ])("refuses %s", async (_, content, flags, message) => {
   await expect(preview(content, flags)).rejects.toThrow(message);

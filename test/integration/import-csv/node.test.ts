@@ -21,7 +21,7 @@ const store: typeof importFile = (content, flags) =>
   importFile(content, `${flags} --zone UTC --url ${node.url}`);
 
 it.each(["ENERGY.Total", "(value)", "phases[1]"])(
-  "completes a partial import as %s, and doubles nothing",
+  "rerunning a partial import into the field %s adds only the missing values",
   async (field) => {
     const flags = `--topic 'meter/${field}' --rename 'Stand=${field}'`;
     expect((await store(FIRST_ROWS, flags)).stderr).toContain("--age forever");
@@ -38,7 +38,7 @@ it.each(["ENERGY.Total", "(value)", "phases[1]"])(
   },
 );
 
-it("stores nothing in a dry run, or from a file with a bad row", async () => {
+it("a dry run or a file with a bad row stores nothing, unless --skip-bad-rows is given", async () => {
   expect(`${(await store(METER, "--topic bad --dry-run")).stdout}`).toContain(
     'line 2: 2025-01-22T00:00:00.000Z bad {"Stand":17.5}',
   );
@@ -52,7 +52,7 @@ it("stores nothing in a dry run, or from a file with a bad row", async () => {
   expect(JSON.parse(`${stdout}`)).toMatchObject({ added: 3, badRows: 1 });
 });
 
-it("lists, exports and removes what came compressed from standard input", async () => {
+it("a compressed import from standard input can be listed, exported and removed", async () => {
   await run(`import csv - --topic piped --zone UTC --url ${node.url}`.split(" "), { input: gzipSync(METER) });
   expect(await output("import ls piped")).toMatch(/^piped\t3 readings\t/);
   expect((await output("import export piped")).split("\n")[0]).toBe(
@@ -68,29 +68,32 @@ it("lists, exports and removes what came compressed from standard input", async 
 it.each([
   ["kWh", { kWh: 5 }],
   ["phases[1]", { phases: [4, 5, 6] }],
-])("skips %s where live readings cover it, unless --overlap keeps it", async (field, payload) => {
-  await clientOf(node).publish(`both/${field}`, JSON.stringify(payload));
-  const { timestamp } = JSON.parse(await output(`history 'both/${field}' --json`));
-  const content = `time,a\n${new Date(timestamp).toISOString()},5`;
-  const flags = `--topic 'both/${field}' --rename 'a=${field}'`;
-  expect(`${(await store(content, flags)).stdout}`).toContain("Skipped 1 value: live readings");
-  expect(`${(await store(content, `${flags} --overlap keep`)).stdout}`).toContain("Imported 1 value.");
-});
+])(
+  "the field %s is skipped where live readings cover it, unless --overlap keep is given",
+  async (field, payload) => {
+    await clientOf(node).publish(`both/${field}`, JSON.stringify(payload));
+    const { timestamp } = JSON.parse(await output(`history 'both/${field}' --json`));
+    const content = `time,a\n${new Date(timestamp).toISOString()},5`;
+    const flags = `--topic 'both/${field}' --rename 'a=${field}'`;
+    expect(`${(await store(content, flags)).stdout}`).toContain("Skipped 1 value: live readings");
+    expect(`${(await store(content, `${flags} --overlap keep`)).stdout}`).toContain("Imported 1 value.");
+  },
+);
 
-it("warns of a file that was imported with another zone, but not when a gap is filled", async () => {
+it("importing a file again with another zone gives a warning, but filling a gap does not", async () => {
   await store(METER.replace("21.01.2025;9\n", ""), "--topic zones");
   expect((await store(METER, "--topic zones")).stderr).not.toContain("twice");
   const { stderr } = await importFile(METER, `--topic zones --zone Europe/Berlin --url ${node.url}`);
   expect(stderr).toMatch(/Stand for the same period.*twice.*import rm zones/);
 });
 
-it("says that a topic's export omits its imported readings", async () => {
+it("topics export warns that it omits imported readings", async () => {
   await clientOf(node).imports.add("moved", minutes(0, 2));
   const { stderr } = await run(["topics", "export", "moved", "--url", node.url]);
   expect(stderr).toContain("omits the topic's 2 imported readings");
 });
 
-it("imports its own export again after a removal by filter", async () => {
+it("the output of import export can be imported again after a removal by filter", async () => {
   const { imports } = clientOf(node);
   const nested = {
     E: { in: 1.5, list: [1, { a: null }] },
@@ -114,7 +117,7 @@ it("imports its own export again after a removal by filter", async () => {
   expect(await output("import export 'trip/#'")).toBe(exported);
 });
 
-it("moves, renames and scales JSON lines, as PowerShell saves them", async () => {
+it("import json reads PowerShell's UTF-16, and applies --topic, --rename and --scale", async () => {
   const line = '\ufeff{"topic":"a","time":"2025-01-20 12:00:00+0100","value":{"E":{"Wh":1500}}}\r\n\r\n';
   const path = saved(Buffer.from(line, "utf16le"));
   await output(`import json '${path}' --topic 'new/{topic}' --scale E.Wh=0.001 --rename E.Wh=kWh`);
@@ -132,7 +135,7 @@ it.each([
   ["has an infinite number", '{"topic":"a","time":1737370800000,"value":1e999}', "too large"],
   ["is too deep", `{"time":1737370800000,"value":${'{"a":'.repeat(200)}1${"}".repeat(201)}`, "nested"],
   ["is too long", "[".repeat(5_000_000), "longer than"],
-])("refuses a JSON line that %s", async (_, line, cause) => {
+])("import json refuses a line that %s", async (_, line, cause) => {
   const { code, stderr } = await run(["import", "json", saved(`\n${line}`), "--dry-run"]);
   expect(code).toBe(1);
   expect(stderr).toContain("line 2");

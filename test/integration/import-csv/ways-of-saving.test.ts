@@ -1,4 +1,4 @@
-/** A table is read correctly however it is saved, or is refused with a flag that then makes it correct. */
+/** Tests that a table in any CSV dialect is either read correctly, or refused with a flag that makes it read correctly. */
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { expect, it } from "vitest";
@@ -57,7 +57,7 @@ const tables = fc.uniqueArray(
   { minLength: 1, maxLength: 6, selector: ({ timeMs }) => timeMs },
 );
 
-it("never misreads a table", async () => {
+it("a random table in a random CSV dialect is read correctly, or refused with a flag that fixes it", async () => {
   const property = fc.asyncProperty(tables, ways, async (table, way) => {
     const { timeZone, year, useGrouping, separator } = way;
     const [locale, order, mark] = way.locale;

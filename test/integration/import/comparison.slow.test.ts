@@ -10,7 +10,7 @@ it.for([
   ["clean", "3.1.1"],
   ["notification-topic", "3.1.1"],
 ] as const)(
-  "leaves both ends as mosquitto's bridge does: %s over MQTT %s",
+  "an imported bridge leaves both brokers in the same state as mosquitto's own: %s over MQTT %s",
   async ([set, protocol], { skip }) => {
     mosquittoOr(skip);
     const plan = { set, protocol, seed: 1, rounds: 1, faults: ["cut"], program: PROGRAM } as const;

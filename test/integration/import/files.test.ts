@@ -1,4 +1,4 @@
-/** What the import makes of mosquitto's files. No node runs, and no address of these files is connected to. */
+/** Tests how the import converts mosquitto's files. No node runs, and no address in these files is contacted. */
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { describe, expect, it } from "vitest";
@@ -33,7 +33,7 @@ async function certified(): Promise<Site> {
   return site;
 }
 
-it("has a verdict for every option, on and off, alone and in a listener and a bridge", () => {
+it("the report has a verdict for every option, on or off, alone or in a listener or a bridge", () => {
   const site = new Site(FILES);
   const around = [
     "",
@@ -79,13 +79,13 @@ describe("listeners", () => {
     ["listener 8883\npsk_hint h\nallow_anonymous true", "2.0", { host: "127.0.0.1", "mqtt-port": 0 }],
     ["listener 1883\nmount_point a/\nallow_anonymous true", "2.0", { host: "127.0.0.1", "mqtt-port": 0 }],
     ["listener 1883\nbind_interface none0", "2.0", { host: "127.0.0.1" }],
-  ] as const)("%j of %s", (text, version, wanted) => {
+  ] as const)("%j of mosquitto %s is converted to the matching host and ports", (text, version, wanted) => {
     const { settings, plan } = planned(text, version);
     expect(settings).toMatchObject(wanted);
     expect(["allow-anonymous" in settings, errorCount(plan)]).toEqual(["allow-anonymous" in wanted, 0]);
   });
 
-  it("says which clients lose their port, and which port more clients reach", async () => {
+  it("the report names the listeners that are dropped, and those that become more widely reachable", async () => {
     const both = planned(
       `listener 1883\nlistener 8883\n${TLS}\nlistener 8884\n${TLS}`,
       "2.0",
@@ -109,22 +109,22 @@ describe("listeners", () => {
   });
 });
 
-describe("logins", () => {
-  it("lets no client in without a login where a certificate was the only guard", async () => {
+describe("authentication", () => {
+  it("anonymous access stays off where mosquitto required a client certificate", async () => {
     const text = `allow_anonymous true\nlistener 8883\n${TLS}\ncafile @/certs/ca.pem\nrequire_certificate true`;
     const { settings, grants } = planned(text, "2.0", await certified());
     expect([settings["allow-anonymous"], "tls-client-ca" in settings]).toEqual([undefined, true]);
     expect(grants).toEqual(["@users read #", "@users write #", "@users read $SYS/#"]);
   });
 
-  it("does not make a certificate enough where a password was needed too", async () => {
+  it("a certificate alone is not accepted where mosquitto also required a password", async () => {
     const text = `password_file @/passwd\nlistener 8883\n${TLS}\ncafile @/certs/ca.pem\nrequire_certificate true`;
     const { settings, said } = planned(text, "2.0", await certified());
     expect(settings).not.toHaveProperty("tls-client-ca");
     expect(said).toMatch(/more open than mosquitto: .*the password alone/);
   });
 
-  it("takes the stricter rules of two listeners", () => {
+  it("two listeners with different rules get the stricter ones", () => {
     const { grants, said, plan } = planned(`per_listener_settings true
 listener 1883\npassword_file @/passwd\nacl_file @/acl
 listener 9001 127.0.0.1\nprotocol websockets\nallow_anonymous true\npassword_file @/others\nacl_file @/wide`);
@@ -133,7 +133,7 @@ listener 9001 127.0.0.1\nprotocol websockets\nallow_anonymous true\npassword_fil
     expect(said).toMatch(/more open than mosquitto: .*can also log in at port 1883/);
   });
 
-  it("reads the files of 2.1's plugins", () => {
+  it("the files of mosquitto 2.1's password and ACL plugins are read", () => {
     const { grants, plan } =
       planned(`plugin_load pw /usr/lib/mosquitto_password_file.so\nplugin_opt_password_file @/passwd
 global_plugin /usr/lib/mosquitto_acl_file.so\nplugin_opt_acl_file @/acl\nlistener 1883\nplugin_use pw`);
@@ -144,7 +144,7 @@ global_plugin /usr/lib/mosquitto_acl_file.so\nplugin_opt_acl_file @/acl\nlistene
     ["plugin /usr/lib/mosquitto_dynamic_security.so\nplugin_opt_config_file d.json", "mosquitto_ctrl dynsec"],
     ["auth_plugin go-auth.so\npassword_file @/passwd", "loads no plugins"],
     ["acl_file @/empty", "the rules of empty"],
-  ])("grants nothing for %j", (text, words) => {
+  ])("%j results in no grants, and the report says why", (text, words) => {
     const { grants, settings, said } = planned(
       `listener 1883\nallow_anonymous true\n${text}`,
       "2.0",
@@ -161,7 +161,7 @@ global_plugin /usr/lib/mosquitto_acl_file.so\nplugin_opt_acl_file @/acl\nlistene
       "http_host h\nauth_opt_http_params_mode form\nauth_opt_auth_cache_seconds 30",
     ],
     ["auth-plug.so", "http", "http_ip h\nauth_opt_http_basic_auth_key s3cret\nauth_opt_auth_cacheseconds 30"],
-  ])("says what the HTTP service of %s has to change", (plugin, backends, own) => {
+  ])("the report says how to adapt the HTTP service of %s", (plugin, backends, own) => {
     const { grants, settings, said, plan } = planned(`listener 1883\nauth_plugin /usr/lib/${plugin}
 auth_opt_backends ${backends}\nauth_opt_${own}\nauth_opt_http_getuser_uri /user?key=s3cret
 auth_opt_http_aclcheck_uri /acl\nauth_opt_http_superuser_uri /super`);
@@ -174,13 +174,13 @@ auth_opt_http_aclcheck_uri /acl\nauth_opt_http_superuser_uri /super`);
     expect(said).not.toContain("s3cret");
   });
 
-  it("names --login-url once for the backends that are databases", () => {
+  it("the report suggests --login-url once for database backends", () => {
     const { said } = planned("listener 1883\nplugin go-auth.so\nplugin_opt_backends postgres,redis");
     expect(said.match(/reads no database.*--login-url/g)).toHaveLength(1);
   });
 });
 
-it("converts the limits", () => {
+it("mosquitto's limits are converted to settings", () => {
   const text =
     "listener 1\nmax_connections 50\nmessage_size_limit 9000\nmax_packet_size 8000\npersistent_client_expiration 2m\nmax_keepalive 120\nsys_interval 0\nlog_type error\nlog_type warning";
   expect(planned(text).settings).toMatchObject({
@@ -193,7 +193,7 @@ it("converts the limits", () => {
   });
 });
 
-it("reads bridges as mosquitto does", async () => {
+it("bridge definitions are parsed as mosquitto parses them", async () => {
   const { plan, said } = planned(
     `connection my/cloud\naddresses a.example ::1:1884 # spare\ntopic a/#\ntopic "b c/#" BOTH 2 here/ there/
 topic "" in 1 local remote\ntopic d in 0 "" r/ # note\ntopic $aws/# in 1\nusername u\npassword p #1
@@ -237,7 +237,7 @@ connection keys\naddress c.example\ntopic #\nbridge_identity i\nbridge_psk 00`,
   expect(said).toMatch(/my\/cloud\n(.*\n)? +cannot be carried over: the bridge's state .*notification_topic/);
 });
 
-describe("a bridge's lines", () => {
+describe("the options of a bridge", () => {
   const [out, into, both] = ["out", "in", "both"].map((direction) => ({ pattern: "a/#", direction }));
   const drop = { outage: "drop" };
   const usual = { to: "mqtt://h:1883", clientId: "id", protocol: "3.1.1", keepAliveSeconds: 60 };
@@ -267,7 +267,7 @@ describe("a bridge's lines", () => {
     ["topic a/# out 1\naddress h i\nround_robin true", { mappings: [out], fallbacks: ["mqtt://i:1883"] }],
     ['topic a/# in 1 "" $share/g/', { mappings: [{ ...into, prefix: "$share/g/" }] }],
     ["topic $share/g/a/# in 1", { mappings: [{ ...into, prefix: "$share/g/" }] }],
-  ])("%j", (lines, fields) => {
+  ])("%j is converted to the matching bridge settings", (lines, fields) => {
     expect(bridgeOf(lines).plan.bridges[0]?.body).toEqual({ ...usual, notifications: "both", ...fields });
   });
 
@@ -277,7 +277,7 @@ describe("a bridge's lines", () => {
     ['topic $SYS/# in 0 "" r/', "SYS/#", "r/$SYS/#"],
     ["topic # out 1 $aws/ $aws/", "aws/#", "$aws/#"],
     ["topic $one in 1", "one", "$one"],
-  ])("gives a line that can stand for %j", (line, local, remote) => {
+  ])("the unsupported %j gets a suggested line with the same remote topic", (line, local, remote) => {
     const [, offered = ""] = /write the line as: (.*)/.exec(bridgeOf(line).said) ?? [];
     const { pattern, localPrefix, prefix } = bridgeOf(offered).plan.bridges[0]?.body.mappings?.[0] ?? {};
     expect([`${localPrefix}${pattern}`, `${prefix}${pattern}`]).toEqual([local, remote]);
@@ -295,11 +295,11 @@ it.each([
   ["restart_timeout 600", "works differently"],
   ["bridge_session_expiry_interval 60", "works differently"],
   ["bridge_tls_version tlsv1.3", "more open than mosquitto"],
-])("does not pass over %j, which changes what happens", (line, verdict) => {
+])("the report flags %j, which changes the behavior", (line, verdict) => {
   expect(planned(`connection c\naddress h\ntopic #\n${line}`).said).toContain(`${line}\n    ${verdict}: `);
 });
 
-describe("the command", () => {
+describe("jangada import mosquitto", () => {
   it("reads a container's volume with a BOM, CRLF and tabs, and included files in mosquitto's order", async () => {
     const site = new Site({
       "config/mosquitto.conf":
@@ -349,7 +349,7 @@ remote_username s3cret\nremote_password s3cret\n#password s3cret\nlocal_password
     ["connection c\naddress mqtt://h\ntopic #", /an address is HOST or HOST:PORT/],
     ["connection c\naddress h\ntopic # sideways", /write it as: topic PATTERN/],
     ["connection c\naddress h\ntopic #\nbridge_cafile @/acl", /error: acl: .*certificate/],
-  ])("writes nothing after %j", async (line, message) => {
+  ])("reports an error and writes no settings file for %j", async (line, message) => {
     const site = line.includes("certs") ? await certified() : new Site(FILES);
     site.write("mosquitto.conf", `listener 1883\n${line}`);
     const { code, notes } = await site.import();
@@ -357,7 +357,7 @@ remote_username s3cret\nremote_password s3cret\n#password s3cret\nlocal_password
     expect([code, existsSync(site.path("jangada.yaml"))]).toEqual([1, false]);
   });
 
-  it("renews its own settings file, and leaves one that was changed", async () => {
+  it("updates the settings file that it wrote, but not one that the user has edited", async () => {
     const site = new Site({ "mosquitto.conf": "listener 1884\nallow_anonymous true" });
     const text = (): string => readFileSync(site.path("jangada.yaml"), "utf8");
     expect((await site.import()).notes).toMatch(/more open than mosquitto: .*manage the node/);

@@ -1,4 +1,4 @@
-/** A node that runs on the imported settings, and the ways that the import names for the clients that it cannot serve itself. */
+/** Runs a node on the imported settings, and tests the workarounds that the report suggests for clients that it cannot serve. */
 import { existsSync } from "node:fs";
 import { connect } from "node:net";
 import { MqttClient } from "mqtt";
@@ -18,7 +18,7 @@ async function started(program: string, args: readonly string[]): Promise<Child>
   return child;
 }
 
-/** Gives the fields of the node's ready line. */
+/** Starts a node, and returns the fields of its ready log line. */
 async function serve(site: Site, ...flags: readonly string[]): Promise<Record<string, unknown>> {
   const node = await started(process.execPath, [
     PROGRAM,
@@ -31,7 +31,7 @@ async function serve(site: Site, ...flags: readonly string[]): Promise<Record<st
   return await node.waitForLine(read, PATIENCE_MS, "the node");
 }
 
-/** It keeps trying until the listener is there. */
+/** Creates a client that keeps reconnecting until the listener is up. */
 function localClient(place: { path: string } | { port: number; host: string }): MqttClient {
   const client = new MqttClient(() => connect(place), { reconnectPeriod: 50 });
   client.on("error", () => undefined);
@@ -39,7 +39,7 @@ function localClient(place: { path: string } | { port: number; host: string }): 
   return client;
 }
 
-/** Retained messages, so that it does not matter which client is connected first. */
+/** Checks delivery in both directions. The messages are retained, so that the order of connecting does not matter. */
 async function expectTalk(one: MqttClient, other: MqttClient): Promise<void> {
   for (const [from, to, topic] of [
     [one, other, "there"],
@@ -54,7 +54,7 @@ async function expectTalk(one: MqttClient, other: MqttClient): Promise<void> {
   }
 }
 
-it("opens no port for MQTT over TLS where mosquitto had TLS on WebSocket alone", async () => {
+it("no MQTT over TLS port is opened if mosquitto had TLS only on WebSocket", async () => {
   const port = await freePort();
   const site = new Site({
     "mosquitto.conf": `allow_anonymous true\nlistener ${port} 127.0.0.1\nprotocol websockets\n${TLS}`,
@@ -66,7 +66,7 @@ it("opens no port for MQTT over TLS where mosquitto had TLS on WebSocket alone",
   await clientOf({ protocol: "wss", port, rejectUnauthorized: false });
 });
 
-it("names a command that keeps a Unix socket", async ({ skip }) => {
+it("the socat command that the report suggests for a Unix socket works", async ({ skip }) => {
   const socat = findProgram("socat") ?? skip("socat is not installed here");
   const port = await freePort();
   const site = new Site({
@@ -80,29 +80,32 @@ it("names a command that keeps a Unix socket", async ({ skip }) => {
   await expectTalk(localClient({ path: site.path("s") }), await clientOf({ port }));
 });
 
-it.for(["loopback", "socket"])("names a way for clients without a login on a %s", async (kind, { skip }) => {
-  const program = mosquittoOr(skip);
-  const port = await freePort(2);
-  const listener = `listener ${kind === "socket" ? "0 @/s" : `${port + 1} 127.0.0.1`}\nallow_anonymous true`;
-  const site = new Site({
-    "mosquitto.conf": `per_listener_settings true\nlistener ${port} 127.0.0.1\npassword_file @/passwd\n${listener}`,
-  });
-  site.addUsers({ ann: "one" });
-  await site.import();
-  await serve(site);
-  const [, way = ""] = /to serve them as they are, (.*)/.exec((await site.import(["--dry-run"])).all) ?? [];
-  expect(way).toContain(`"address 127.0.0.1:${port}"`);
-  await site.import();
-  const [, add = "", grant = ""] = /^run jangada (.*) and jangada (.*), and keep/.exec(way) ?? [];
-  const admin = { JANGADA_DATA_DIR: site.path("data") };
-  const password = (await jangada(add, admin)).out.trim();
-  await jangada(grant.replaceAll("'", ""), admin);
-  const lines = [...way.matchAll(/"(.*?)"/g)].map(([, line]) => line?.replace("PASSWORD", password));
-  site.write("local.conf", [OWN_ACCOUNT, listener, ...lines].join("\n"));
-  await started(program, ["-c", site.path("local.conf")]);
-  const local = localClient(
-    kind === "socket" ? { path: site.path("s") } : { host: "127.0.0.1", port: port + 1 },
-  );
-  await expectTalk(local, await clientOf({ port, username: "ann", password: "one" }));
-  await expect(clientOf({ port })).rejects.toThrow(/Not authorized/);
-});
+it.for(["loopback", "socket"])(
+  "the workaround that the report suggests for anonymous clients on a %s works",
+  async (kind, { skip }) => {
+    const program = mosquittoOr(skip);
+    const port = await freePort(2);
+    const listener = `listener ${kind === "socket" ? "0 @/s" : `${port + 1} 127.0.0.1`}\nallow_anonymous true`;
+    const site = new Site({
+      "mosquitto.conf": `per_listener_settings true\nlistener ${port} 127.0.0.1\npassword_file @/passwd\n${listener}`,
+    });
+    site.addUsers({ ann: "one" });
+    await site.import();
+    await serve(site);
+    const [, way = ""] = /to serve them as they are, (.*)/.exec((await site.import(["--dry-run"])).all) ?? [];
+    expect(way).toContain(`"address 127.0.0.1:${port}"`);
+    await site.import();
+    const [, add = "", grant = ""] = /^run jangada (.*) and jangada (.*), and keep/.exec(way) ?? [];
+    const admin = { JANGADA_DATA_DIR: site.path("data") };
+    const password = (await jangada(add, admin)).out.trim();
+    await jangada(grant.replaceAll("'", ""), admin);
+    const lines = [...way.matchAll(/"(.*?)"/g)].map(([, line]) => line?.replace("PASSWORD", password));
+    site.write("local.conf", [OWN_ACCOUNT, listener, ...lines].join("\n"));
+    await started(program, ["-c", site.path("local.conf")]);
+    const local = localClient(
+      kind === "socket" ? { path: site.path("s") } : { host: "127.0.0.1", port: port + 1 },
+    );
+    await expectTalk(local, await clientOf({ port, username: "ann", password: "one" }));
+    await expect(clientOf({ port })).rejects.toThrow(/Not authorized/);
+  },
+);

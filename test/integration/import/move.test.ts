@@ -1,4 +1,4 @@
-/** The five commands of docs/mosquitto.md, from a running mosquitto to a node that serves its clients, and the way back. */
+/** Runs the five commands of docs/mosquitto.md, which migrate a running mosquitto to a node, and then rolls back. */
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
@@ -43,7 +43,7 @@ async function hears(heard: readonly string[], line: string): Promise<void> {
   expect(await waitUntil(() => heard.includes(line), PATIENCE_MS), `${line} in ${heard}`).toBe(true);
 }
 
-/** Types the page's commands in the site's folder. The node's HTTP ports, which mosquitto did not have, are free ones. */
+/** Runs the page's commands in the site's folder. The node's HTTP ports, which mosquitto did not have, are chosen freely. */
 function shellOf(site: Site, plain: number) {
   const place = { cwd: site.folder, env: { PATH: process.env["PATH"] ?? "" } };
   const typed = (command: string): string =>
@@ -69,7 +69,9 @@ function shellOf(site: Site, plain: number) {
   };
 }
 
-it("moves a mosquitto with TLS, passwords, an ACL, retained messages and a bridge", async ({ skip }) => {
+it("the documented steps migrate a mosquitto with TLS, passwords, an ACL, retained messages and a bridge", async ({
+  skip,
+}) => {
   const program = mosquittoOr(skip);
   const commands = commandsOf(readText("docs/mosquitto.md"), "Migration steps");
   expect(commands).toHaveLength(5);
@@ -104,7 +106,7 @@ it("moves a mosquitto with TLS, passwords, an ACL, retained messages and a bridg
   );
   await hub.publishAsync("site-7/commands/a", "to mosquitto", { qos: 1 });
   await hears(atSensor, "commands/a to mosquitto");
-  // Its answer shows that mosquitto's acknowledgement of the command has reached the hub.
+  // When this message arrives, mosquitto's earlier acknowledgement of the command has also reached the hub.
   await sensor.publishAsync("sensors/heat", "last", { qos: 1 });
   await hears(atHub, "site-7/sensors/heat last");
   expect(stop).toBe("sudo systemctl disable --now mosquitto");

@@ -1,4 +1,4 @@
-/** The import against a running node: what it adds, what it leaves alone, and what it says of a bridge that cannot connect. */
+/** Tests the mosquitto import against a running node: what it adds, what it keeps, and how it reports a bridge that cannot connect. */
 import { readFileSync, rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
@@ -14,7 +14,9 @@ async function nodeOf(site: Site, more: Parameters<typeof startTestNode>[0] = {}
   return { node, admin };
 }
 
-it("ends no login in a second run, and keeps a password that was changed here", async ({ skip }) => {
+it("a second import disconnects no client, and keeps a password that was changed on the node", async ({
+  skip,
+}) => {
   mosquittoOr(skip);
   const site = new Site({ "mosquitto.conf": "listener 1883\npassword_file @/passwd\n" });
   site.addUsers({ ann: "one", bob: "two" });
@@ -34,7 +36,7 @@ it("ends no login in a second run, and keeps a password that was changed here", 
   expect(ann.connected).toBe(true);
 });
 
-it("adds new users and grants in a second run, but restores removed ones only with --replace", async ({
+it("a second import adds new users and grants, but restores removed ones only with --replace", async ({
   skip,
 }) => {
   mosquittoOr(skip);
@@ -62,7 +64,7 @@ it("adds new users and grants in a second run, but restores removed ones only wi
   expect(await admin("access export")).toMatch(/\bbob\b.*door/s);
 });
 
-it("closes a node whose clients have only certificates", async () => {
+it("importing a certificate-only setup adds an administrator and turns on authentication", async () => {
   const site = new Site({
     "mosquitto.conf": `acl_file @/acl\nlistener 8883 127.0.0.1\ncafile @/certs/ca.pem\ncertfile @/certs/server.pem
 keyfile @/certs/server.key\nrequire_certificate true\nuse_identity_as_username true\n`,
@@ -90,7 +92,9 @@ keyfile @/certs/server.key\nrequire_certificate true\nuse_identity_as_username t
   expect((await site.import()).out).toContain("nothing to change");
 });
 
-it("says why a bridge is down, and takes the correction with --replace", async ({ skip }) => {
+it("the import reports why a bridge is down, and --replace applies the corrected settings", async ({
+  skip,
+}) => {
   const program = mosquittoOr(skip);
   const port = await freePort(2);
   const [site, other] = [new Site(), new Site()];
@@ -120,7 +124,7 @@ it("says why a bridge is down, and takes the correction with --replace", async (
   expect((await site.import(["--replace"])).out.match(/is connected/g)).toHaveLength(3);
 });
 
-it("keeps a bridge paused while mosquitto runs, and later retained messages out of its backlog", async ({
+it("an imported bridge stays paused while mosquitto runs, and imported retained messages do not enter its backlog", async ({
   skip,
 }) => {
   const program = mosquittoOr(skip);

@@ -1,4 +1,4 @@
-/** `--from` against a real mosquitto: all retained messages, whole and once, and what is said when they cannot be read. */
+/** Tests `--from` against a real mosquitto: every retained message is copied once and intact, and failures are explained. */
 
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
@@ -9,7 +9,7 @@ import { sample } from "../../support/effort.js";
 import { startTestNode } from "../../support/test-node.js";
 import { clientOf, mosquittoOr, OWN_ACCOUNT, PATIENCE_MS, Site, startMosquitto } from "./support.js";
 
-/** Both are far beyond the queue of the mosquitto here; the larger also beyond MQTT's 65,535 messages in flight. */
+/** Both counts far exceed this mosquitto's queue. The larger also exceeds MQTT's limit of 65,535 messages in flight. */
 const MANY = sample(2_000, 100_000);
 
 async function openMosquitto(program: string) {
@@ -35,9 +35,9 @@ async function retainedAt(port: number, count: number): Promise<ReadonlyMap<stri
   return found;
 }
 
-it("brings all messages with their QoS, bytes and properties, and none twice", { timeout: 300_000 }, async ({
-  skip,
-}) => {
+it("--from copies every retained message once, with its QoS, bytes and properties", {
+  timeout: 300_000,
+}, async ({ skip }) => {
   const { site, node, flags, old } = await openMosquitto(mosquittoOr(skip));
   const qosOf = (nth: number) => ([0, 2][nth % 10] ?? 1) as 0 | 1 | 2;
   for (let at = 0; at < MANY; at += 20)
@@ -79,7 +79,9 @@ it("brings all messages with their QoS, bytes and properties, and none twice", {
   expect([before === null, await position()]).toEqual([false, before]);
 });
 
-it("keeps the node's own message unless asked, and names those that the node refuses", async ({ skip }) => {
+it("--from keeps the node's own retained message without --replace, and reports those that the node rejects", async ({
+  skip,
+}) => {
   const { site, node, flags, old } = await openMosquitto(mosquittoOr(skip));
   const large = Buffer.alloc(2 * 1024 * 1024 + 1);
   await old.publishAsync("large/0", large, { retain: true });
@@ -104,7 +106,7 @@ it("keeps the node's own message unless asked, and names those that the node ref
   expect(await lamp()).toBe("old");
 });
 
-it("gives cause and remedy for a wrong address, password or certificate, and changes nothing", async ({
+it("--from with a wrong address, password or certificate gives the cause and remedy, and changes nothing", async ({
   skip,
 }) => {
   const program = mosquittoOr(skip);

@@ -1,4 +1,4 @@
-/** A folder with the files of a mosquitto, the import in this process, and a real mosquitto where one is installed. */
+/** Helpers that write mosquitto's files to a folder, run the import in this process, and start a real mosquitto if installed. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -24,7 +24,7 @@ export interface Imported {
 export class Site {
   readonly folder = emptyFolder();
 
-  /** `@` in a text stands for the folder, where a slash follows it. */
+  /** Writes the files. `@/` in their text is replaced with the folder's path. */
   constructor(files: Readonly<Record<string, string>> = {}) {
     for (const [name, text] of Object.entries(files)) this.write(name, text);
   }
@@ -38,7 +38,7 @@ export class Site {
     writeFileSync(this.path(name), text.replaceAll("@/", `${this.folder}/`));
   }
 
-  /** `certs/` with a CA, a certificate for localhost, and one for each of the clients. */
+  /** Creates `certs/` with a CA, a certificate for localhost, and one for each of the clients. */
   async certify(...clients: readonly string[]): Promise<void> {
     const dir = ["--dir", this.path("certs")];
     expect((await run(["certs", "init", "--names", "localhost,127.0.0.1", ...dir])).code).toBe(0);
@@ -55,7 +55,7 @@ export class Site {
     execFileSync("mosquitto_passwd", ["-U", this.path(file)], { stdio: "ignore" });
   }
 
-  /** With the settings file and the data directory in the folder, unless the flags name others. */
+  /** Runs the import. The settings file and the data directory go into the folder, unless the flags name others. */
   async import(flags: readonly string[] = [], file = "mosquitto.conf"): Promise<Imported> {
     const own = [
       "--out",
@@ -70,7 +70,7 @@ export class Site {
   }
 }
 
-/** `MOSQUITTO` names another build. */
+/** Returns the mosquitto program, or skips the test. The variable `MOSQUITTO` selects another build. */
 export function mosquittoOr(skip: TestContext["skip"]): string {
   return process.env["MOSQUITTO"] ?? findProgram("mosquitto") ?? skip("mosquitto is not installed here");
 }

@@ -21,7 +21,7 @@ function importInto({ imports }: Jangada, topic: string): Promise<unknown> {
   return imports.add(topic, minutes(0, 1, Buffer.from(noise(7_500)).toString("base64")));
 }
 
-it("a user's imports under a prefix stop at that prefix's budget, and others go on", async () => {
+it("a user's imports stop at the budget of their prefix, while other imports and publishes continue", async () => {
   const { root, ana } = await withImportBudget(200_000);
   await root.retention.set("ana/#", { bytes: 25_000 });
   await importInto(root, "other");

@@ -7,7 +7,7 @@ import { read } from "../clients/reading.js";
 import { edgeOf, post, started, threeMembers } from "../edge/stage.js";
 import { clientOf, minutes } from "./support.js";
 
-it("stores each value once when all members and an edge import the same export at once", async () => {
+it("each value is stored once when all members and an edge import overlapping data concurrently", async () => {
   const members = await threeMembers();
   const clients = [...members, await edgeOf(members)].map((node) => clientOf(node));
   const results = await Promise.all(
@@ -21,7 +21,7 @@ it("stores each value once when all members and an edge import the same export a
   }
 });
 
-it("keeps them beyond every limit on live messages, and evicts no live message for them", async () => {
+it("imported readings are exempt from the limits on live messages, and evict none of them", async () => {
   const node = await started({ retentionBytes: 2 ** 21, messageSegmentBytes: 2 ** 20 });
   const { imports, retention, topics } = clientOf(node);
   for (const topic of ["other", "meter"]) await post(node, topic, "1");
@@ -35,7 +35,7 @@ it("keeps them beyond every limit on live messages, and evicts no live message f
   expect(await read(imports.read("meter"))).toHaveLength(80);
 });
 
-it("keeps them beyond the node's retention age", async () => {
+it("imported readings outlast the node's retention age", async () => {
   const node = await started({ retentionAgeMs: 1_000 });
   const { imports, topics } = clientOf(node);
   expect(await imports.add("meter", minutes(0, 5))).toMatchObject({ liveRetentionMs: 1_000 });
@@ -45,7 +45,7 @@ it("keeps them beyond the node's retention age", async () => {
     .toMatchObject({ messages: 0, imported: 5 });
 });
 
-it("restores them from a backup, and still knows the duplicates", async () => {
+it("imported readings are restored from a backup, and duplicates are still detected", async () => {
   const dir = testDirectory("imports");
   const old = await nodeIn(`${dir}/old`);
   await clientOf(old).imports.add("meter", minutes(0, 3_000));

@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-it("skips what it has when an import is repeated, resumed, extended backwards or fills a gap", async () => {
+it("an import that repeats or overlaps earlier ones adds only the missing readings", async () => {
   const { imports } = clientOf(node);
   await imports.add("gaps", [...minutes(50, 60), ...minutes(10, 20)]);
   expect(await imports.add("gaps", minutes(10, 20))).toMatchObject({ added: 0, duplicates: 10 });
@@ -20,7 +20,7 @@ it("skips what it has when an import is repeated, resumed, extended backwards or
   expect((await read(imports.read("gaps"))).sort((a, b) => a.time - b.time)).toEqual(minutes(0, 70));
 });
 
-it("adds another field, keeps the first of two values, and names the conflict", async () => {
+it("a second import at the same time adds new fields, keeps existing values and reports the conflict", async () => {
   const { imports } = clientOf(node);
   const first = { E: { total: 1, phases: [1, 2] }, volts: null };
   await imports.add("fields", minutes(0, 1, first));
@@ -40,7 +40,7 @@ it("adds another field, keeps the first of two values, and names the conflict", 
   ]);
 });
 
-it("imports corrected values after the wrong ones were removed", async () => {
+it("corrected values can be imported after the wrong ones are removed", async () => {
   const { imports } = clientOf(node);
   await imports.add("again", minutes(0, 3, 1));
   expect(await imports.add("again", minutes(0, 3, 2))).toMatchObject({ conflicts: 3 });
@@ -49,7 +49,7 @@ it("imports corrected values after the wrong ones were removed", async () => {
   expect(await read(imports.read("again"))).toEqual(minutes(0, 3, 2));
 });
 
-it("skips the period in which both systems ran, but not an outage or another field", async () => {
+it("an import skips periods that live readings cover, but fills their gaps and other fields", async () => {
   const { imports } = clientOf(node);
   for (const minute of [100, 110, 120, 300, 360]) {
     const time = START_MS + minute * 60_000 + 700;
@@ -61,13 +61,13 @@ it("skips the period in which both systems ran, but not an outage or another fie
   expect(await imports.add("both", exported, { overlap: "keep" })).toMatchObject({ added: 82 });
 });
 
-it("compares with the time of storage if a live reading has no time of its own", async () => {
+it("a live reading without its own time is compared by the time it was stored", async () => {
   const { timestamp } = (await (await post(node, "plain", "ON")).json()) as { timestamp: number };
   const readings = [timestamp - 60_000, timestamp + 40].map((time) => ({ time, value: "ON" }));
   expect(await clientOf(node).imports.add("plain", readings)).toMatchObject({ added: 1, overlapping: 1 });
 });
 
-it("splits a long list into requests, and does not read the earlier ones again for each", async () => {
+it("a long import is split into requests, and a later one does not reread the earlier ones", async () => {
   const { imports } = clientOf(node);
   expect(await imports.add("long", minutes(0, 5_100))).toMatchObject({ readings: 5_100 });
   const history = vi.spyOn(MessageReader.prototype, "history");
@@ -77,7 +77,7 @@ it("splits a long list into requests, and does not read the earlier ones again f
   expect(await read(imports.read("long"))).toHaveLength(5_200);
 });
 
-it("samples the fields of all imports", async () => {
+it("?sample=true returns few readings that cover the fields of all imports", async () => {
   for (const field of ["a", "b", "c"])
     await clientOf(node).imports.add("sample", minutes(0, 200, { [field]: 1 }));
   const response = await fetch(`${node.url}/topics/sample/imported?sample=true`);
@@ -91,7 +91,7 @@ it.each([
   [{ time: START_MS * 1_000, value: 1 }, "readings.1.time: a time is whole milliseconds"],
   [{ time: START_MS, value: undefined }, "readings.1.value"],
   [{ time: START_MS, value: { kWh: Number.NaN } }, "kWh is NaN"],
-])("stores nothing of a request with %j", async (reading, text) => {
+])("a request with the invalid reading %j stores nothing", async (reading, text) => {
   const { imports } = clientOf(node);
   await expect(imports.add("bad", [...minutes(1, 2), reading])).rejects.toThrow(text);
   expect(await read(imports.list("bad"))).toEqual([]);

@@ -1,4 +1,4 @@
-/** Imported readings are history, not traffic. */
+/** Tests that imported readings are stored as history only, and are not delivered as live messages. */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { read } from "../clients/reading.js";
 import { clientAt, post, started, subscribed } from "../edge/stage.js";
 import { clientOf, minutes } from "./support.js";
 
-it("reach no subscriber, consumer or alarm, and do not become the current value", async () => {
+it("imported readings reach no subscriber, consumer or alarm, and do not become the current value", async () => {
   const node = await started();
   const client = clientOf(node);
   await client.alarms.set("warm", { filter: "#", when: "> -10" });
@@ -44,7 +44,7 @@ it("reach no subscriber, consumer or alarm, and do not become the current value"
   expect(await client.topics.get("freezer")).toMatchObject({ messages: 1, imported: 3 });
 });
 
-it("reach no webhook or bridge", async () => {
+it("imported readings reach no webhook or bridge", async () => {
   const remote = await started();
   const bridged = await subscribed(await clientAt(remote), "#");
   const hook = await httpServer((_, response) => json(response, 200, {}));
@@ -60,7 +60,7 @@ it("reach no webhook or bridge", async () => {
   await expect.poll(() => hook.seen.map(({ body }) => JSON.parse(`${body}`).payload)).toEqual(["live"]);
 });
 
-it("have the permissions of their topic", async () => {
+it("imported readings have the permissions of their topic", async () => {
   const node = await started();
   const password = "a long password";
   const root = clientOf(node, { user: "root", password });
@@ -78,7 +78,7 @@ it("have the permissions of their topic", async () => {
   await expect(imports.delete("ana/meter")).rejects.toMatchObject(denied);
 });
 
-it("are erased with their topic, with a prefix, or by themselves", async () => {
+it("imported readings are erased with their topic, by prefix, or on their own", async () => {
   const node = await started();
   const { imports, topics } = clientOf(node);
   await post(node, "live", "1");
@@ -100,7 +100,7 @@ it("are erased with their topic, with a prefix, or by themselves", async () => {
   ).toEqual([]);
 });
 
-it("are refused when their budget is full, with a remedy that works", async () => {
+it("an import over the budget gets a 507 with a remedy that works", async () => {
   const node = await started();
   const { imports } = clientOf(node);
   const setBudget = (size: string) =>
@@ -116,7 +116,7 @@ it("are refused when their budget is full, with a remedy that works", async () =
   expect(await imports.add("meter", minutes(0, 101))).toMatchObject({ added: 1, duplicates: 100 });
 });
 
-it("leave the rest of a nearly full disk to live messages", async () => {
+it("on a nearly full disk an import is refused, and live publishes still succeed", async () => {
   const node = await started();
   const left = vi.spyOn(DiskWatch.prototype, "leftBytes", "get").mockReturnValue(2 ** 28);
   onTestFinished(() => left.mockRestore());

@@ -12,7 +12,7 @@ afterAll(() => node.close());
 
 const YEARLY = { step: "1y", zone: "UTC" };
 
-it("sums both once after an import was repeated, within the range asked for", async () => {
+it("a series sums imported and live readings once each after a repeated import, within the range", async () => {
   const client = clientOf(node);
   await client.publish("sum", JSON.stringify({ kWh: 100, Time: Date.now() }));
   for (const _ of [1, 2]) await client.imports.add("sum", minutes(0, 10));
@@ -30,7 +30,7 @@ it("sums both once after an import was repeated, within the range asked for", as
   expect(await sums()).toEqual([100]);
 });
 
-it("continues a counter from imports that came later and out of order", async () => {
+it("a counter series includes readings that were imported later and out of order", async () => {
   const client = clientOf(node);
   await client.publish("counter", "110");
   await client.imports.add("counter", minutes(1, 2, 103));
@@ -39,7 +39,7 @@ it("continues a counter from imports that came later and out of order", async ()
   expect(points.map(({ increase }) => increase)).toEqual([3, 7]);
 });
 
-it("finds a topic that has only imported readings by a filter, and names its fields", async () => {
+it("a series filter finds a topic with only imported readings, and the hint names its fields", async () => {
   const client = clientOf(node);
   await client.imports.add("old/switch", minutes(0, 2, "ON"));
   await client.imports.add("old/meter", minutes(0, 2));
