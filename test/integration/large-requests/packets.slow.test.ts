@@ -1,4 +1,4 @@
-/** The MQTT packets that cost a node most, on a heap of 256 MiB. */
+/** Sends the most expensive MQTT packets to a node with a heap of 256 MiB. */
 import { generate } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
 import { connectPacket, packet } from "../../../load/lib/mqtt-packets.js";
@@ -14,11 +14,11 @@ interface Case {
 const longFilters = (client: number): string[] =>
   times(4_000, (at) => `${client}/${at}/+/`.padEnd(1_000, "x"));
 const repeated = (count: number, bytes: Buffer): Buffer[] => times(count, () => bytes);
-/** A client that acknowledges nothing never gets beyond this pass over the retained messages. */
+/** A client that acknowledges nothing stays stuck in the delivery of this subscription's retained messages. */
 const STUCK = subscribe(["#"]);
 
 const QUICK: Readonly<Record<string, Case>> = {
-  "pairs of filters that differ in their last level": {
+  "pairs of deep filters that differ in their last level": {
     clients: 2,
     packets: (client) => [
       subscribe(times(15_000, (at) => `${client}-${at >> 1}/+${"/".repeat(126)}${at & 1}`)),
@@ -28,7 +28,7 @@ const QUICK: Readonly<Record<string, Case>> = {
     clients: 1,
     packets: () => [STUCK, ...repeated(60, subscribe(longFilters(0)))],
   },
-  "all retained messages": { clients: CALLERS, packets: () => repeated(3, STUCK) },
+  "many subscribers to all retained messages": { clients: CALLERS, packets: () => repeated(3, STUCK) },
 };
 
 const MORE: Readonly<Record<string, Case>> = {
@@ -37,11 +37,11 @@ const MORE: Readonly<Record<string, Case>> = {
     clients: 20,
     packets: (client) => [subscribe(times(50_000, (at) => `${client}/${at >> 1}/+/${at & 1}`))],
   },
-  "filters that each look at all retained messages": {
+  "filters that each scan all retained messages": {
     clients: 1,
     packets: () => [subscribe(times(50_000, (at) => `+/+/${at}`))],
   },
-  "filters that only a pass still holds": {
+  "unsubscribed filters that a stuck retained delivery still holds": {
     clients: CALLERS,
     packets: (client) => [STUCK, subscribe(longFilters(client)), unsubscribe(longFilters(client))],
   },
@@ -50,18 +50,18 @@ const MORE: Readonly<Record<string, Case>> = {
     isKept: true,
     packets: () => [unsubscribe(times(100_000, () => "a"))],
   },
-  "kept sessions that repeat their filters": {
+  "persistent sessions that repeat their filters": {
     clients: 3,
     isKept: true,
     packets: (client) => [STUCK, ...repeated(25, subscribe(longFilters(client)))],
   },
-  "very many shares": {
+  "tens of thousands of shared subscriptions": {
     clients: 2,
     packets: (client) => [subscribe(times(25_000 * (1 + client), (at) => `$share/${client}/${at}`))],
   },
 };
 
-describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s outlasts", (role) => {
+describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s survives", (role) => {
   it.each(Object.entries(sample(QUICK, { ...QUICK, ...MORE })))(
     "%s",
     async (name, { clients, isKept, packets }) => {
@@ -76,14 +76,14 @@ describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s 
       await assertAlive(name);
       expect(all.some(({ answers }) => answers.length > 1)).toBe(true);
       for (const { socket } of all) socket.destroy();
-      // The memory comes back with the end of the connections.
+      // Closing the connections frees the memory, so a new subscription is granted.
       const granted = async () =>
         (await converse(front, [connectPacket("late"), subscribe(["a"])])).answers[1]?.[2];
       await expect.poll(granted).toBe(1);
     },
   );
 
-  it("more filters than may wait for a commit, and answers each packet in order", async () => {
+  it("more filters than may wait for a commit, and acknowledges each packet in order", async () => {
     const { front } = await staged(role);
     const packets = [unsubscribe(times(50_000, () => "a")), subscribe(["a", "b"]), subscribe(["c"])];
     const all = await Promise.all(
@@ -93,7 +93,7 @@ describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s 
       expect(answers.map((body) => [...body.subarray(2)])).toEqual([[], [], [1, 1], [1]]);
   });
 
-  it("filters that each look at all retained messages, and serves the last of them too", async () => {
+  it("500 filters that each scan all retained messages, and still serves the last filter", async () => {
     const { front } = await staged(role);
     await converse(front, [connectPacket("filler"), ...times(200, (at) => retain(`many/${at}`))]);
     const { topics } = await converse(front, [
@@ -103,9 +103,9 @@ describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s 
     await expect.poll(() => topics).toEqual(["many/7"]);
   });
 
-  it("packets that are all properties", async () => {
+  it("packets that consist almost entirely of properties", async () => {
     const { front, assertAlive } = await staged(role);
-    // A packet without its first byte is a length and its bytes, as the properties are.
+    // Without its first byte, a packet is a length followed by bytes, which is also how properties are encoded.
     const properties = packet(0, Buffer.alloc(sample(200_000, 4_000_000), "\x26\0\0\0\0")).subarray(1);
     const bytes = packet(0x82, Buffer.from([0, 1]), properties, Buffer.from("\0\x01a\x01"));
     const hello = generate({ cmd: "connect", clientId: "", protocolVersion: 5 });

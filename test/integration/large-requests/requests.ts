@@ -1,8 +1,8 @@
-/** Makes requests from /openapi.json alone. No text in them is an address, so they make a node call no other host. */
+/** Generates requests from /openapi.json alone. They contain no addresses, so they never make a node call another host. */
 import { sample } from "../../support/effort.js";
 import { times } from "./stage.js";
 
-/** The largest thing of each kind on the filled node has this name, so it fits every parameter that names one. */
+/** The name of the largest topic, consumer, user and so on of the filled node, so that it fits every name parameter. */
 export const NAME = "large";
 
 interface Schema {
@@ -47,7 +47,7 @@ export function operationsOf(openApi: string): Operation[] {
   );
 }
 
-/** `separate` excludes a route's other options, so such a route is tried both with it and with them. */
+/** `separate` excludes a route's other options, so such a route is tried once with it and once with the others. */
 export function variantsOf(operation: Operation): Operation[] {
   const { parameters = [] } = operation;
   if (!parameters.some(({ name }) => name === "separate")) return [operation];
@@ -57,9 +57,9 @@ export function variantsOf(operation: Operation): Operation[] {
   ];
 }
 
-/** The value that asks for most. Callers differ in their choices, and the first makes none that it need not. */
+/** Returns the most expensive value for a parameter. Callers pick different enum values, and the first omits optional ones. */
 function greediest({ name, required, schema }: Parameter, caller: number): unknown {
-  // No device answers here.
+  // No device replies in this test, so keep the timeout short.
   if (name === "timeout") return 0.1;
   if (schema.enum !== undefined)
     return schema.enum[(caller % (schema.enum.length + Number(!required))) - Number(!required)];
@@ -76,7 +76,7 @@ export function targetOf({ path, parameters = [] }: Operation, caller = 0): stri
     const value = parameter.in === "query" ? greediest(parameter, caller) : undefined;
     if (value !== undefined) query.set(parameter.name, String(value));
   }
-  // All topics are too many lines, which is refused before any is read.
+  // A filter for all topics would be rejected as too many series, before anything is read.
   if (path === "/series") query.set("topic", `${NAME}/#`);
   return `${path.replace(/\{\w+\}/g, NAME)}?${query}`;
 }
@@ -86,7 +86,7 @@ function optionsOf(schema: Schema): readonly Schema[] {
   return options?.flatMap(optionsOf) ?? [schema.type ?? "string"].flat().map((type) => ({ ...schema, type }));
 }
 
-/** The least value that has the schema's form. */
+/** Returns the smallest value that matches the schema. */
 export function least(schema: Schema, text = NAME): unknown {
   const { type, properties = {}, required = [], enum: words } = optionsOf(schema)[0]!;
   if (type === "object")
@@ -99,7 +99,7 @@ const HOLE = "<hole>";
 interface Place {
   readonly name: string;
   readonly schema: Schema;
-  /** The least whole value, with `HOLE` at this place. */
+  /** The smallest complete body, with `HOLE` at this place. */
   readonly around: unknown;
 }
 
@@ -119,10 +119,10 @@ function* placesIn(whole: Schema): Iterable<Place> {
   }
 }
 
-/** What it is, in words, and the body. */
+/** A description of a body, and the body. */
 export type Body = readonly [name: string, body: string | Buffer];
 
-/** The worst list is the longest that passes the count, and routes count differently. */
+/** The most expensive list is the longest one within the route's limit, and routes have different limits. */
 const LENGTHS = sample([59_000, 700_000], [9_900, 59_000, 130_000, 700_000, Number.POSITIVE_INFINITY]);
 const ITEMS = sample(["1"], ["1", "{}", "[]", '""']);
 const SOUND_LENGTHS = sample([9_900], [9_900, 60_000, 130_000]);
@@ -143,7 +143,7 @@ function* fillings({ type, items = {} }: Schema, bytes: number): Iterable<readon
     yield [`${length} sound items`, `[${times(length, sound)}]`];
 }
 
-/** Bodies of up to `bytesMax` that are as large as they can be at one place of the schema, and others that fit no schema. */
+/** Yields bodies of up to `bytesMax` that each maximize one place in the schema, and then some that match no schema. */
 export function* bodiesOf(schema: Schema, bytesMax: number): Iterable<Body> {
   const bytes = bytesMax - 512;
   let texts = sample(1, Number.POSITIVE_INFINITY);

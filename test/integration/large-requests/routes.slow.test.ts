@@ -1,4 +1,4 @@
-/** Walks every route of /openapi.json on a well-filled node with a heap of 256 MiB. No route is named here but to fill the node. */
+/** Calls every route of /openapi.json on a well-filled node with a heap of 256 MiB. Only the setup names routes explicitly. */
 import { setMaxListeners } from "node:events";
 import { gzipSync } from "node:zlib";
 import { expect, it } from "vitest";
@@ -25,13 +25,13 @@ type Headers = NonNullable<Asked["headers"]>;
 
 interface Filled extends Stage {
   readonly admin: Headers;
-  /** A login without any grant. */
+  /** The credentials of a user without any grant. */
   readonly stranger: Headers;
   /** The id of a large dead letter. */
   readonly job: string;
 }
 
-/** As JSON in the heap it is twelve times as large. */
+/** A payload of control characters, which takes twelve times its size in the heap once it is encoded as JSON. */
 const CONTROLS = `€${"\x01".repeat(MIB - 3)}`;
 const PAYLOAD = sample("x".repeat(MIB / 8), CONTROLS);
 const long = (at: number, length: number): string => `many/${at}/`.padEnd(length, "x");
@@ -77,7 +77,7 @@ async function filled(stage: Stage): Promise<Filled> {
   return { ...stage, admin, stranger, job: await failLargeJobs(stage, admin) };
 }
 
-/** Of the consumer's first jobs, half fail and half become dead letters. */
+/** Fails half of the consumer's first jobs, and makes the other half dead letters. Returns the id of the last one. */
 async function failLargeJobs({ front }: Stage, headers: Headers): Promise<string> {
   const post = async (act: string, json: object = {}) => {
     const path = `/consumers/${NAME}/${act}`;
@@ -93,12 +93,12 @@ async function failLargeJobs({ front }: Stage, headers: Headers): Promise<string
   return id;
 }
 
-/** A refusal may say that the node is busy or full, and never that it has failed. */
+/** Whether a status is acceptable. The node may be busy or full, but must not have an internal error. */
 function isAnswer(status: number): boolean {
   return (status >= 200 && status < 500) || [503, 504, 507].includes(status);
 }
 
-/** All callers ask at once. In the small sample the rest hang up when so much has been answered. */
+/** All callers send their requests at once. In the small sample, the rest disconnect after this many response bytes. */
 const ENOUGH_BYTES = sample(2 * MIB, Number.POSITIVE_INFINITY);
 
 async function askForMost({ front, admin, assertAlive }: Filled, operation: Operation): Promise<void> {
@@ -120,7 +120,7 @@ async function askForMost({ front, admin, assertAlive }: Filled, operation: Oper
     });
     if (signal.aborted) return;
     statuses.push(answer?.statusCode ?? 0);
-    // A stream stays unread, and so does the answer of the first caller.
+    // Streams stay unread, and so does the response of the first caller.
     const length = Number(answer?.headers["content-length"] ?? 0);
     if (caller > 0 && length > 0) answer?.resume();
     bytes += length;
@@ -137,7 +137,7 @@ async function askForMost({ front, admin, assertAlive }: Filled, operation: Oper
     )
     .toEqual([]);
   if (method !== "GET" || !("200" in responses) || statuses.includes(200)) return;
-  // A busy node may refuse a whole crowd. Any other refusal means that it lacks something named `NAME`, and the route was not tried.
+  // A busy node may reject all callers with 503. Any other error means that nothing is named `NAME`, so the route was not tested.
   expect(statuses, name).toContain(503);
   const alone = async () =>
     (await begin(front, { method, path: targetOf(operation), headers: admin }))?.destroy().statusCode;
@@ -168,7 +168,7 @@ async function sendMost(
       const body = Buffer.from(text);
       for (const headers of sample(what.includes(" at body") ? [stranger] : [], [stranger, {}])) {
         const status = await check(`${what}, without a right`, body, headers);
-        // Only a caller with a right can make the node read a large body.
+        // Only a caller with permission can make the node read a large body.
         expect
           .soft(body.length > 65_536 ? [401, 403] : [400, 401, 403, 415], `${path}: ${what}`)
           .toContain(status);
@@ -191,7 +191,7 @@ async function sendMost(
 }
 
 it.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))(
-  "no request ends a process: at the %s",
+  "no request, however large, crashes the %s",
   { timeout: sample(600_000, 3_600_000) },
   async (role) => {
     const node = await filled(await staged(role));
@@ -201,7 +201,7 @@ it.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))(
     const rank = ({ method }: Operation): number => Number(method !== "GET") + Number(method === "DELETE");
     for (const listed of all.flatMap(variantsOf).sort((one, other) => rank(one) - rank(other))) {
       const operation = { ...listed, path: listed.path.replace("/jobs/{id}", `/jobs/${node.job}`) };
-      // The same route, with its name spelled in the query.
+      // These operations repeat another route with the name in the query, so the small sample skips them.
       if (sample(operation.operationId.endsWith("InQuery"), false)) continue;
       await askForMost(node, operation);
       if (operation.method !== "GET") await sendMost(node, operation);
@@ -216,7 +216,7 @@ it.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))(
   },
 );
 
-it("an acknowledgement of 700,000 numbers is refused: unread without the right, and by its count with it", async () => {
+it("an ack with 700,000 items gets a 403 without permission, and a count error with it", async () => {
   const { front } = await staged("member");
   const root = await Administrator.first(front.http);
   const admin = { authorization: basic(root.account) };
@@ -234,7 +234,7 @@ it("an acknowledgement of 700,000 numbers is refused: unread without the right, 
   expect((await ack("jobs", admin, 59_000)).text).toContain("retry.0: must be a receipt");
 });
 
-it("pages of control characters end early, and their links lead to every message", async () => {
+it("pages of control characters are cut short, and their links lead to every message", async () => {
   const { front } = await staged("member");
   const topics = times(8, (at) => `t/${at}`);
   await converse(front, [connectPacket("publisher"), ...topics.map((topic) => retain(topic, CONTROLS))]);
@@ -250,7 +250,7 @@ it("pages of control characters end early, and their links lead to every message
   }
 });
 
-it("a name of megabytes is refused as a bad name", async () => {
+it("a user name of several megabytes gets a 400", async () => {
   const { front } = await staged("member");
   const body = JSON.stringify({ users: [{ name: "a" }, { name: `€${"x".repeat(8 * MIB)}` }], grants: [] });
   expect((await ask(front, { method: "PUT", path: "/access", body })).status).toBe(400);

@@ -1,4 +1,4 @@
-/** Real processes with a small heap, and clients that send them exactly the bytes that a test has made. */
+/** Starts real processes with a small heap, and provides clients that send them raw requests and packets. */
 import { writeFileSync } from "node:fs";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { connect, type Socket } from "node:net";
@@ -17,9 +17,9 @@ const agent = new Agent({ keepAlive: true });
 export type Role = "member" | "edge" | "worker";
 
 export interface Stage {
-  /** Where the clients go. */
+  /** The process that clients connect to. */
   readonly front: Server;
-  /** Fails, naming `after`, if a process has ended or does not answer. */
+  /** Fails if a process has crashed or does not respond. `after` is included in the failure message. */
   assertAlive(after: string): Promise<void>;
 }
 
@@ -32,7 +32,7 @@ export async function staged(role: Role): Promise<Stage> {
   });
   writeFileSync(join(directory, "secret"), "s".repeat(32), { mode: 0o600 });
   const flags = ["--cluster-secret-file", join(directory, "secret")];
-  // A worker that ends is replaced, so only its last words tell.
+  // A crashed worker is replaced, so only its fatal log line reveals the crash.
   const fatal: string[] = [];
   const onLine = (line: string): void =>
     void (/FATAL ERROR|"level":(60|"fatal")/.test(line) && fatal.push(line));
@@ -60,10 +60,10 @@ export interface Asked {
   readonly signal?: AbortSignal;
 }
 
-/** Resolves at the head of the answer, whose body is left unread; `null` if the connection ends first. */
+/** Resolves when the response headers arrive, leaving the body unread, or with `null` if the connection ends first. */
 export function begin({ http }: Server, { body, signal, ...asked }: Asked): Promise<IncomingMessage | null> {
   return new Promise((resolve) => {
-    // Otherwise a refusal could be lost in the reset of an upload.
+    // Use 100-continue, because otherwise an error response could be lost when the upload is reset.
     const headers = {
       ...(body && { expect: "100-continue", "content-length": Buffer.byteLength(body) }),
       ...asked.headers,
@@ -71,14 +71,14 @@ export function begin({ http }: Server, { body, signal, ...asked }: Asked): Prom
     const sent = request({ ...http, ...asked, headers, agent }, (answer) =>
       resolve(answer.on("error", () => undefined)),
     ).on("error", () => resolve(null));
-    // A node still answers a client that has only closed its sending side.
+    // Reset the connection, because a node still responds to a client that has only half-closed it.
     signal?.addEventListener("abort", () => void (sent.destroyed || sent.socket?.resetAndDestroy()));
     if (body) sent.once("continue", () => sent.end(body));
     else sent.end();
   });
 }
 
-/** The status, which is 0 without an answer, and the beginning of the body. */
+/** Returns the status, or 0 if there is no response, and the beginning of the body. */
 export async function ask(server: Server, asked: Asked): Promise<{ status: number; text: string }> {
   const answer = await begin(server, asked);
   // An event stream never ends.
@@ -93,7 +93,7 @@ export function times<Item>(length: number, item: (at: number) => Item): Item[] 
   return Array.from({ length }, (_, at) => item(at));
 }
 
-/** An MQTT string (1.5.3) of ASCII, as Latin-1. */
+/** Encodes ASCII text as an MQTT string (1.5.3), with one Latin-1 character per byte. */
 const field = (text: string): string => String.fromCharCode(text.length >> 8, text.length & 255) + text;
 
 export function subscribe(filters: readonly string[]): Buffer {
@@ -113,13 +113,13 @@ export function retain(topic: string, payload = "x"): Buffer {
 
 export interface Conversation {
   readonly socket: Socket;
-  /** The bodies of the answers; fewer than the packets if the node has ended the connection. */
+  /** The bodies of the responses. There are fewer than the packets sent if the node has closed the connection. */
   readonly answers: readonly Buffer[];
-  /** Of the messages so far. */
+  /** The topics of the messages received so far. */
   readonly topics: readonly string[];
 }
 
-/** Sends packets that each have one answer, and waits for those. It acknowledges no message, and stays connected. */
+/** Sends packets that each get one response, and waits for those. It acknowledges no message, and stays connected. */
 export function converse({ mqtt }: Server, packets: readonly Buffer[]): Promise<Conversation> {
   const socket = connect(mqtt).on("error", () => undefined);
   onTestFinished(() => void socket.destroy());

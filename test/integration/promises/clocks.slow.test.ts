@@ -1,4 +1,4 @@
-/** A real node whose wall clock is wrong at a start, or is set while it runs. */
+/** Tests a real node whose wall clock is wrong at startup, or is changed while it runs. */
 import { join } from "node:path";
 import { connect, connectAsync } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
@@ -51,7 +51,7 @@ async function payloads(topic: string, query = ""): Promise<string[]> {
   return messages.map(({ payload }: { payload: string }) => payload);
 }
 
-/** In whole minutes from the true time. */
+/** Returns the difference between a date and the real time, in whole minutes. */
 const minutesTo = (dateMs: number): number => Math.round((dateMs - Date.now()) / MINUTE) + 0;
 
 async function setClock(wrongMs: number): Promise<void> {
@@ -74,7 +74,7 @@ async function leaveSession(seconds: number): Promise<void> {
   await expect.poll(async () => (await ask("GET", "/sessions/door")).connected).toBe(false);
 }
 
-it("has its history and right dates after one start with a clock that is a year ahead", async () => {
+it("after one start with a clock a year ahead, the history is intact and the dates are correct", async () => {
   await boot(0);
   await ask("PUT", "/retention?filter=heat", { age: "30d" });
   for (let reading = 0; reading < 20; reading += 1) await publish("heat", String(reading));
@@ -98,7 +98,7 @@ it("has its history and right dates after one start with a clock that is a year 
   expect((await ask("GET", "/overview")).problems).toEqual([]);
 });
 
-it("follows a clock that gains a week after the start, and keeps each duration across a restart", async () => {
+it("when the clock jumps a week forward, dates follow it and durations survive a restart", async () => {
   await boot(-WEEK);
   await publish("heat", "last week");
   await publish("monday", "x", `at=${Date.now() - DAY}`);
@@ -121,7 +121,7 @@ it("follows a clock that gains a week after the start, and keeps each duration a
   }
 });
 
-it("counts the downtime when a node boots with its saved time and the clock is then set", async () => {
+it("when a node boots with a stale clock that is then corrected, the downtime counts towards expiries", async () => {
   await boot(-8 * HOUR);
   await leaveSession(86_400);
   await ask("PUT", "/consumers/jobs", { filters: ["heat"] });
@@ -159,7 +159,7 @@ it("counts the downtime when a node boots with its saved time and the clock is t
   }
 });
 
-it("runs the job of 03:00 once when the node then boots at 02:17 and its clock is set to 03:10", async () => {
+it("a 03:00 job that has run does not run again when the node boots at 02:17 and the clock is set to 03:10", async () => {
   const threeMs = Math.ceil(Date.now() / DAY) * DAY + 3 * HOUR;
   const clockAt = (minutes: number): number => (minutesTo(threeMs) + minutes) * MINUTE;
   await boot(clockAt(-5));
@@ -180,7 +180,7 @@ it.each([
   ["while the node runs", setClock],
   ["during a restart", boot],
 ])(
-  "keeps wildcard schedules running when a clock that was two hours ahead is corrected %s",
+  "frequent schedules keep running when a clock that was two hours ahead is corrected %s",
   async (_, correct) => {
     const countOf = async (topic: string): Promise<number> => (await payloads(topic).catch(() => [])).length;
     const expectRuns = async (topic: string): Promise<void> => {
@@ -196,7 +196,7 @@ it.each([
   },
 );
 
-it("keeps each duration when a clock that was a month behind is put right during a stop", async () => {
+it("a delay is unchanged when a clock that was a month behind is corrected while the node is stopped", async () => {
   await boot(0);
   await publish("later", "x", "delay=1h");
   await boot(-30 * DAY);
@@ -205,14 +205,14 @@ it("keeps each duration when a clock that was a month behind is put right during
   expect(minutesTo((await dueOf("later")) ?? 0)).toBeGreaterThan(57);
 });
 
-it("keeps its dates under a clock that was never set", async () => {
+it("timestamps stay correct when the node boots with a clock in 1970", async () => {
   await boot(0);
   await publish("heat", "x");
   await boot(1_000_000 - Date.now());
   expect(Math.abs(minutesTo((await publish("heat", "x")).timestamp))).toBeLessThan(3);
 });
 
-it("shows the log's time in no answer", async () => {
+it("no response exposes the log time when it differs from the wall clock", async () => {
   await boot(YEAR);
   await boot(0);
   const answers = [await publish("heat", "21", "retain=true&expires=3600")];

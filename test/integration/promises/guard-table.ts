@@ -1,14 +1,14 @@
-/** For each route that changes something, a request that succeeds. guards.slow.test.ts fails for a route without one. */
+/** A successful request for each route that changes state. guards.slow.test.ts fails if a route has none. */
 import { receiver } from "../../support/endpoints.js";
 import type { Api } from "../consumers/api.js";
 import { ISSUER, PASSWORD } from "../http/access/closed-host.js";
 
-/** What a row may use to prepare its request. */
+/** The helpers that a row may use to prepare its request. */
 export interface Scene {
   readonly api: Api;
-  /** Not used before, and valid for a topic, a consumer, a user and a client. */
+  /** A fresh name that is valid for a topic, a consumer, a user and a client. */
   readonly name: string;
-  /** An address of the test's own, at which nothing answers. */
+  /** An address that the test owns, and that never responds. */
   readonly silent: string;
   connect(clientId: string): Promise<unknown>;
 }
@@ -18,14 +18,14 @@ export interface Change {
   readonly given?: Readonly<Record<string, string>>;
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Its success shows only in its answer. */
+  /** Set if the request's success shows only in its response, not in the state. */
   readonly leavesNoTrace?: boolean;
   after?(): Promise<unknown>;
 }
 
 type Row = (scene: Scene) => Change | Promise<Change>;
 
-/** A topic with a retained message, so that `If-None-Match: *` is false. */
+/** Prepares a topic with a retained message, so that `If-None-Match: *` is false. */
 const onTopic =
   (body?: unknown, more = {}): Row =>
   async ({ api, name }) => {
@@ -36,7 +36,7 @@ const onTopic =
 const onConsumer =
   (body?: unknown): Row =>
   async ({ api, name }) => {
-    // A lease that ended would change the state during a later row.
+    // Use a long lease, because its expiry would change the state during a later row.
     await api.add(name, { ackWaitSeconds: 3_600 });
     await api.publish(`${name}/x`, "1");
     return { given: { name }, body };
@@ -72,7 +72,7 @@ const onUser =
     return { given: { name, to: name }, body };
   };
 
-/** Ids are never used again. */
+/** The highest member id so far. Member ids cannot be reused. */
 let lastMember = 3;
 
 function newMember({ api, silent }: Scene): { body: object; id: string; after(): Promise<unknown> } {
@@ -93,7 +93,7 @@ async function onLearner(scene: Scene): Promise<Change> {
 
 const IMPORT = { readings: [{ time: Date.UTC(2020, 0), value: 1 }] };
 
-/** By `operationId`. A route with a name in the query has the row of its twin. */
+/** The rows by `operationId`. A route with the name in the query uses the row of its equivalent with the name in the path. */
 export const CHANGES: Readonly<Record<string, Row>> = {
   publish: onTopic("2", { retain: "true" }),
   publishRecords: onTopic({ payload: "2" }, { retain: "true" }),

@@ -1,4 +1,4 @@
-/** What narrows, guards or rehearses a change is obeyed or refused, at every route of the OpenAPI and on every way to it. */
+/** Tests that every route obeys or rejects preconditions, range limits and dry runs, over HTTP/1.1, HTTP/2 and an edge. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
@@ -50,7 +50,7 @@ const LISTS = [
   ),
   ...["/retention", "/alarms", "/presence/clients", "/access", "/cluster"],
 ];
-/** These change with time, or with the cluster's own upkeep. */
+/** Fields to ignore when comparing state, because they change with time or with background maintenance. */
 const MOVING =
   /^(?:rates?|lag|.*Index|alive|catchUp|edges|term|leaderId|role|usedBytes|.*[rR]eachMs|oldest.*|idle.*|.*PerSecond)$/;
 
@@ -63,7 +63,7 @@ async function leaderAt(api: Api): Promise<unknown> {
   return [(await api.do("GET /cluster")).leaderId, await stateAt(api)];
 }
 
-/** `POST /stream` only reads, like the GET routes. */
+/** Returns the operations that change state. `POST /stream` is left out, because it only reads. */
 async function changingOperations(api: Api): Promise<Operation[]> {
   const paths: Record<string, Record<string, Operation>> = (await api.do("GET /openapi.json")).paths;
   return Object.entries(paths)
@@ -103,7 +103,7 @@ async function tryGuards(place: Place, operation: Operation, change: Change): Pr
   await change.after?.();
 }
 
-/** A node whose peers are sound repairs itself, and then has nothing to give up. */
+/** Starts a host with fake damage, because a real node with healthy peers would repair itself and have nothing to discard. */
 async function damagedPlace(): Promise<Place> {
   const givenUp: string[] = [];
   const host = await startHttpHost({
@@ -125,7 +125,7 @@ async function silentAddress(): Promise<string> {
   return `127.0.0.1:${(silent.address() as AddressInfo).port}`;
 }
 
-/** Three members with users, an edge, and a device that answers requests. */
+/** Starts three members with users, an edge, and a device that replies to requests. */
 async function stage() {
   const shared = { clusterSecretFile: secretFile() };
   const tls = { tlsCert: secretFile(server.key + server.cert + middle.cert), httpsPort: 0, mqttsPort: 0 };
@@ -151,7 +151,7 @@ async function stage() {
 }
 
 it.each(["HTTP/1.1", "HTTP/2", "an edge"] as const)(
-  "by %s, every route that changes something obeys or refuses a false guard, and succeeds without it",
+  "over %s, no write route changes anything under a failing precondition or a dry run, and each succeeds without one",
   async (way) => {
     const [{ api, ways, connect }, damaged, silent] = await Promise.all([
       stage(),

@@ -1,4 +1,4 @@
-/** A command that its sender has given up does not overtake what came after it. */
+/** Tests that a command which its sender has given up on is not applied after later commands. */
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Life } from "../../sim/life.js";
 import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";
@@ -15,7 +15,7 @@ beforeEach(async () => {
   follower = cluster.follower.life!;
 });
 
-/** Holds up what the node takes from now on, and returns the function that ends the fault after `ms`. */
+/** Freezes or partitions the node for `ms`. Returns a function that runs the simulation until well after the fault. */
 function holdUp(life: Life, fault: string, ms: number): () => Promise<void> {
   if (fault === "frozen") cluster.freeze(life, ms);
   else cluster.cutOff(life);
@@ -28,14 +28,14 @@ describe.each([
   ["frozen", "member", 30_000],
   ["cut-off", "member", 4_000],
   ["cut-off", "edge", 2_500],
-])("at a %s %s, for %i ms", (fault, kind, ms) => {
+])("with a %s %s, for %i ms", (fault, kind, ms) => {
   const faulty = (): Life => (kind === "edge" ? cluster.edge : follower);
 
   it.each([
-    ["kept", KEPT, 1],
+    ["persistent", KEPT, 1],
     ["clean", {}, 0],
   ] as const)(
-    "an old publish of a %s session does not follow those of the next connection",
+    "a delayed publish of a %s session is not stored after those of the client's next connection",
     async (_, session, qos) => {
       const first = await cluster.connect(faulty(), session);
       const heal = holdUp(faulty(), fault, ms);
@@ -49,7 +49,7 @@ describe.each([
     },
   );
 
-  it("a CONNECT that was given up does not take over the next connection", async () => {
+  it("an abandoned CONNECT does not take over the client's next connection", async () => {
     const heal = holdUp(faulty(), fault, ms);
     cluster.dial(faulty(), KEPT).connection.abandon();
     await cluster.pass(2_000);
@@ -60,9 +60,9 @@ describe.each([
 });
 
 it.each([
-  ["its node counts as down", false],
-  ["it is connected elsewhere", true],
-])("the last words of a client count when %s", async (_, returns) => {
+  ["the node is declared down", false],
+  ["the client has reconnected elsewhere", true],
+])("a client's last publish to a frozen node is still stored when %s", async (_, returns) => {
   const first = await cluster.connect(follower);
   const heal = holdUp(follower, "frozen", 4_000);
   first.publish("door", "last words", 0);
@@ -72,7 +72,7 @@ it.each([
   expect(cluster.payloadsOf("door")).toEqual(["last words"]);
 });
 
-it("a CONNECT that was given up does not wipe the session of a client that has come and gone since", async () => {
+it("an abandoned CONNECT does not wipe the session of a client that has connected and left since", async () => {
   const fresh = { ...KEPT, clean: true };
   const heal = holdUp(follower, "cut-off", 6_000);
   cluster.dial(follower, fresh).connection.abandon();
@@ -83,11 +83,11 @@ it("a CONNECT that was given up does not wipe the session of a client that has c
   expect(leader.broker.state.sessions.byClientId("door")?.number).toBe(number);
 });
 
-it("a flood over a slow link is paused before it can miss its deadlines", async () => {
+it("a publish flood over a slow link gets backpressure, and no publish misses its deadline", async () => {
   const { network, world } = cluster;
   const carry = network.carry.bind(network);
   let freeAtMs = 0;
-  // Half a megabyte a second.
+  // Limit proposals to half a megabyte per second.
   network.carry = (from, to, frame) => {
     if (frame.kind !== "proposal") return carry(from, to, frame);
     freeAtMs = Math.max(freeAtMs, world.nowMs) + frame.payload.length / 500;
@@ -100,7 +100,7 @@ it("a flood over a slow link is paused before it can miss its deadlines", async 
   expect(cluster.payloadsOf("film").length).toBe(160);
 });
 
-it("a publish does not overwrite the will of its own connection", async () => {
+it("a delayed publish does not overwrite the will of its own connection", async () => {
   const will = { topic: "status", payload: Buffer.from("offline"), retain: true };
   const client = await cluster.connect(follower, { will });
   const heal = holdUp(follower, "cut-off", 4_000);
@@ -121,14 +121,14 @@ it("a write whose outcome was unknown does not undo a later one", async () => {
   expect([cluster.payloadsOf("door"), cluster.payloadsOf("alarm")]).toEqual([[""], ["due"]]);
 });
 
-it("a write whose outcome was unknown never applies, also in a cluster that has been quiet since", async () => {
+it("a write whose outcome was unknown is never applied later, even in an idle cluster", async () => {
   const heal = holdUp(follower, "cut-off", 11_000);
   expect(await cluster.request(follower, retained("door", "open"))).toBe("outcome_unknown");
   await heal();
   expect(cluster.payloadsOf("door")).toEqual([]);
 });
 
-it("a write whose outcome was unknown never applies, also when a wrong clock hides the cluster's downtime", async () => {
+it("a write whose outcome was unknown is never applied later, even if a wrong clock hides the cluster's downtime", async () => {
   const [first, second] = cluster.nodes;
   for (const node of cluster.nodes) node.crash("in a power cut");
   expect(await cluster.request(cluster.edge, retained("door", "open"))).toBe("outcome_unknown");
@@ -148,8 +148,8 @@ it("a request that has waited in the socket of a frozen node is refused", async 
   expect(await cluster.request(follower, retained("door", "open"))).toBe("published");
 });
 
-it("a leader that was cut off does not bring back the verdict that the others are down", async () => {
-  // As with a long election timeout, it misses the others before it steps down.
+it("a partitioned leader's node-down commands do not disconnect clients after the partition heals", async () => {
+  // As with a long election timeout, the leader declares the others down before it steps down.
   cluster = await new StagedCluster({ tickMs: 100, goneAfterMs: 0 }).found();
   const { raft } = cluster.leader.life!;
   const client = await cluster.connect(cluster.follower.life!);
@@ -162,7 +162,7 @@ it("a leader that was cut off does not bring back the verdict that the others ar
   expect(client.connection.isOpen).toBe(true);
 });
 
-describe("a follower whose proposals alone are lost", () => {
+describe("a follower that loses only its proposals", () => {
   let isLosing: boolean;
 
   beforeEach(() => {
@@ -174,7 +174,7 @@ describe("a follower whose proposals alone are lost", () => {
     };
   });
 
-  it("does not store a later publish without the one that came too late", async () => {
+  it("does not store a later publish after an earlier one has missed its deadline", async () => {
     const first = cluster.send(follower, retained("door", "first"));
     await cluster.pass(5_000);
     const second = cluster.send(follower, retained("door", "second"));
@@ -185,7 +185,7 @@ describe("a follower whose proposals alone are lost", () => {
     expect([second, cluster.payloadsOf("door")]).toEqual([["no_leader"], ["third"]]);
   });
 
-  it("writes again within two seconds, however long it has backed off", async () => {
+  it("writes again within two seconds of recovery, however long it has backed off", async () => {
     cluster.send(follower, retained("door", "lost"));
     await cluster.pass(17_000);
     isLosing = false;
@@ -195,11 +195,11 @@ describe("a follower whose proposals alone are lost", () => {
   });
 });
 
-it("a follower that was cut off with publishes in flight writes as soon as it reads", async () => {
+it("a follower that was partitioned with publishes in flight accepts writes as soon as it is ready", async () => {
   cluster.cutOff(follower);
   cluster.send(follower, retained("door", "lost"));
   await cluster.pass(12_000);
-  // The leader's link comes up first, so the follower's first repeat is lost.
+  // The link from the leader recovers first, so the follower's first retry is lost.
   const { network } = cluster;
   const carry = network.carry.bind(network);
   network.carry = (from, to, frame) => frame.kind === "proposal" || carry(from, to, frame);

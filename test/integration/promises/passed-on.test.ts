@@ -1,4 +1,4 @@
-/** A change that an edge passes on has a deadline on its way to the member. */
+/** Tests that a write which an edge forwards to a member has a deadline. */
 import { once } from "node:events";
 import { request } from "node:http";
 import { expect, it } from "vitest";
@@ -6,7 +6,7 @@ import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { post, started } from "../edge/stage.js";
 
-it("a deletion that was held up for a minute deletes nothing", async () => {
+it("a forwarded deletion that was delayed for a minute deletes nothing", async () => {
   const member = await started();
   await post(member, "door", "closed");
   const deleteAfter = async (ms: number): Promise<number> => {

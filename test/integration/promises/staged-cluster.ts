@@ -1,4 +1,4 @@
-/** Three members and an edge on the simulator's clock, network and disks, with the times of production. Only the test causes faults. */
+/** Three members and an edge on the simulator's clock, network and disks, with production timeouts. Only the test injects faults. */
 import type { IConnectPacket, Packet } from "mqtt-packet";
 import { expect } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
@@ -23,7 +23,7 @@ import { World } from "../../sim/world.js";
 export const HOUR_MS = 3_600_000;
 
 const CALM: Partial<Profile> = {
-  // So every member is of the newest build.
+  // With users, the simulator starts no member on the first release.
   hasUsers: true,
   hasFullDisks: false,
   diskMs: 1,
@@ -60,7 +60,7 @@ export class StagedCluster {
     this.network = new SimNetwork(world, true, profile.tickMs);
     const history = new History(world, profile);
     const ledger = new Ledger(world);
-    // The simulator's own checks know only the simulator's clients. A node that fails still ends the test.
+    // Turn off the simulator's checks, which know only its own clients. A node that fails still fails the test.
     world.check = () => undefined;
     ledger.observe = (_who, { position, topic, payload }) => {
       this.#messages[position] = { topic: topic.name, payload: Buffer.from(payload).toString() };
@@ -111,7 +111,7 @@ export class StagedCluster {
     expect(this.world.violation).toBeNull();
   }
 
-  /** Resolves with the time that it took. */
+  /** Runs the simulation until `isDone`, and returns the simulated time that it took. */
   async until(isDone: () => boolean): Promise<number> {
     const { world } = this;
     const beganMs = world.nowMs;
@@ -131,14 +131,14 @@ export class StagedCluster {
     return this.#messages.filter((it) => it.topic === topic).map(({ payload }) => payload);
   }
 
-  /** As an HTTP request. Resolves with the kind of the result, or the code of its failure. */
+  /** Submits a command as an HTTP request would. Resolves with the kind of the result, or the error code. */
   async request(life: Life, command: Command): Promise<string> {
     const results = this.send(life, command);
     await this.until(() => results.length > 0);
     return results[0]!;
   }
 
-  /** As `request`, with a list that the answer will be added to. */
+  /** Like `request`, but returns at once with a list that the result will be added to. */
   send(life: Life, command: Command): string[] {
     const results: string[] = [];
     const done = (result: CommandResult) =>

@@ -1,4 +1,4 @@
-/** The cluster's time decides whether a ticket has expired, on real nodes. */
+/** Tests on real nodes that ticket expiry uses the cluster's time, not the node's clock. */
 import { expect, it, onTestFinished } from "vitest";
 import { post } from "../../../load/lib/accounts.js";
 import { Cluster } from "../../../load/lib/cluster.js";
@@ -14,7 +14,7 @@ const WRONG_CLOCKS = `
   Date.now = () => now() + hours * 3_600_000;
 `;
 
-it("a node whose clock is an hour off takes fresh tickets and refuses expired ones", async () => {
+it("a node whose clock is an hour off accepts fresh tickets and refuses expired ones", async () => {
   const directory = testDirectory("tickets");
   const nodeArgs = ["--import", `data:text/javascript,${encodeURIComponent(WRONG_CLOCKS)}`];
   const cluster = await Cluster.start({

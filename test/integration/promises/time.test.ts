@@ -1,4 +1,4 @@
-/** Nothing happens early, by the true time. */
+/** Tests that no timer (session expiry, will delay, presence grace, delayed message) fires early in real time, whatever the clocks do. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import type { Life } from "../../sim/life.js";
@@ -12,7 +12,7 @@ beforeEach(() => {
   cluster = new StagedCluster();
 });
 
-/** A client whose session, will and presence each outlast its connection by `seconds`. Resolves with the function that ends it. */
+/** Connects a client whose session expiry, will delay and presence grace all last `seconds`. Returns a function that disconnects it. */
 async function visit(life: Life, seconds: number): Promise<() => void> {
   const { connection } = await cluster.connect(life, {
     clean: false,
@@ -42,7 +42,7 @@ function endsOfVisit(): boolean[] {
   ];
 }
 
-/** None of the things ends before `dueMs` of the world's time, and all have ended `lateMs` after it. */
+/** Expects no timer to fire before `dueMs` of real time, and all to have fired within `lateMs` after it. */
 async function expectEnds(ends: () => boolean[], dueMs: number, lateMs: number): Promise<void> {
   await cluster.until(() => ends().some(Boolean));
   expect(cluster.world.nowMs).toBeGreaterThanOrEqual(dueMs);
@@ -51,7 +51,7 @@ async function expectEnds(ends: () => boolean[], dueMs: number, lateMs: number):
 }
 
 it.each(["follower", "leader", "cluster"])(
-  "a visit runs its time after a quick restart of a quiet %s",
+  "session timers fire on time after a quick restart of an idle %s",
   async (who) => {
     await cluster.found();
     const node = who === "leader" ? cluster.leader : cluster.follower;
@@ -65,7 +65,7 @@ it.each(["follower", "leader", "cluster"])(
   },
 );
 
-it.each(["member", "edge"])("nothing ends early at a quiet %s whose clock is behind", async (kind) => {
+it.each(["member", "edge"])("no timer fires early at an idle %s whose clock is behind", async (kind) => {
   await cluster.found();
   const life = kind === "edge" ? cluster.edge : cluster.follower.life!;
   (kind === "edge" ? cluster.edge : cluster.follower).wallOffsetMs = -10_000;
@@ -84,7 +84,7 @@ it.each(["member", "edge"])("nothing ends early at a quiet %s whose clock is beh
   );
 });
 
-it("a visit runs its time when a wrong clock hides the cluster's downtime until the last member is back", async () => {
+it("session timers fire on time when a wrong clock hides the cluster's downtime until the last member is back", async () => {
   const [first, second, last] = (await cluster.found()).nodes;
   await visit(first!.life!, 25);
   for (const node of cluster.nodes) node.crash("in a power cut");
@@ -92,14 +92,14 @@ it("a visit runs its time when a wrong clock hides the cluster's downtime until 
   second!.wallOffsetMs = -HOUR_MS;
   await cluster.start(first!, second!);
   const dueMs = cluster.world.nowMs + 24_800;
-  // The edge has kept the true time.
+  // The edge still has the correct time.
   await cluster.until(() => cluster.edge.broker.readiness().ready);
   await cluster.request(cluster.edge, retained("door", "open"));
   await cluster.start(last!);
   await expectEnds(endsOfVisit, dueMs, 3_000);
 });
 
-it("a delay runs its time after a correction of the clocks, also across a restart", async () => {
+it("a delayed message is published on time after a clock correction and a restart", async () => {
   await cluster.found();
   await cluster.pass(2_000);
   for (const node of cluster.nodes) node.wallOffsetMs = 120_000;
@@ -112,7 +112,7 @@ it("a delay runs its time after a correction of the clocks, also across a restar
 });
 
 it.each([0, 1, 2])(
-  "a new cluster does not take its time from founder %i, whose clock is ahead",
+  "a new cluster does not take its time from initial member %i, whose clock is ahead",
   async (at) => {
     cluster.nodes[at]!.wallOffsetMs = HOUR_MS;
     await cluster.found();
@@ -120,7 +120,7 @@ it.each([0, 1, 2])(
   },
 );
 
-it("a visit is neither shortened nor prolonged by leaders that die in turn, under a clock that is set to and fro", async () => {
+it("session timers fire on time through repeated leader crashes and a clock that jumps back and forth", async () => {
   await cluster.found();
   const leave = await visit(cluster.edge, 25);
   const dueMs = cluster.world.nowMs + 25_000;
@@ -135,7 +135,7 @@ it("a visit is neither shortened nor prolonged by leaders that die in turn, unde
   await expectEnds(endsOfVisit, dueMs, 500);
 });
 
-it("a leader that wakes from a long freeze ends nothing that was renewed meanwhile", async () => {
+it("a leader that wakes from a long freeze does not expire a session that was resumed meanwhile", async () => {
   await cluster.found();
   const follower = cluster.follower.life!;
   (await visit(follower, 10))();
@@ -147,7 +147,7 @@ it("a leader that wakes from a long freeze ends nothing that was renewed meanwhi
   expect(endsOfVisit()).toEqual([false, false, false]);
 });
 
-it("a visit runs its time when all members boot a week behind beside an edge that kept the time, and are then corrected", async () => {
+it("session timers fire on time when all members boot a week behind a correct edge, and are then corrected", async () => {
   const weekMs = 168 * HOUR_MS;
   const { nodes, world } = await cluster.found();
   await cluster.pass(2_000);
@@ -167,7 +167,7 @@ it("a visit runs its time when all members boot a week behind beside an edge tha
 });
 
 it.each([HOUR_MS, -HOUR_MS, 10_000, -10_000])(
-  "a correction by %i ms changes the dates, and no visit",
+  "a clock correction by %i ms shifts the dates, but not the session timers",
   async (ms) => {
     const { nodes, world } = await cluster.found();
     await cluster.pass(2_000);
@@ -180,8 +180,8 @@ it.each([HOUR_MS, -HOUR_MS, 10_000, -10_000])(
   },
 );
 
-describe.each(["follower", "leader"] as const)("a visit runs its time although the %s's", (role) => {
-  it.each(["uptime", "uptime and wall clock"])("%s gained three days", async (what) => {
+describe.each(["follower", "leader"] as const)("session timers fire on time although the %s's", (role) => {
+  it.each(["uptime", "uptime and wall clock"])("%s jumped three days ahead", async (what) => {
     await cluster.found();
     const node = cluster[role];
     (await visit(cluster.edge, 25))();
@@ -196,7 +196,7 @@ describe.each(["follower", "leader"] as const)("a visit runs its time although t
 });
 
 it.each([1.08, 0.92])(
-  "a visit runs its time although a follower's monotonic clock has the rate %d",
+  "session timers fire on time although a follower's monotonic clock runs at the rate %d",
   async (rate) => {
     const { follower, world } = await cluster.found();
     (await visit(cluster.edge, 60))();
@@ -209,22 +209,25 @@ it.each([1.08, 0.92])(
   },
 );
 
-it.each(["follower", "leader", "cluster"] as const)("a suspension of the %s counts once", async (who) => {
-  const { world } = await cluster.found();
-  (await visit(cluster.edge, 60))();
-  const dueMs = world.nowMs + 60_000;
-  await cluster.pass(2_000);
-  for (const { life, clock } of who === "cluster" ? cluster.nodes : [cluster[who]]) {
-    const sinceMs = world.nowMs;
-    cluster.freeze(life!, 30_000);
-    clock!.monotonicMs = () => Math.max(sinceMs, world.nowMs - 30_000);
-    clock!.uptimeOffsetMs = 30_000;
-  }
-  await cluster.pass(40_000);
-  await expectEnds(endsOfVisit, dueMs, 500);
-});
+it.each(["follower", "leader", "cluster"] as const)(
+  "time for which the %s was suspended counts once towards session timers",
+  async (who) => {
+    const { world } = await cluster.found();
+    (await visit(cluster.edge, 60))();
+    const dueMs = world.nowMs + 60_000;
+    await cluster.pass(2_000);
+    for (const { life, clock } of who === "cluster" ? cluster.nodes : [cluster[who]]) {
+      const sinceMs = world.nowMs;
+      cluster.freeze(life!, 30_000);
+      clock!.monotonicMs = () => Math.max(sinceMs, world.nowMs - 30_000);
+      clock!.uptimeOffsetMs = 30_000;
+    }
+    await cluster.pass(40_000);
+    await expectEnds(endsOfVisit, dueMs, 500);
+  },
+);
 
-it("downtime that the clocks show only after the start counts once, at members and edges", async () => {
+it("downtime that a later clock correction reveals counts once towards message expiry, on members and edges", async () => {
   const { nodes } = await cluster.found();
   await cluster.pass(2_000);
   const expiresAtMs = cluster.edge.broker.nowMs() + 10 * HOUR_MS;
@@ -243,13 +246,13 @@ it("downtime that the clocks show only after the start counts once, at members a
 });
 
 describe("a member that is elected before it has applied its log", () => {
-  /** As for a slow checkpoint, after the next entry. */
+  /** Pauses applying for `ms` after the next entry, as a slow checkpoint would. */
   function holdEntries({ replica }: MemberLife, ms: number): void {
     const rest = (): Promise<void> => new Promise((resolve) => cluster.world.after(ms, resolve));
     vi.spyOn(replica, "rest").mockImplementationOnce(rest);
   }
 
-  /** Kills the leader when only `successor` has its last entry. Resolves with the third member. */
+  /** Crashes the leader when only `successor` has its last entry, so that it is elected. Resolves with the third member. */
   async function elect(successor: MemberLife): Promise<Life> {
     const { leader, nodes, network } = cluster;
     const third = nodes.find((node) => node !== leader && node.life !== successor)!;
@@ -262,28 +265,31 @@ describe("a member that is elected before it has applied its log", () => {
   }
 
   it.each([
-    ["the log's time lags", 0],
+    ["the log time lags", 0],
     ["the dates were corrected", 2_500],
-  ])("ends no delay early, though the others restarted without it and %s", async (_how, ledMs) => {
-    const { follower: survivor, leader, nodes, network, world } = await cluster.found();
-    const others = nodes.filter((node) => node !== survivor);
-    cluster.cutOff(survivor.life!);
-    await cluster.request(leader.life!, retained("door", "shut"));
-    for (const node of others) node.crash("in a power cut");
-    await cluster.pass(60_000);
-    leader.wallOffsetMs = -HOUR_MS;
-    await cluster.start(...others);
-    const dueMs = world.nowMs + 25_000;
-    await cluster.request(cluster.leader.life!, delayed("alarm", 25_000));
-    holdEntries(survivor.life!, 5_000);
-    network.heal();
-    await cluster.pass(ledMs);
-    const third = await elect(survivor.life!);
-    expect(third.replica.machine.offsetMs > 0).toBe(ledMs > 0);
-    await expectEnds(() => [cluster.payloadsOf("alarm").length > 0], dueMs, 8_000);
-  });
+  ])(
+    "publishes no delayed message early, although the others restarted without it and %s",
+    async (_how, ledMs) => {
+      const { follower: survivor, leader, nodes, network, world } = await cluster.found();
+      const others = nodes.filter((node) => node !== survivor);
+      cluster.cutOff(survivor.life!);
+      await cluster.request(leader.life!, retained("door", "shut"));
+      for (const node of others) node.crash("in a power cut");
+      await cluster.pass(60_000);
+      leader.wallOffsetMs = -HOUR_MS;
+      await cluster.start(...others);
+      const dueMs = world.nowMs + 25_000;
+      await cluster.request(cluster.leader.life!, delayed("alarm", 25_000));
+      holdEntries(survivor.life!, 5_000);
+      network.heal();
+      await cluster.pass(ledMs);
+      const third = await elect(survivor.life!);
+      expect(third.replica.machine.offsetMs > 0).toBe(ledMs > 0);
+      await expectEnds(() => [cluster.payloadsOf("alarm").length > 0], dueMs, 8_000);
+    },
+  );
 
-  it("ends no delay early that begins just after it has applied an old correction", async () => {
+  it("does not publish early a message that is delayed just after it applies an old clock correction", async () => {
     const { follower, leader, nodes, world } = await cluster.found();
     await cluster.pass(2_000);
     const caughtUpMs = world.nowMs + 8_000;

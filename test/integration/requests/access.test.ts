@@ -1,4 +1,4 @@
-/** The rights of callers and responders at a closed node. */
+/** Tests the permissions of callers and responders on a node with users. */
 import { expect, it } from "vitest";
 import { basic } from "../../../load/lib/accounts.js";
 import { asLocalAdministrator, post, started } from "../edge/stage.js";
@@ -20,7 +20,7 @@ async function closedNode(settings = { payloadBytesMax: 100 }) {
   return { node, admin, grant, device };
 }
 
-it("a reply needs a login and the request's topic, which no log or page shows", async () => {
+it("a reply needs credentials and the exact reply topic, which appears in no log or monitoring page", async () => {
   const { node, admin, device } = await closedNode();
   const asked = call(node, "now", "", CALLER);
   const request = await device.next();
@@ -46,7 +46,7 @@ it("a reply needs a login and the request's topic, which no log or page shows", 
   expect(await said(again)).toBe("over HTTP");
 });
 
-it("?client= and ?reply= need their rights to the end, and a waiting request counts as a connection", async () => {
+it("?client= and ?reply= need read permission until the reply, and a waiting request counts as a connection", async () => {
   const { node, admin, grant, device } = await closedNode();
   for (const query of ["client=dev-7", "client=away", "reply=stat/7"])
     expect(await said(call(node, "refused", query, CALLER))).toBe("403 not_authorized");
@@ -67,7 +67,7 @@ it("?client= and ?reply= need their rights to the end, and a waiting request cou
 
 const as = (name: string) => ({ authorization: basic({ name, password }) });
 
-it("one user's replies to invented names leave the remembered replies of others", async () => {
+it("one user's replies to made-up reply topics do not evict the cached replies of others", async () => {
   const { node, admin, grant, device } = await closedNode({ payloadBytesMax: 1_000_000 });
   await admin("POST /access/users", { name: "greedy", password, groups: [] });
   await grant("greedy", "write", "own");
@@ -88,7 +88,7 @@ it("one user's replies to invented names leave the remembered replies of others"
   expect(await said(call(node, "now", "timeout=5", keyed))).toBe("done");
 });
 
-it("a worker without a grant finishes its job and replies in one step, but only while it holds the job", async () => {
+it("a worker without a grant can finish its job and reply in one transaction, but only while it holds the lease", async () => {
   const { node, admin } = await closedNode();
   await admin("POST /access/users", { name: "worker", password, groups: [] });
   await admin("PUT /consumers/work", { filters: ["dev/#"], workers: ["worker"] });

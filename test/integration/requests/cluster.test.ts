@@ -1,4 +1,4 @@
-/** Callers and responders at different processes. */
+/** Tests requests whose caller and responder are connected to different processes. */
 import { once } from "node:events";
 import { connect } from "node:http2";
 import { text } from "node:stream/consumers";
@@ -13,7 +13,7 @@ import { call, deviceAt, said, waitingAt } from "./stage.js";
 
 const BODIES = Array.from({ length: 40 }, (_, nth) => `request ${nth}`);
 
-it("replies cross members and an edge, and outlast the leader", async () => {
+it("replies reach callers on other members and an edge, and survive a stop of the leader", async () => {
   const members = await threeMembers();
   await expect.poll(() => said(call(members[0]!, "", "timeout=1ms"))).toBe("424 no_reply");
   const { leaderId } = await read(members[0]!, "/cluster");
@@ -40,7 +40,7 @@ it("replies cross members and an edge, and outlast the leader", async () => {
   expect(await Promise.all(BODIES.map((body, nth) => said(call(places[nth % 3]!, body))))).toEqual(BODIES);
 });
 
-it("replies cross the workers of a node, which counts the requests of all", async () => {
+it("replies reach callers on other worker processes, and the metric counts the waiting requests of all", async () => {
   const node = await autoClose(startWithWorkers(2));
   const device = await deviceAt({ mqttPort: node.mqtt.port }, { clientId: "dev-7" });
   const asked = BODIES.map((body) => said(call(node, body, "client=dev-7")));
@@ -52,7 +52,7 @@ it("replies cross the workers of a node, which counts the requests of all", asyn
   expect(await Promise.all(asked)).toEqual(BODIES);
 });
 
-it("requests share a connection of HTTP/2, and a cancelled one is forgotten", async () => {
+it("concurrent requests share an HTTP/2 connection, and a cancelled one stops waiting", async () => {
   const secure = await autoClose(startTlsNode());
   const node = { url: `http://${secure.node.http}`, mqttPort: placeOf(secure.node.mqtt).port };
   const device = await deviceAt(node);

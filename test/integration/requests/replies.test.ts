@@ -8,7 +8,7 @@ const KEYED = { headers: { "idempotency-key": "once" } };
 const KEPT = { clientId: "dev-7", clean: false, properties: { sessionExpiryInterval: 600 } };
 
 describe("a request", () => {
-  it("gets the bytes, type and properties of a reply at any QoS, which leaves nothing behind", async () => {
+  it("gets the bytes, content type and properties of a reply at any QoS, and the reply is not stored", async () => {
     const node = await started({ autoCreate: false, corsOrigins: ["https://app.example"] });
     expect(await said(call(node, "now"))).toBe("404 topic_not_found");
     await manage(node, "POST /topics", { name: "dev/7/reboot" });
@@ -52,7 +52,7 @@ describe("a request", () => {
     });
   });
 
-  it("serves any content type safely, and an empty reply", async () => {
+  it("returns an empty reply, with a sandbox policy and a valid content type", async () => {
     const node = await started();
     const device = await deviceAt(node);
     for (const [contentType, served] of [
@@ -68,7 +68,7 @@ describe("a request", () => {
     }
   });
 
-  it("is answered by a worker, as a message or a record", async () => {
+  it("can be replied to by a consumer's worker, as a message or a record", async () => {
     const node = await started();
     await manage(node, "PUT /consumers/work", { filters: ["dev/#"] });
     for (const [route, body] of [
@@ -93,7 +93,7 @@ describe("a request", () => {
     }
   });
 
-  it("is forgotten when its caller leaves, and a late or second reply reaches no other caller", async () => {
+  it("stops waiting when its caller disconnects, and a late or second reply reaches no other caller", async () => {
     const node = await started();
     const device = await deviceAt(node);
     const leaving = new AbortController();
@@ -113,7 +113,7 @@ describe("a request", () => {
     expect(await said(asked)).toBe("own");
   });
 
-  it("is published once under a key, and each repeat gets the first reply", async () => {
+  it("with an idempotency key is published once, and each retry gets the first reply", async () => {
     const node = await started();
     const device = await deviceAt(node, { clientId: "dev-7" });
     const both = [1, 2].map(() => said(call(node, "now", "client=dev-7", KEYED)));
@@ -141,7 +141,7 @@ describe("a request", () => {
     expect(await asked).toBe("504 outcome_unknown");
   });
 
-  it("is refused with the cause, and publishes nothing", async () => {
+  it("with an invalid option is refused with the cause, and publishes nothing", async () => {
     const node = await started({ payloadBytesMax: 100 });
     for (const [query, cause, body = "{}", headers = {}] of [
       ...["0", "-1", "5000", "soon", ""].map((value) => [`timeout=${value}`, "?timeout="] as const),
@@ -169,7 +169,7 @@ describe("a request", () => {
   });
 });
 
-describe("after no_reply a request is not delivered", () => {
+describe("a request that has timed out with no_reply is not delivered", () => {
   it.each(["dev/7/reboot", "$share/all/dev/7/reboot"])(
     "again to a session of %s that had not acknowledged it",
     async (filter) => {
@@ -187,7 +187,7 @@ describe("after no_reply a request is not delivered", () => {
     },
   );
 
-  it("to a worker", async () => {
+  it("to a consumer's worker", async () => {
     const node = await started();
     await manage(node, "PUT /consumers/work", { filters: ["dev/#"] });
     expect(await said(call(node, "stale", "timeout=20ms"))).toBe("424 no_reply");
@@ -198,7 +198,7 @@ describe("after no_reply a request is not delivered", () => {
 });
 
 describe("with ?reply=", () => {
-  it("the next message is the reply, never a retained or earlier one, also for a repeat", async () => {
+  it("the next message is the reply, never a retained or earlier one, and a retry gets the same", async () => {
     const node = await started();
     const { client, next } = await deviceAt(node, { protocolVersion: 4 });
     const state = (payload: string) => client.publishAsync("stat/7", payload, { qos: 1, retain: true });
@@ -210,13 +210,13 @@ describe("with ?reply=", () => {
     expect(await said(call(node, "now", "reply=stat/7", KEYED))).toBe("next");
   });
 
-  it("what a device reports after the time is over is no reply to a repeat, unless it names the request", async () => {
+  it("a message after the timeout is the reply to a retry only if it matches by ?match=", async () => {
     const node = await started();
     const ask = (key: string, more = "") =>
       said(
         call(node, '{"id":1}', `reply=stat/7&timeout=300ms${more}`, { headers: { "idempotency-key": key } }),
       );
-    // On a busy machine a request may end before it is confirmed.
+    // On a busy machine a request may time out before it is committed.
     for (const [key, more] of [
       ["plain", ""],
       ["matched", "&match=id"],
@@ -229,7 +229,7 @@ describe("with ?reply=", () => {
     await expect.poll(() => ask("plain")).toBe("424 no_reply");
   });
 
-  it("a filter takes the reply from any of its topics, and the answer names it, also for a repeat", async () => {
+  it("a filter takes the reply from any matching topic, which Jangada-Topic names, also on a retry", async () => {
     const node = await started();
     const device = await deviceAt(node);
     const ask = async (init = {}): Promise<unknown[]> => {
@@ -246,7 +246,7 @@ describe("with ?reply=", () => {
     expect(await ask()).toEqual(["now", null]);
   });
 
-  it("each caller gets the reply with its field, in any order", async () => {
+  it("?match= gives each caller the reply with its own field value, in any order", async () => {
     const node = await started();
     const { client, got } = await deviceAt(node, { protocolVersion: 4 });
     const ids = ["9007199254740992", "9007199254740993", "7", '"7"'];
@@ -258,7 +258,7 @@ describe("with ?reply=", () => {
     expect(await Promise.all(asked)).toEqual(replies);
   });
 
-  it("a reply with another request's Correlation Data is passed over", async () => {
+  it("a reply with another request's Correlation Data is skipped", async () => {
     const node = await started();
     const device = await deviceAt(node);
     const asked = ["a", "b"].map((body) => said(call(node, body, "reply=stat/7")));

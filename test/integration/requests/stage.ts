@@ -7,7 +7,7 @@ import { mqttAt } from "../tls/support.js";
 
 type Place = { readonly url: string };
 
-/** A request to `dev/7/reboot` that outlasts the test, unless `query` has a timeout. */
+/** Sends a request to `dev/7/reboot`. Its timeout is longer than the test, unless `query` sets one. */
 export function call(
   { url }: Place,
   body: string | Buffer,
@@ -22,7 +22,7 @@ export function call(
   });
 }
 
-/** The reply's text, or the status and code of a refusal. */
+/** Returns the reply's text, or the status and code of an error. */
 export async function said(asked: Response | Promise<Response>): Promise<string> {
   const answer = await asked;
   const text = await answer.text();

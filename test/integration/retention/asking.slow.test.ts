@@ -1,4 +1,4 @@
-/** The command line before a change that removes most of a rule's messages. */
+/** Tests the CLI's safeguards against a retention change that would remove most of a rule's messages. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
@@ -13,7 +13,7 @@ async function nodeWithTen(): Promise<string> {
   return node.url;
 }
 
-it("refuses a budget without its unit, and lets a script make any other change", async () => {
+it("retention set refuses a small --bytes without a unit, and does not prompt in a script", async () => {
   const url = await nodeWithTen();
   const set = (...flags: string[]) => run(["retention", "set", "heat", ...flags, "--url", url]);
   expect(await set("--bytes", "20")).toMatchObject({
@@ -26,7 +26,7 @@ it("refuses a budget without its unit, and lets a script make any other change",
   await expect.poll(() => payloadsOf(url, "heat")).toEqual(["9"]);
 });
 
-it("asks in a terminal, but only if most messages would go", async (context) => {
+it("in a terminal, retention set asks for confirmation only if most messages would be removed", async (context) => {
   needs(context, "script");
   const url = await nodeWithTen();
   const set = (...flags: string[]) =>
@@ -49,7 +49,7 @@ it("asks in a terminal, but only if most messages would go", async (context) => 
   expect(await set("--last", "1", "--yes").exitCode).toBe(0);
 });
 
-it("counts what a topic's own retention would remove, and changes nothing", async () => {
+it("/retention/preview counts what a topic's own retention would remove, and changes nothing", async () => {
   const url = await nodeWithTen();
   const removedBy = async (query: string) =>
     ((await (await fetch(`${url}/retention/preview?topic=heat${query}`)).json()) as { removes: object })

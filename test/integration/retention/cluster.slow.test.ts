@@ -1,4 +1,4 @@
-/** The rules of a fleet, in small, on three real nodes: through a flood, a snapshot, a kill of all nodes and a restore. */
+/** Tests a small fleet's retention rules on three real nodes, through a flood, a snapshot, a restart of all nodes and a restore. */
 import { randomBytes } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -33,7 +33,9 @@ async function scratch(): Promise<string> {
   return directory;
 }
 
-it("three rules hold on every node, and the audit loses nothing", { timeout: 300_000 }, async () => {
+it("three retention rules hold on every node after a flood, a restart and a restore, and the audit topic loses nothing", {
+  timeout: 300_000,
+}, async () => {
   const directory = await scratch();
   const cluster = await clusterIn(join(directory, "first"), SMALL);
   const absent = await cluster.follower();
@@ -42,7 +44,7 @@ it("three rules hold on every node, and the audit loses nothing", { timeout: 300
   await putRule(url, "dev/+/position", { last: 100 });
   const audit = ["before its rule"];
   await publishTo(url, "audit/log", "before its rule");
-  // This node comes back with rules that know nothing of the audit.
+  // This node is down when the audit rule is added, so it restarts without that rule.
   await absent.kill();
   await putRule(url, "audit/#", { age: "forever", bytes: "256KiB", whenFull: "refuse" });
   const writeAudit = async (at: string): Promise<string> => {
@@ -75,7 +77,7 @@ it("three rules hold on every node, and the audit loses nothing", { timeout: 300
       const rounds = (await payloadsOf(at, "dev/1/telemetry")).map((payload) => Number.parseInt(payload, 10));
       expect(rounds).toEqual(rounds.map((_, n) => ROUNDS + 1 - 2 * (rounds.length - n)));
       expect([rounds.length >= 25, rounds.length < 40]).toEqual([true, true]);
-      // Packing may have made room for a few more.
+      // Compression may have freed space for a few more entries.
       await eventually(async () => expect(await writeAudit(at)).toBe("507 retention_full"));
       expect(await payloadsOf(at, "audit/log")).toEqual(audit);
     }
@@ -95,7 +97,7 @@ it("three rules hold on every node, and the audit loses nothing", { timeout: 300
   await cluster.close();
   for (const id of [1, 2, 3])
     await said(`restore ${backup} --data-dir ${join(directory, "second", `node-${id}`)}`);
-  // By the node's own age, everything in the backup is too old.
+  // By the node's default retention age, everything in the backup is too old.
   const restored = await clusterIn(join(directory, "second"), [...SMALL, "--retention-age", "1s"]);
   await expectRulesToHold(restored);
   const last = urlOf(restored.node(3));
@@ -103,7 +105,7 @@ it("three rules hold on every node, and the audit loses nothing", { timeout: 300
   expect(await writeAudit(last)).toBe("stored");
 });
 
-it("worker processes share one budget", { timeout: 120_000 }, async () => {
+it("worker processes share one retention budget", { timeout: 120_000 }, async () => {
   const cluster = await clusterIn(await scratch(), WORKER_FLAGS, 1);
   await waitForWorkers(cluster);
   const node = cluster.node(1);

@@ -16,7 +16,7 @@ const preload = (marker: string): string => `
     ({ ...(await statfs(path)), bsize: 4096, frsize: 4096, blocks: 76_800, bavail: fs.existsSync(${JSON.stringify(marker)}) ? 5_000 : 60_000 });
   syncBuiltinESMExports();`;
 
-it("starts with messages that are due, lets them wait, takes deletions, and publishes them once there is room", async () => {
+it("on a full disk a node starts and accepts deletions, and due messages wait until space is free", async () => {
   const directory = temporaryDirectory("due");
   const marker = join(directory, "full");
   const place = await new LoopbackTestbed(directory).place(1);

@@ -17,7 +17,7 @@ const READS = [
   "/topic/series?topic=$dead/mail&field=iban&since=1h",
 ];
 
-/** The whole response, or a stream up to the end of the second letter. */
+/** Returns the whole response, or a stream up to the end of the second dead letter. */
 async function read(url: string): Promise<string> {
   let text = "";
   for await (const chunk of (await fetch(url)).body!) {
@@ -31,45 +31,50 @@ it.each([
   ["exists", "/topic?topic=users/7/mail"],
   ["has ended", "/topic?topic=users/7/mail"],
   ["has ended", "/topics?prefix=users/7/"],
-])("the source topic %s, and is deleted with %s", async (state, deletion) => {
-  const submit = vi.spyOn(Submitter.prototype, "submit").mockClear();
-  const node = await autoClose(startTestNode());
-  const submitter = submit.mock.contexts[0] as Submitter;
-  const edge = await autoClose(startTestNode({ edgeOf: [node.url] }));
-  await sendJson(node.url, "PUT /consumers/mail", { filters: ["users/#"] });
-  await publishMessage(node.url, "users/70/mail", "another user's");
-  const id = await publishMessage(node.url, "users/7/mail", `{"iban":${SECRET}}`);
-  const { messages } = (await (await sendJson(node.url, "POST /consumers/mail/pull?max=2")).json()) as {
-    messages: { receipt: string }[];
-  };
-  await sendJson(node.url, "POST /consumers/mail/ack", {
-    dead: messages.map(({ receipt }) => ({ receipt })),
-  });
-  await expect.poll(() => payloadsOf(edge.url, "$dead/mail")).toHaveLength(2);
-  if (state === "has ended") {
-    // The leader sends this ten minutes after retention has emptied the topic.
-    const topics = [1, 2].map((topicId) => ({ id: topicId, newestPosition: Number.parseInt(id, 10) }));
-    await new Promise((done) => submitter.submit({ kind: "end-topics", topics }, done));
-    expect((await fetch(`${node.url}/topic?topic=users/7/mail`)).status).toBe(404);
-  }
+])(
+  "a dead letter's payload is erased when its source topic %s and is deleted with %s",
+  async (state, deletion) => {
+    const submit = vi.spyOn(Submitter.prototype, "submit").mockClear();
+    const node = await autoClose(startTestNode());
+    const submitter = submit.mock.contexts[0] as Submitter;
+    const edge = await autoClose(startTestNode({ edgeOf: [node.url] }));
+    await sendJson(node.url, "PUT /consumers/mail", { filters: ["users/#"] });
+    await publishMessage(node.url, "users/70/mail", "another user's");
+    const id = await publishMessage(node.url, "users/7/mail", `{"iban":${SECRET}}`);
+    const { messages } = (await (await sendJson(node.url, "POST /consumers/mail/pull?max=2")).json()) as {
+      messages: { receipt: string }[];
+    };
+    await sendJson(node.url, "POST /consumers/mail/ack", {
+      dead: messages.map(({ receipt }) => ({ receipt })),
+    });
+    await expect.poll(() => payloadsOf(edge.url, "$dead/mail")).toHaveLength(2);
+    if (state === "has ended") {
+      // The leader sends this ten minutes after retention has emptied the topic.
+      const topics = [1, 2].map((topicId) => ({ id: topicId, newestPosition: Number.parseInt(id, 10) }));
+      await new Promise((done) => submitter.submit({ kind: "end-topics", topics }, done));
+      expect((await fetch(`${node.url}/topic?topic=users/7/mail`)).status).toBe(404);
+    }
 
-  const urls = [node, edge].flatMap(({ url }) => READS.map((path) => url + path));
-  const leaks = async () => {
-    const bodies = await Promise.all(urls.map(read));
-    return urls.filter((_, index) => bodies[index]!.includes(SECRET));
-  };
-  expect(await leaks()).toEqual(urls);
-  await sendJson(node.url, `DELETE ${deletion}`);
-  expect(await leaks()).toEqual([]);
-  await run(["topics", "erase", "--url", node.url]);
-  expect(await leaks()).toEqual([]);
+    const urls = [node, edge].flatMap(({ url }) => READS.map((path) => url + path));
+    const leaks = async () => {
+      const bodies = await Promise.all(urls.map(read));
+      return urls.filter((_, index) => bodies[index]!.includes(SECRET));
+    };
+    expect(await leaks()).toEqual(urls);
+    await sendJson(node.url, `DELETE ${deletion}`);
+    expect(await leaks()).toEqual([]);
+    await run(["topics", "erase", "--url", node.url]);
+    expect(await leaks()).toEqual([]);
 
-  await edge.stop();
-  await node.stop();
-  const files = readdirSync(join(node.dataDir, "groups"), { recursive: true, withFileTypes: true });
-  expect(
-    files.filter((file) => file.isFile() && readFileSync(join(file.parentPath, file.name)).includes(SECRET)),
-  ).toEqual([]);
-  const restarted = await autoClose(startTestNode({ dataDir: node.dataDir }));
-  expect(await payloadsOf(restarted.url, "$dead/mail")).toEqual(["another user's", ""]);
-});
+    await edge.stop();
+    await node.stop();
+    const files = readdirSync(join(node.dataDir, "groups"), { recursive: true, withFileTypes: true });
+    expect(
+      files.filter(
+        (file) => file.isFile() && readFileSync(join(file.parentPath, file.name)).includes(SECRET),
+      ),
+    ).toEqual([]);
+    const restarted = await autoClose(startTestNode({ dataDir: node.dataDir }));
+    expect(await payloadsOf(restarted.url, "$dead/mail")).toEqual(["another user's", ""]);
+  },
+);

@@ -1,4 +1,4 @@
-/** After an erasure no file and no new backup has a deleted topic's payloads, and all else is as it was. */
+/** Tests that after an erasure no file and no new backup contains a deleted topic's payloads, and that other data is unchanged. */
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,13 +15,13 @@ const SIZES = { logSegmentBytes: 64 * 1024, messageSegmentBytes: 64 * 1024, snap
 const ROUNDS = 12;
 const BATCH = 50;
 
-/** Knows nothing of the formats: in a packed file it tries to inflate from every byte on. */
+/** Searches for the secret without parsing any format. In a compressed file it tries to inflate from every offset. */
 function formOf(bytes: Buffer, mayBePacked: boolean): string | null {
   if (bytes.includes(SECRET)) return "plain";
   Error.stackTraceLimit = 0;
   onTestFinished(() => void Object.assign(Error, { stackTraceLimit: 10 }));
   for (let at = 0; mayBePacked && at < bytes.length; at += 1) {
-    // The first three bits of a last block with its own codes, or with the fixed ones.
+    // A final deflate block with dynamic or fixed Huffman codes starts with one of these three-bit values.
     if (![5, 3].includes(bytes[at]! & 7)) continue;
     try {
       if (inflateRawSync(bytes.subarray(at), { chunkSize: 256 }).includes(SECRET)) return "packed";
@@ -92,7 +92,7 @@ class Stage {
       }
   }
 
-  /** The payloads are in packed and plain files, the log, a snapshot, the state and a dead letter. */
+  /** Puts the secret into compressed and plain segments, the log, a snapshot, the state and a dead letter. */
   async fill() {
     await eventually(() => this.ask("PUT /consumers/bill", { filters: ["customer/#"], from: "latest" }));
     await this.ask("POST /topic/messages?topic=customer/ann&retain=true", `${SECRET} retained`);
@@ -115,7 +115,7 @@ class Stage {
     return messages.map(({ payload }: { payload: string }) => payload);
   }
 
-  /** Such as "messages packed" and "log plain". */
+  /** Returns where a node's files contain the secret, such as "messages packed" and "log plain". */
   places(id: string): string[] {
     const directory = join(this.root, id);
     const places = (readdirSync(directory, { recursive: true }) as string[]).flatMap((name) => {
@@ -140,40 +140,43 @@ const EVERYWHERE = ["log plain", "messages packed", "messages plain", "state pla
 it.for([
   { by: "the log", roundsMeanwhile: 0 },
   { by: "a snapshot", roundsMeanwhile: ROUNDS },
-])("erases on three nodes, one of which is down and returns by $by", async ({ roundsMeanwhile }) => {
-  const stage = await Stage.of("1", "2", "3");
-  await stage.fill();
-  await expect
-    .poll(() => stage.places("3"), { interval: 2_000, timeout: 60_000 })
-    .toEqual(expect.arrayContaining(EVERYWHERE));
-  await stage.stop("3");
-  const kept = await eventually(() => stage.payloads("customer/c0"));
-  await eventually(() => stage.ask("DELETE /topic?topic=customer/ann"));
-  expect(await stage.payloads("$dead/bill")).toEqual(["", "bob's order"]);
-  await stage.publishRounds(["later"], roundsMeanwhile);
-  if (roundsMeanwhile > 0) {
-    const { through } = await stage.ask("POST /erasure");
+])(
+  "an erasure reaches all three nodes, including one that was down and catches up from $by",
+  async ({ roundsMeanwhile }) => {
+    const stage = await Stage.of("1", "2", "3");
+    await stage.fill();
     await expect
-      .poll(() => stage.ask(`POST /erasure?through=${through}`), { interval: 200, timeout: 60_000 })
-      .toMatchObject({ done: false, members: [{ pending: null }, { pending: null }], unanswered: ["3"] });
-  }
-  const erasing = stage.cli("topics", "erase");
-  await stage.start("3");
-  expect(await erasing).toMatch(/node 3: erased\n(.*\n)*all members have erased the deleted topics\n$/);
-
-  for (const id of ["1", "2", "3"]) expect([id, ...stage.places(id)]).toEqual([id]);
-  expect(await stage.backup("3")).toBeNull();
-  for (const isRestarted of [false, true]) {
-    if (isRestarted) await stage.stop("1", "2", "3").then(() => stage.start("1", "2", "3"));
-    for (const id of ["1", "2", "3"]) {
-      expect(await eventually(() => stage.payloads("customer/c0", id))).toEqual(kept);
-      expect(await stage.payloads("$dead/bill", id)).toEqual(["", "bob's order"]);
-      expect(await stage.ask("GET /topic?topic=$dead/bill", undefined, id)).toMatchObject({ bytes: 11 });
+      .poll(() => stage.places("3"), { interval: 2_000, timeout: 60_000 })
+      .toEqual(expect.arrayContaining(EVERYWHERE));
+    await stage.stop("3");
+    const kept = await eventually(() => stage.payloads("customer/c0"));
+    await eventually(() => stage.ask("DELETE /topic?topic=customer/ann"));
+    expect(await stage.payloads("$dead/bill")).toEqual(["", "bob's order"]);
+    await stage.publishRounds(["later"], roundsMeanwhile);
+    if (roundsMeanwhile > 0) {
+      const { through } = await stage.ask("POST /erasure");
+      await expect
+        .poll(() => stage.ask(`POST /erasure?through=${through}`), { interval: 200, timeout: 60_000 })
+        .toMatchObject({ done: false, members: [{ pending: null }, { pending: null }], unanswered: ["3"] });
     }
-  }
-});
+    const erasing = stage.cli("topics", "erase");
+    await stage.start("3");
+    expect(await erasing).toMatch(/node 3: erased\n(.*\n)*all members have erased the deleted topics\n$/);
 
-it("keeps the letters of a new topic of that name, skips the erased in a redrive, and remembers over a restart", async () => {
+    for (const id of ["1", "2", "3"]) expect([id, ...stage.places(id)]).toEqual([id]);
+    expect(await stage.backup("3")).toBeNull();
+    for (const isRestarted of [false, true]) {
+      if (isRestarted) await stage.stop("1", "2", "3").then(() => stage.start("1", "2", "3"));
+      for (const id of ["1", "2", "3"]) {
+        expect(await eventually(() => stage.payloads("customer/c0", id))).toEqual(kept);
+        expect(await stage.payloads("$dead/bill", id)).toEqual(["", "bob's order"]);
+        expect(await stage.ask("GET /topic?topic=$dead/bill", undefined, id)).toMatchObject({ bytes: 11 });
+      }
+    }
+  },
+);
+
+it("an erasure after a restart spares the dead letters of a new topic with the same name, and a redrive skips erased ones", async () => {
   const stage = await Stage.of("1");
   await stage.fill();
   await stage.ask("DELETE /topic?topic=customer/ann");

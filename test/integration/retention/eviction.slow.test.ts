@@ -1,4 +1,4 @@
-/** A camera beside a thermometer and a persistent session, on a whole node. */
+/** Tests that a camera's large messages evict neither other topics nor a persistent session's backlog, on a real node. */
 import { createCipheriv } from "node:crypto";
 import mqtt, { type MqttClient } from "mqtt";
 import { afterEach, expect, it, vi } from "vitest";
@@ -45,7 +45,7 @@ async function stored(topic: string): Promise<number> {
   return (await get<{ messages: number }>(`topics/${encodeURIComponent(topic)}`)).messages;
 }
 
-/** A changed rule also starts a round of retention. */
+/** Sets a retention rule, which also triggers a retention run. */
 async function setRule(filter: string, rule: object): Promise<void> {
   const request = {
     method: "PUT",
@@ -62,7 +62,7 @@ async function goOffline(qos: 0 | 1): Promise<void> {
   await client.endAsync();
 }
 
-/** Reconnects, and takes the messages that come before a live one of QoS 0. */
+/** Reconnects, and counts the messages that arrive before a live QoS 0 message. */
 async function reconnect(): Promise<{ received: number; lost: unknown }> {
   const client = connect("viewer");
   const topics: string[] = [];
@@ -78,54 +78,65 @@ async function reconnect(): Promise<{ received: number; lost: unknown }> {
 it.each([
   ["--retention-bytes", "other/#", "removed_early"],
   ["a budget", "#", "rule_cut_short"],
-])("a camera that fills %s loses its own pictures, and is named", async (_, filter, kind) => {
-  const warnings: unknown[] = [];
-  const logger: Logger = Object.assign(Object.create(silentLogger), {
-    warn: (fields: unknown) => warnings.push(fields),
-    child: () => logger,
-  });
-  node = await startTestNode(filter === "#" ? {} : SMALL, logger);
-  await publish("thermometer", 100, "21.5", 1);
-  await publish("camera", 20, PICTURE, 1);
-  await setRule(filter, { ageMs: 86_400_000, bytes: 3_000_000 });
-  await expect.poll(() => stored("camera")).toBeLessThan(8);
-  expect(await stored("thermometer")).toBe(100);
-  expect(warnings).toContainEqual(expect.objectContaining({ names: ["camera"] }));
-  await expect
-    .poll(async () => (await get<{ problems: unknown[] }>("overview")).problems)
-    .toContainEqual(expect.objectContaining({ kind, topics: ["camera"] }));
-  expect(await examineNode(new URL(node.url))).toContainEqual({
-    verdict: "warning",
-    text: expect.stringContaining("Topics: camera."),
-  });
-});
+])(
+  "a camera that fills %s loses only its own pictures, and is named in the warnings",
+  async (_, filter, kind) => {
+    const warnings: unknown[] = [];
+    const logger: Logger = Object.assign(Object.create(silentLogger), {
+      warn: (fields: unknown) => warnings.push(fields),
+      child: () => logger,
+    });
+    node = await startTestNode(filter === "#" ? {} : SMALL, logger);
+    await publish("thermometer", 100, "21.5", 1);
+    await publish("camera", 20, PICTURE, 1);
+    await setRule(filter, { ageMs: 86_400_000, bytes: 3_000_000 });
+    await expect.poll(() => stored("camera")).toBeLessThan(8);
+    expect(await stored("thermometer")).toBe(100);
+    expect(warnings).toContainEqual(expect.objectContaining({ names: ["camera"] }));
+    await expect
+      .poll(async () => (await get<{ problems: unknown[] }>("overview")).problems)
+      .toContainEqual(expect.objectContaining({ kind, topics: ["camera"] }));
+    expect(await examineNode(new URL(node.url))).toContainEqual({
+      verdict: "warning",
+      text: expect.stringContaining("Topics: camera."),
+    });
+  },
+);
 
-it.each(["cam/picture", "cam/event"])("QoS 0 pictures to %s evict no event of a session", async (topic) => {
-  node = await startTestNode(SMALL);
-  await goOffline(1);
-  await publish("cam/event", 20, "motion", 1);
-  await publish(topic, 30, PICTURE, 0);
-  await setRule("cam/#", { last: 1 });
-  await expect
-    .poll(async () => (await stored("cam/event")) + (topic === "cam/event" ? 0 : await stored(topic)))
-    .toBeLessThan(35);
-  expect(await reconnect()).toEqual({ received: 20, lost: undefined });
-});
+it.each(["cam/picture", "cam/event"])(
+  "QoS 0 pictures to %s evict no QoS 1 message from an offline session's backlog",
+  async (topic) => {
+    node = await startTestNode(SMALL);
+    await goOffline(1);
+    await publish("cam/event", 20, "motion", 1);
+    await publish(topic, 30, PICTURE, 0);
+    await setRule("cam/#", { last: 1 });
+    await expect
+      .poll(async () => (await stored("cam/event")) + (topic === "cam/event" ? 0 : await stored(topic)))
+      .toBeLessThan(35);
+    expect(await reconnect()).toEqual({ received: 20, lost: undefined });
+  },
+);
 
 it.each([
   [1, 0, 20],
   [0, 1, 0],
-] as const)("a QoS %i subscription skips QoS %i pictures that it missed", async (qos, pictureQos, events) => {
-  node = await startTestNode();
-  await goOffline(qos);
-  await publish("cam/event", 20, "motion", 1);
-  await publish("cam/picture", 30, PICTURE, pictureQos);
-  const { sessions } = await get<{ sessions: unknown[] }>("sessions");
-  const reads = [vi.spyOn(SegmentStore.prototype, "read"), vi.spyOn(SegmentStore.prototype, "readRecent")];
-  expect((await reconnect()).received).toBe(events);
-  const pages = await Promise.all(reads.flatMap(({ mock }) => mock.results.map(({ value }) => value)));
-  const messages = pages.flatMap((page) => page?.messages ?? []);
-  expect(messages.length).toBeGreaterThanOrEqual(20);
-  expect(messages.filter(({ topic }) => topic.name === "cam/picture").length).toBeLessThanOrEqual(pictureQos);
-  expect(sessions).toContainEqual(expect.objectContaining({ clientId: "viewer", lag: events }));
-});
+] as const)(
+  "a QoS %i subscription skips the QoS %i pictures that it missed",
+  async (qos, pictureQos, events) => {
+    node = await startTestNode();
+    await goOffline(qos);
+    await publish("cam/event", 20, "motion", 1);
+    await publish("cam/picture", 30, PICTURE, pictureQos);
+    const { sessions } = await get<{ sessions: unknown[] }>("sessions");
+    const reads = [vi.spyOn(SegmentStore.prototype, "read"), vi.spyOn(SegmentStore.prototype, "readRecent")];
+    expect((await reconnect()).received).toBe(events);
+    const pages = await Promise.all(reads.flatMap(({ mock }) => mock.results.map(({ value }) => value)));
+    const messages = pages.flatMap((page) => page?.messages ?? []);
+    expect(messages.length).toBeGreaterThanOrEqual(20);
+    expect(messages.filter(({ topic }) => topic.name === "cam/picture").length).toBeLessThanOrEqual(
+      pictureQos,
+    );
+    expect(sessions).toContainEqual(expect.objectContaining({ clientId: "viewer", lag: events }));
+  },
+);

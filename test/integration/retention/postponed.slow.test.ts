@@ -1,4 +1,4 @@
-/** One start with an empty settings file, on real nodes. */
+/** Tests the retention grace period on real nodes: one start with an empty settings file must not remove the history. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -20,7 +20,7 @@ const said = async (url: string, ...words: string[]): Promise<string> =>
 const postponedAt = async (url: string): Promise<(string | null)[]> =>
   (await overviewAt(url)).problems.filter(({ kind }) => kind === "removal_postponed").map(({ node }) => node);
 
-/** A data directory with readings of the last days, and its settings file. */
+/** Creates a data directory with readings from the last nine days, and a settings file for it. */
 async function home() {
   const folder = emptyFolder();
   const [dataDir, file] = [join(folder, "data"), join(folder, "settings.yaml")];
@@ -32,7 +32,7 @@ async function home() {
     await node.stop();
     clock.mockRestore();
   }
-  /** Resolves with the node's log. */
+  /** Runs `work` against a node with these settings, and resolves with the node's log. */
   async function runWith(
     settings: string,
     work: (url: string) => Promise<void>,
@@ -51,7 +51,7 @@ async function home() {
 }
 
 it.each(["this", "an older"])(
-  "the history of %s release outlasts an empty settings file",
+  "the history written by %s release survives starts with an empty settings file, with a warning",
   async (release) => {
     const { dataDir, runWith } = await home();
     if (release === "an older") rmSync(join(dataDir, "groups/0/retention.json"), { force: true });
@@ -84,7 +84,7 @@ it("a restore without the settings file keeps the history", async () => {
   await runWith("", check, restored);
 });
 
-it("one command makes all members go ahead, and a deletion does not wait for it", async () => {
+it("retention apply ends the grace period on all members, and deleting a topic does not wait for it", async () => {
   const folder = emptyFolder();
   const file = join(folder, "settings.yaml");
   writeFileSync(file, "retention-age: 30d\n");

@@ -1,4 +1,4 @@
-/** An offline session is neither charged for QoS 0 messages, nor told that it has lost them. */
+/** Tests that QoS 0 messages neither count towards an offline session's backlog nor are reported to it as lost. */
 import mqtt, { type MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { noise } from "../../../load/lib/noise.js";
@@ -69,29 +69,32 @@ it.each([
   ["cam/event", true],
   ["cam/image", false],
   ["cam/image", true],
-])("a stalled consumer's images cost a session no event in %s (restart: %s)", async (topic, restarts) => {
-  let node = await started(restarts ? { ...SMALL, retentionBytes: 1e8 } : SMALL);
-  await goOffline(node);
-  await put(node, "/consumers/archive", { filters: ["cam/image"] });
-  const camera = await clientAt(node);
-  for (let n = 0; n < 50; n += 1) {
-    camera.publish("cam/image", Buffer.from(noise(40_000)), { qos: 0 });
-    await camera.publishAsync(topic, "hey", { qos: 1 });
-  }
-  await camera.endAsync();
-  if (restarts) {
-    await node.stop();
-    node = await started({ ...SMALL, dataDir: node.dataDir });
-    await fetch(`${node.url}/retention/apply`, { method: "POST" });
-  }
-  await expireAll(node);
-  await eventually(async () => {
-    const images = (await storedImages(node)) - (topic === "cam/image" ? 50 : 0);
-    expect(images).toBeLessThan(20);
-    expect(await lostInMetrics(node)).toBe(50 - images);
-  });
-  expect(await reconnect(node)).toEqual({ received: 50, lost: undefined });
-});
+])(
+  "QoS 0 images held for a stalled consumer do not evict a session's events in %s (restart: %s)",
+  async (topic, restarts) => {
+    let node = await started(restarts ? { ...SMALL, retentionBytes: 1e8 } : SMALL);
+    await goOffline(node);
+    await put(node, "/consumers/archive", { filters: ["cam/image"] });
+    const camera = await clientAt(node);
+    for (let n = 0; n < 50; n += 1) {
+      camera.publish("cam/image", Buffer.from(noise(40_000)), { qos: 0 });
+      await camera.publishAsync(topic, "hey", { qos: 1 });
+    }
+    await camera.endAsync();
+    if (restarts) {
+      await node.stop();
+      node = await started({ ...SMALL, dataDir: node.dataDir });
+      await fetch(`${node.url}/retention/apply`, { method: "POST" });
+    }
+    await expireAll(node);
+    await eventually(async () => {
+      const images = (await storedImages(node)) - (topic === "cam/image" ? 50 : 0);
+      expect(images).toBeLessThan(20);
+      expect(await lostInMetrics(node)).toBe(50 - images);
+    });
+    expect(await reconnect(node)).toEqual({ received: 50, lost: undefined });
+  },
+);
 
 it.each([
   { qos: 0, connects: "before", lost: undefined },

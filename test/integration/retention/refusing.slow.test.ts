@@ -1,4 +1,4 @@
-/** What each kind of publisher sees of a full rule, and what an operator sees. */
+/** Tests what each kind of publisher, and an operator, sees when a retention rule with whenFull=refuse is full. */
 import { once } from "node:events";
 import { expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
@@ -15,7 +15,7 @@ async function fullNode() {
   return { node, ensureCapacity: makeRoom };
 }
 
-it("a member and an edge refuse over HTTP and MQTT, until a deletion makes room", async () => {
+it("under a full rule, a member and an edge refuse HTTP and MQTT publishes until a deletion frees space", async () => {
   const { node, ensureCapacity } = await fullNode();
   const edge = await edgeOf([node]);
   for (const at of [node, edge]) {
@@ -42,7 +42,7 @@ it("a member and an edge refuse over HTTP and MQTT, until a deletion makes room"
 });
 
 it.each([1, 2] as const)(
-  "a 3.1.1 client that is refused at QoS %i repeats none of its other messages",
+  "a 3.1.1 client that is refused at QoS %i does not duplicate its other messages when it retries",
   async (qos) => {
     const { node, ensureCapacity } = await fullNode();
     const client = await clientAt(node, {
@@ -66,7 +66,7 @@ it.each([1, 2] as const)(
   },
 );
 
-it("a bridge goes on with the QoS 0 messages of other topics", async () => {
+it("a bridge that is blocked by a full rule still delivers the QoS 0 messages of other topics", async () => {
   const [{ node }, other] = await Promise.all([fullNode(), started()]);
   const api = new Api(node.url);
   await connectBridge(api, "site", {
@@ -81,7 +81,7 @@ it("a bridge goes on with the QoS 0 messages of other topics", async () => {
   await eventually(async () => expect(await payloadsOf(node.url, "sensor")).toEqual(["0", "1"]));
 });
 
-it("a bridge leaves its messages at the other broker, and brings them in order when there is room", async () => {
+it("a bridge that is blocked by a full rule delivers its messages in order once space is free", async () => {
   const [{ node, ensureCapacity }, other] = await Promise.all([fullNode(), started()]);
   const api = new Api(node.url);
   await connectBridge(api, "site", { to: `mqtt://${other.node.mqtt}`, filters: [], in: ["audit/#"] });

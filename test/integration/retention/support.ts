@@ -1,9 +1,9 @@
-/** Rules, publishes and histories over HTTP. */
+/** Helpers that set retention rules, publish and read history over HTTP. */
 import { expect } from "vitest";
 import type { OverviewReport, RuleRow } from "../../../src/services/overview/report.js";
 import { eventually } from "../../support/eventually.js";
 
-/** A new cluster refuses rules until it has adopted their behaviour. */
+/** Sets a rule. It retries, because a new cluster refuses rules until it has adopted the cluster version that has them. */
 export async function putRule(url: string, filter: string, limits: object): Promise<void> {
   const request = {
     method: "PUT",
@@ -16,7 +16,7 @@ export async function putRule(url: string, filter: string, limits: object): Prom
   });
 }
 
-/** "stored", or the status and the code of the refusal. It asks again after an election, which a busy machine may cause. */
+/** Publishes, and returns "stored" or the error's status and code. It retries after an election, which a busy machine may cause. */
 export async function publishTo(url: string, topic: string, body: string | Buffer): Promise<string> {
   const headers = { "idempotency-key": crypto.randomUUID() };
   let outcome = "";
@@ -39,7 +39,7 @@ export async function overviewAt(url: string): Promise<OverviewReport> {
   return (await (await fetch(`${url}/overview`)).json()) as OverviewReport;
 }
 
-/** By filter. */
+/** Returns the overview's retention rules by filter. */
 export async function ruleRows(url: string): Promise<Record<string, RuleRow>> {
   return Object.fromEntries((await overviewAt(url)).retention?.map((row) => [row.filter, row]) ?? []);
 }

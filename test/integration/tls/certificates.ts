@@ -13,7 +13,7 @@ interface Wish {
   readonly by?: Pair;
   readonly isCa?: boolean;
   readonly names?: readonly string[];
-  /** Begin and end, counted from now. */
+  /** The start and end of the validity, in days from now. */
   readonly days?: readonly [number, number];
   readonly keys?: KeyPairKeyObjectResult;
   readonly usage?: "serverAuth";

@@ -28,14 +28,14 @@ test.each<[string, (text: string) => string | Buffer]>([
   ["CRLF and a BOM", (text) => `\ufeff${text.replaceAll("\n", "\r\n")}`],
   ["UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
   ["indentation and comments", (text) => `Bag Attributes\n${text.replace(/^/gm, "  ")}`],
-  ["no line end between blocks", (text) => text.replaceAll("-\n-", "--").trim()],
-])("one file in the wrong order with %s", (_name, written) => {
+  ["no line break between blocks", (text) => text.replaceAll("-\n-", "--").trim()],
+])("a combined PEM file in the wrong order is read with %s", (_name, written) => {
   const all = file(written(root.cert + key + middle.cert + cert + cert));
   const names = ["127.0.0.1", "*.broker.test"];
   expect(pairOf(all, all)).toMatchObject({ cert: cert + middle.cert + root.cert, key, names });
 });
 
-test.each(["pkcs8", "sec1"] as const)("DER with a %s key", (type) => {
+test.each(["pkcs8", "sec1"] as const)("a DER certificate with a %s key is read", (type) => {
   const der = keyObject.export({ type, format: "der" });
   expect(pairOf(file(new X509Certificate(cert).raw), file(der))).toMatchObject({ cert });
 });
@@ -53,17 +53,17 @@ test.each<[string, string | Buffer, string | Buffer]>([
   ["passphrase", cert, keyObject.export({ type: "sec1", format: "pem", ...locked })],
   ["passphrase", cert, keyObject.export({ type: "pkcs8", format: "der", ...locked })],
   ["2048 bits", weak.cert, weak.key],
-])("refuses with: %s", (reason, certBytes, keyBytes) => {
+])("an unusable certificate or key is refused with: %s", (reason, certBytes, keyBytes) => {
   expect(() => pairOf(file(certBytes), file(keyBytes))).toThrow(reason);
 });
 
-test("refuses paths that are no files, and a client CA that is no authority", async () => {
+test("a missing file, a folder and a client CA without a CA certificate are refused", async () => {
   await expect(readCertificatePair(join(folder, "none"), null)).rejects.toThrow(/--tls-cert.*no such file/);
   await expect(readCertificatePair(folder, null)).rejects.toThrow("a folder");
   expect(() => authoritiesOf(file(cert))).toThrow("no certificate of an authority");
 });
 
-test("follows swapped links and files written in turn, keeps a valid certificate, and warns of its end", async () => {
+test("the watcher follows symlink swaps and separate writes, keeps the last valid certificate, and warns before expiry", async () => {
   const mount = (name: string, pair: Pair): void => {
     mkdirSync(join(folder, name));
     for (const part of ["cert", "key"] as const) writeFileSync(join(folder, name, part), pair[part]);
@@ -106,7 +106,7 @@ test("follows swapped links and files written in turn, keeps a valid certificate
   expect(lines.map(({ level }) => level)).toEqual([30, 50, 30, 50, 40]);
 });
 
-test("a reload reads the files at once, and says what came of it", async () => {
+test("reload() reads the files at once, and reports changes and failures", async () => {
   const [tlsCert, tlsClientCa] = [join(folder, "reloaded.pem"), join(folder, "reloaded-ca.pem")];
   writeFileSync(tlsCert, cert + key);
   writeFileSync(tlsClientCa, root.cert);

@@ -1,4 +1,4 @@
-/** Node's HTTP/2 client in a test's hand. */
+/** Helpers around Node's HTTP/2 client. */
 import { once } from "node:events";
 import {
   type ClientHttp2Session,
@@ -22,14 +22,14 @@ export async function sessionAt(
   return session.on("error", () => undefined);
 }
 
-/** Resolves when the node has read all that was sent before. */
+/** Resolves once the node has read everything that was sent before. */
 export function pinged(session: ClientHttp2Session): Promise<unknown> {
-  // A ping overtakes the frames that wait with it.
+  // Ping twice, because a PING overtakes the frames that are queued with it.
   const ping = (): Promise<unknown> => new Promise((done) => session.ping(done));
   return ping().then(ping);
 }
 
-/** A request whose body is the caller's to send, and its answer so far. */
+/** A request whose body the caller sends, and the response received so far. */
 export class Exchange {
   readonly stream: ClientHttp2Stream;
   headers: IncomingHttpHeaders = {};

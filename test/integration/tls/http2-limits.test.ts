@@ -1,4 +1,4 @@
-/** What one HTTP/2 connection and each of its streams may cost. Time passes only as the tests have it. */
+/** Tests the resource limits of an HTTP/2 connection and its streams, with a manual clock. */
 import { once } from "node:events";
 import { type ClientHttp2Session, constants } from "node:http2";
 import { connect as connectTls, type TLSSocket } from "node:tls";
@@ -45,7 +45,7 @@ async function start(
   return { ...host, https, clock };
 }
 
-test("streams with a presence end within 40 s when their client answers no PING, and other streams stay", async () => {
+test("streams with a presence end within 40 s when their client stops answering PINGs, and other streams stay", async () => {
   const { https, httpServer, clock, broker } = await start();
   await new Promise((done) =>
     broker.submit({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, done),
@@ -53,7 +53,7 @@ test("streams with a presence end within 40 s when their client answers no PING,
   const proxy = await proxyTo(https);
   const session = await sessionAt(proxy.authority);
   await follow2(session, "a");
-  // More than the ten PINGs that Node lets a connection have under way.
+  // Open more streams than the ten outstanding PINGs that Node allows per connection.
   for (let tab = 0; tab < 12; tab += 1) await new Exchange(session, "GET /stream?presence=ana").answered();
   for (let passedMs = 0; passedMs < 120_000; passedMs += 6_000) {
     clock.advance(6_000);
@@ -66,7 +66,7 @@ test("streams with a presence end within 40 s when their client answers no PING,
   await until(() => [...broker.machine.presences.all()].every(({ holders }) => holders.size === 0));
 });
 
-test("a stream that is not read falls behind alone, and catches up without loss", async () => {
+test("a stream that is not read falls behind without delaying others, and catches up without loss", async () => {
   const { https, httpServer } = await start();
   const session = await sessionAt(https);
   const [slow, quick] = [await follow2(session, "a"), await follow2(session, "a")];
@@ -100,7 +100,7 @@ test("a kick ends one stream: cleanly if it keeps up, otherwise by a reset", asy
   await until(() => httpServer.clientCount === 1 && httpServer.connectionsOpen === 1);
 });
 
-test("each stream counts as a connection, and frees its place", async () => {
+test("each stream counts towards the connection limit until it closes", async () => {
   const { https, httpServer } = await start({ connectionsMax: 3 });
   const session = await sessionAt(https);
   const streams = await Promise.all([1, 2, 3].map(() => follow2(session, "a")));
@@ -116,7 +116,7 @@ test("each stream counts as a connection, and frees its place", async () => {
   await until(() => httpServer.connectionsOpen === 0 && httpServer.clientCount === 0);
 });
 
-test("a stalled body gets 408 and holds up no other publish; a slow one arrives", async () => {
+test("a stalled body gets a 408 and blocks no other publish, and a slow one is accepted", async () => {
   const { https, clock, broker } = await start({ requestTimeoutMs: 6_000 });
   const session = await sessionAt(https);
   const [stalled, slow] = [new Exchange(session, PUBLISH), new Exchange(session, PUBLISH)];
@@ -134,7 +134,7 @@ test("a stalled body gets 408 and holds up no other publish; a slow one arrives"
   expect([stalled.status, slow.status, broker.publishes.length]).toEqual([408, 201, 2]);
 });
 
-test("a connection is closed if it asks for nothing, or is idle for long; an open stream keeps it", async () => {
+test("a connection without requests, or idle for too long, is closed, but one with an open stream stays", async () => {
   const { https, clock } = await start();
   const [mute, idle, busy] = [await sessionAt(https), await sessionAt(https), await sessionAt(https)];
   await ask2(idle, "GET /healthz");
@@ -156,7 +156,7 @@ function frame(type: number, flags: number, stream: number, payload = Buffer.all
   return Buffer.concat([head, payload]);
 }
 
-/** A client that writes its own frames, and never closes its side. */
+/** Opens a raw HTTP/2 client that writes its own frames, and never closes its side. */
 async function bare(https: string): Promise<TLSSocket> {
   const socket = connectTls({ ...placeOf(https), ca: root.cert, ALPNProtocols: ["h2"] });
   onTestFinished(() => void socket.destroy());
@@ -176,11 +176,14 @@ async function expectServed(session: ClientHttp2Session): Promise<void> {
 }
 
 test.each<[string, (nth: number) => Buffer[]]>([
-  ["broken streams", (nth) => [request(nth), frame(8, 0, 2 * nth + 1, Buffer.from("7fffffff", "hex"))]],
-  ["pings", () => [frame(6, 0, 0, Buffer.alloc(8))]],
-  ["settings", () => [frame(4, 0, 0)]],
-  ["pieces of one head", (nth) => [frame(nth === 0 ? 1 : 9, 0, 1)]],
-])("a connection with too many %s is closed, and others go on", async (_name, framesOf) => {
+  [
+    "streams with flow control errors",
+    (nth) => [request(nth), frame(8, 0, 2 * nth + 1, Buffer.from("7fffffff", "hex"))],
+  ],
+  ["PING frames", () => [frame(6, 0, 0, Buffer.alloc(8))]],
+  ["SETTINGS frames", () => [frame(4, 0, 0)]],
+  ["CONTINUATION frames", (nth) => [frame(nth === 0 ? 1 : 9, 0, 1)]],
+])("a connection with too many %s is closed, and others are still served", async (_name, framesOf) => {
   const { https, httpServer, clock } = await start();
   const other = await sessionAt(https);
   const socket = await bare(https);
@@ -196,7 +199,7 @@ test.each<[string, (nth: number) => Buffer[]]>([
   await expectServed(other);
 });
 
-test("a connection that resets its streams as fast as it opens them is served no further", async () => {
+test("a connection that resets its streams as fast as it opens them (rapid reset) is no longer served", async () => {
   const { https, httpServer, clock } = await start();
   const other = await sessionAt(https);
   await follow2(other, "a");
@@ -206,7 +209,7 @@ test("a connection that resets its streams as fast as it opens them is served no
   const resets = Array.from({ length: 5_000 }, (_, nth) => [request(nth), frame(3, 0, 2 * nth + 1, CANCEL)]);
   socket.write(Buffer.concat([...resets.flat(), request(resets.length)]));
   const goAway = frame(7, 0, 0).subarray(3);
-  // Which limit comes first, Node's or ours, depends on the release of Node.
+  // Whether Node's limit or ours is reached first depends on the Node version.
   await until(() => Buffer.concat(chunks).includes(goAway) || socket.readableEnded || socket.destroyed);
   await expectServed(other);
   await until(() => httpServer.clientCount === 1);
@@ -214,7 +217,7 @@ test("a connection that resets its streams as fast as it opens them is served no
   await until(() => httpServer.connectionsOpen === 1);
 });
 
-test("a node that sends its clients away, or cannot serve a stream, says GOAWAY", async () => {
+test("a node sends GOAWAY when it cannot serve a stream, and when it drains its clients", async () => {
   const { https, httpServer } = await start({ connectionsMax: 1 });
   const session = await sessionAt(https);
   const stream = await follow2(session, "a");
@@ -228,7 +231,7 @@ test("a node that sends its clients away, or cannot serve a stream, says GOAWAY"
   await until(() => next.destroyed);
 });
 
-test("a connection gets no more streams than it was told", async () => {
+test("a connection cannot open more streams than SETTINGS_MAX_CONCURRENT_STREAMS", async () => {
   const { https, httpServer } = await start();
   const other = await sessionAt(https);
   expect(other.remoteSettings.maxConcurrentStreams).toBe(limits.http2StreamsMax);
@@ -239,7 +242,7 @@ test("a connection gets no more streams than it was told", async () => {
   expect(httpServer.clientCount).toBe(limits.http2StreamsMax);
 });
 
-test("twenty tabs with five streams each may all be reloaded again and again", async () => {
+test("a browser that repeatedly cancels 100 streams, as on a reload, is still served", async () => {
   const { https } = await start();
   const session = await sessionAt(https);
   for (let reload = 0; reload < 5; reload += 1) {

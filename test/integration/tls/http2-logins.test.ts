@@ -1,4 +1,4 @@
-/** Logins over HTTP/2, where one connection carries the streams of several users. */
+/** Tests authentication over HTTP/2, where one connection carries the streams of several users. */
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { afterAll, expect, test } from "vitest";
@@ -17,7 +17,7 @@ for (const name of ["ana", "bob", "eve"])
   await admin.ask("POST", "/access/users", { name, password: PASSWORD });
 await admin.grant("@users", "%u", ["read", "write"]);
 
-test("each stream has the login that it brings", async () => {
+test("each stream is authenticated by its own credentials", async () => {
   const session = await sessionAt(https);
   for (let round = 0; round < 2; round += 1) {
     const logins = [as("ana"), {}, as("bob"), as("ana", "wrong")];
@@ -31,7 +31,7 @@ test("each stream has the login that it brings", async () => {
   }
 });
 
-test("the cookie is Secure, and is found among several fields", async () => {
+test("the login cookie is Secure, and is found among many cookie headers", async () => {
   const session = await sessionAt(https);
   const cookie = String((await ask2(session, "POST /login", as("ana"))).headers["set-cookie"]);
   expect(cookie).toContain("; Secure");
@@ -40,7 +40,7 @@ test("the cookie is Secure, and is found among several fields", async () => {
   expect((await ask2(session, "GET /login", headers)).json).toMatchObject({ user: "ana" });
 });
 
-test("a client's certificate counts for all its streams, but not for a foreign page", async () => {
+test("a client certificate authenticates all streams of its connection, except cross-site requests", async () => {
   const session = await sessionAt(https, await certify("CN=device", { by: root }));
   const headers = [{}, {}, as("ana"), { "sec-fetch-site": "cross-site" }];
   const answers = await Promise.all(headers.map((each) => ask2(session, "GET /login", each)));
@@ -58,7 +58,7 @@ test("streams have the address from the PROXY header", async () => {
   expect(JSON.stringify(await admin.ask("GET", "/clients"))).toContain('"192.0.2.15:9"');
 });
 
-test("a publish whose body never comes holds up none behind it", async () => {
+test("a publish whose body stalls does not block later ones", async () => {
   const session = await sessionAt(https);
   const request = "POST /topics/ana/messages";
   const stalled = new Exchange(session, request, as("ana"));
@@ -68,7 +68,7 @@ test("a publish whose body never comes holds up none behind it", async () => {
   for (let nth = 0; nth < 3; nth += 1) expect((await ask2(session, request, as("ana"))).status).toBe(201);
 });
 
-test("a user's limit and a block meet only that user's streams", async () => {
+test("a user's connection limit and block affect only that user's streams", async () => {
   await admin.ask("PATCH", "/access/limits?to=eve", { connections: 1 });
   const session = await sessionAt(https);
   const [eve, bob] = [await follow2(session, "eve", as("eve")), await follow2(session, "bob", as("bob"))];

@@ -1,4 +1,4 @@
-/** HTTP/2 at a whole node: who gets it, and that its answers are those of HTTP/1.1. */
+/** Tests HTTP/2 on a real node: protocol negotiation, and that its responses match those of HTTP/1.1. */
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -29,16 +29,19 @@ test.each([
   [["http/1.1"], "http/1.1"],
   [["mqtt", "h2c"], false],
   [[], false],
-])("a client that offers %j gets %s, and nothing on the port of MQTT", async (ALPNProtocols, chosen) => {
-  for (const address of [https, mqtts]) {
-    const socket = connectTls({ ...placeOf(address), ca: root.cert, ALPNProtocols });
-    await once(socket, "secureConnect");
-    expect(socket.alpnProtocol).toBe(address === https && chosen);
-    socket.destroy();
-  }
-});
+])(
+  "a client that offers %j by ALPN gets %s on the HTTPS port, and no protocol on the MQTT port",
+  async (ALPNProtocols, chosen) => {
+    for (const address of [https, mqtts]) {
+      const socket = connectTls({ ...placeOf(address), ca: root.cert, ALPNProtocols });
+      await once(socket, "secureConnect");
+      expect(socket.alpnProtocol).toBe(address === https && chosen);
+      socket.destroy();
+    }
+  },
+);
 
-test("no record makes the search for the offered protocols fail", () => {
+test("the ALPN parser does not throw on arbitrary bytes", () => {
   const fewValues = fc.uint8Array({ max: 16, minLength: 40, maxLength: 200 });
   fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), fewValues), (bytes) =>
@@ -67,7 +70,7 @@ test.each<[string, Record<string, string>?, string?]>([
   ["POST /topics/a/messages", { "content-encoding": "gzip" }, "x"],
   ["POST /topics", JSON_TYPE, "{"],
   ["POST /topics", JSON_TYPE, " ".repeat(100_000)],
-])("%s %j is answered as in HTTP/1.1", async (request, headers = {}, body = undefined) => {
+])("%s %j gets the same response as over HTTP/1.1", async (request, headers = {}, body = undefined) => {
   const [method, path = ""] = request.split(" ");
   const first = await ask(https, path, { method, headers }, body);
   const text = (await buffer(first)).toString("latin1");
@@ -103,7 +106,7 @@ test("one connection carries many streams and their publishes, beside a WebSocke
   old.destroy();
 });
 
-test("bodies arrive whole: of unknown length, empty, large, compressed, and after 100 Continue", async () => {
+test("empty, large, compressed, 100-continue and unknown-length bodies are stored intact", async () => {
   const session = await sessionAt(https);
   const request = "POST /topics/bodies/messages";
   const large = randomBytes(400_000).toString("hex");
@@ -120,7 +123,7 @@ test("bodies arrive whole: of unknown length, empty, large, compressed, and afte
   );
 });
 
-test("a content type keeps its bytes on the way in and out", async () => {
+test("a content type with non-ASCII bytes or a trailing space is handled as over HTTP/1.1", async () => {
   const session = await sessionAt(https);
   const type = Buffer.from("text/plain; name=voilà").toString("latin1");
   await ask2(session, "POST /topics/typed/messages?retain=true", { "content-type": type }, "x");
@@ -139,7 +142,7 @@ test("a content type keeps its bytes on the way in and out", async () => {
   ]);
 });
 
-test("a body that is cut off is not published", async () => {
+test("a truncated body is not published", async () => {
   const [session, lost] = [await sessionAt(https), await sessionAt(https)];
   const request = "POST /topics/cut/messages";
   const begun = [session, session, lost].map((one) => new Exchange(one, request).stream);
@@ -156,7 +159,7 @@ test("a body that is cut off is not published", async () => {
   ]);
 });
 
-test("refusals name their cause, and the connection goes on", async () => {
+test("invalid requests get their error status, and the connection stays usable", async () => {
   const session = await sessionAt(https);
   const request = "POST /topics/a/messages";
   const answers = await Promise.all([
@@ -171,7 +174,7 @@ test("refusals name their cause, and the connection goes on", async () => {
   expect((await ask2(session, request, own)).status).toBe(201);
 });
 
-test("a pull that is given up takes no job, and one that is answered keeps its lease", async () => {
+test("a cancelled pull takes no job, and a completed one keeps its lease", async () => {
   const session = await sessionAt(https);
   await ask2(session, "PUT /consumers/work", JSON_TYPE, JSON.stringify({ filters: ["work"] }));
   const pull = "POST /consumers/work/pull";
@@ -186,14 +189,14 @@ test("a pull that is given up takes no job, and one that is answered keeps its l
   expect((await ask2(session, `${pull}?wait=0`)).json["messages"]).toEqual([]);
 });
 
-test("a backup is as long as over HTTP/1.1", async () => {
+test("a backup has the same header and about the same size as over HTTP/1.1", async () => {
   const { text, status, stream } = await ask2(await sessionAt(https), "POST /backup");
   const old = await buffer(await ask(https, "/backup", { method: "POST" }));
   expect([status, stream.rstCode, text.slice(0, 8)]).toEqual([200, 0, old.toString("latin1", 0, 8)]);
   expect(Math.abs(text.length - old.length)).toBeLessThan(200);
 });
 
-test("undici publishes and follows", async () => {
+test("undici publishes and streams over HTTP/2", async () => {
   const dispatcher = new Agent({ allowH2: true, connect: { ca: root.cert } });
   onTestFinished(() => dispatcher.destroy());
   const url = `https://${https}/topics/undici`;
@@ -212,7 +215,7 @@ test("undici publishes and follows", async () => {
   expect(text).toContain("data: hello");
 });
 
-test("curl publishes, and is told of a payload that is too large", async (context) => {
+test("curl publishes over HTTP/2, and gets payload_too_large for an oversized body", async (context) => {
   if (findProgram("curl") === null) context.skip("curl is not installed here");
   const large = join(folder, "large");
   writeFileSync(large, Buffer.alloc(3 * 2 ** 20));
@@ -234,7 +237,7 @@ test("curl publishes, and is told of a payload that is too large", async (contex
   expect(await curl(`@${large}`)).toMatch(/payload_too_large.* 2$/);
 });
 
-test("a renewed certificate is served while streams go on", async () => {
+test("a renewed certificate is served while existing streams continue", async () => {
   const stream = await follow2(await sessionAt(https), "news");
   const { cert, key } = await certify("CN=renewed", { by: root, names: ["127.0.0.1"] });
   writeFileSync(join(folder, "next"), cert + key);
@@ -246,7 +249,7 @@ test("a renewed certificate is served while streams go on", async () => {
   await stream.through("still here");
 });
 
-test("a stop sends GOAWAY, answers what has begun, and ends the streams cleanly", async () => {
+test("a stop sends GOAWAY, completes pending requests, and ends the streams cleanly", async () => {
   const other = await startTlsNode();
   const [session, idle] = [await sessionAt(other.https), await sessionAt(other.https)];
   const stream = await follow2(session, "a");

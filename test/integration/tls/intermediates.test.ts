@@ -27,7 +27,7 @@ await Admin.close(`http://${node.http}`);
 const authority = (name: string, by: Pair, wish = {}): Promise<Pair> =>
   certify(`CN=${name}`, { by, isCa: true, ...wish });
 const pem = (...pairs: Pair[]): string => pairs.map(({ cert }) => cert).join("");
-/** Issued by the first of the chain, which the client sends along. */
+/** Creates a client certificate that the first CA of the chain issues. The client sends the whole chain. */
 async function client(name: string, ...chain: [Pair, ...Pair[]]): Promise<Pair> {
   const leaf = await certify(`CN=${name}`, { by: chain[0] });
   return { cert: pem(leaf, ...chain), key: leaf.key };
@@ -61,12 +61,12 @@ const CLIENTS = {
 async function useCa(...listed: Pair[]): Promise<void> {
   const changes = (): number => lines.filter(({ msg }) => msg === "the new client CA is used").length;
   const before = changes();
-  // A further root, so that the authorities differ from the ones before.
+  // Add a fresh root, so that the node sees a change even if the listed CAs are the same as before.
   writeFileSync(
     join(folder, "next"),
     pem(...listed, ...(listed.length > 1 ? [await certify("CN=spare")] : [])),
   );
-  // A node that reads during a write in place may get only the first certificate.
+  // Replace the file atomically, because a node that reads during a write may get only the first certificate.
   renameSync(join(folder, "next"), join(folder, "ca.pem"));
   await eventually(() => expect(changes()).toBeGreaterThan(before));
 }
@@ -77,14 +77,14 @@ test.each<[string, Pair[], string[]]>([
   ["a chain of three", [lower, root, middle], ["below"]],
   ["two intermediates", [root, middle, sibling], ["bare", "full", "below", "cousin", "padded"]],
   ["an intermediate and two roots", [root, middle, otherRoot], ["bare", "full", "below", "other"]],
-  ["intermediates that are not valid for clients now", [root, expired, early, forServers], []],
+  ["expired, not yet valid and server-only intermediates", [root, expired, early, forServers], []],
   ["a root alone", [root], ["full", "below", "cousin", "padded", "direct"]],
   [
     "cross-signed roots",
     [root, otherRoot, crossSigned],
     ["full", "below", "cousin", "padded", "direct", "other"],
   ],
-])("a client CA with %s admits exactly its clients", async (_name, listed, admitted) => {
+])("a client CA file with %s admits exactly the expected clients", async (_name, listed, admitted) => {
   await useCa(...listed);
   const users = await Promise.all(
     Object.values(CLIENTS).map(
@@ -94,7 +94,7 @@ test.each<[string, Pair[], string[]]>([
   expect(users.filter((user) => user !== undefined)).toEqual(admitted);
 });
 
-test("MQTTS, WSS and resumed sessions follow the intermediate", async () => {
+test("MQTTS, WSS and resumed TLS sessions admit only the clients of a listed intermediate", async () => {
   const agents = (["TLSv1.2", "TLSv1.3"] as const).flatMap((maxVersion) =>
     [CLIENTS.below, CLIENTS.cousin].map((pair) => new Agent({ ...pair, maxVersion })),
   );
@@ -118,7 +118,7 @@ test("MQTTS, WSS and resumed sessions follow the intermediate", async () => {
   expect(lines).toContainEqual(expect.objectContaining({ authorities: ["CN=root"] }));
 });
 
-test("an intermediate of the same name is not the listed one", async () => {
+test("a client of another intermediate with the same name as a listed one is refused", async () => {
   await useCa(root, middle);
   const namesake = await client("namesake", await authority("middle", root), root);
   // A wrong signature may already end the handshake.
@@ -160,7 +160,7 @@ test("an intermediate that expires while the node runs admits no further client"
   expect(await verdict()).toBe("refused");
 });
 
-test("doctor says what the root beside an intermediate does", async () => {
+test("doctor explains that a root listed beside an intermediate admits clients only through it", async () => {
   const tlsClientCa = join(folder, "both.pem");
   writeFileSync(tlsClientCa, pem(root, middle));
   const texts: string[] = [];
@@ -180,16 +180,19 @@ test.each<[string, Pair[], boolean]>([
   ["the server's intermediate", [middle], true],
   ["another intermediate", [sibling], false],
   ["another intermediate and the root", [sibling, root], true],
-])("--ca may name %s", async (_name, listed, isTrusted) => {
-  writeFileSync(join(folder, "trusted.pem"), pem(...listed));
-  const secureContext = await clientContext(join(folder, "trusted.pem"));
-  const socket = connect({ ...placeOf(https), secureContext, rejectUnauthorized: false });
-  await once(socket, "secureConnect");
-  expect(socket.authorized).toBe(isTrusted);
-  socket.destroy();
-});
+])(
+  "with --ca naming %s, the server is trusted only if its chain is covered",
+  async (_name, listed, isTrusted) => {
+    writeFileSync(join(folder, "trusted.pem"), pem(...listed));
+    const secureContext = await clientContext(join(folder, "trusted.pem"));
+    const socket = connect({ ...placeOf(https), secureContext, rejectUnauthorized: false });
+    await once(socket, "secureConnect");
+    expect(socket.authorized).toBe(isTrusted);
+    socket.destroy();
+  },
+);
 
-test("doctor warns of a root that may stand above a listed intermediate", async () => {
+test("doctor warns that a root admits all its intermediates when the listed chain has a gap", async () => {
   const tlsClientCa = join(folder, "gap.pem");
   writeFileSync(tlsClientCa, pem(lower, root));
   const warnings: string[] = [];

@@ -26,7 +26,7 @@ const auth = `${username}:${password}`;
 const device = await certify("O=devices, O=admins, O=São Paulo, CN=joão", { by: root });
 const stranger = await certify("CN=joão", { by: await certify("CN=root") });
 
-test("CN is the user and each O a group, but never @admins; a password or its cookie counts first", async () => {
+test("a certificate's CN is the user and each O a group, except @admins, and a password or cookie takes precedence", async () => {
   expect(await askJson(https, "/login", device)).toMatchObject({
     user: "joão",
     groups: ["@São Paulo", "@devices"],
@@ -62,7 +62,7 @@ test.each([
   await expect(mqttAt(`mqtts://${mqtts}`, pair)).rejects.toMatchObject({ code: 0x86 });
 });
 
-test("a certificate does not count for a foreign page, also on a connection that has logged in", async () => {
+test("a certificate does not authenticate a cross-origin request, even on an authenticated connection", async () => {
   const agent = new Agent({ ...device, keepAlive: true, maxSockets: 1 });
   const origin = "https://other.test";
   for (const headers of [{ origin }, { origin: "null" }, { "sec-fetch-site": "cross-site" }]) {
@@ -77,7 +77,7 @@ test("a certificate does not count for a foreign page, also on a connection that
   });
 });
 
-test("`user block` ends a certificate's MQTTS, WSS and stream", async () => {
+test("`user block` disconnects a certificate user's MQTTS, WSS and SSE connections", async () => {
   const { cert, key } = await certify("O=devices, CN=lost", { by: middle });
   const pair = { cert: cert + middle.cert, key };
   const clients = [
@@ -94,7 +94,7 @@ test("`user block` ends a certificate's MQTTS, WSS and stream", async () => {
   expect(await askJson(https, "/topics", pair)).toMatchObject({ status: 401 });
 });
 
-/** On a plain port the header and the first bytes are one packet. */
+/** Connects with a PROXY header. On a plain port, the header and the first bytes are sent in one packet. */
 async function proxied(address: string, source: string, bytes: string | Buffer): Promise<Socket> {
   const socket = connect(placeOf(address));
   const header = Buffer.from(`PROXY TCP4 ${source} 192.0.2.1 9 80\r\n`);
@@ -124,7 +124,7 @@ test.each([
   socket.destroy();
 });
 
-test("the throttle and the audit tell the clients of a balancer apart", async () => {
+test("login throttling and the audit log distinguish the clients behind a load balancer", async () => {
   await admin.ask("POST", "/access/users", { name: "ana", password: "a chosen password" });
   const answer = async (source: string, given: string): Promise<string> =>
     text(await proxied(https, source, get("/login", `ana:${given}`)));
@@ -136,7 +136,7 @@ test("the throttle and the audit tell the clients of a balancer apart", async ()
   expect(JSON.stringify(lines)).toContain('"from":"192.0.2.20"');
 });
 
-test("a resumed session keeps its identity or its lack of one, but not past a change of the client CA", async () => {
+test("a resumed TLS session keeps its authentication result, and cannot be resumed after the client CA changes", async () => {
   const agents = (["TLSv1.2", "TLSv1.3"] as const).flatMap((maxVersion) =>
     [device, stranger, {}].map((pair) => new Agent({ ...pair, maxVersion })),
   );

@@ -46,11 +46,11 @@ test.each<ConnectionOptions>([
   { maxVersion: "TLSv1.2" },
   { ALPNProtocols: ["h2", "http/1.1"] },
   { ALPNProtocols: ["x-amzn-mqtt-ca"] },
-])("takes a client with %j", async (options) => {
+])("both TLS ports accept a client with %j", async (options) => {
   for (const address of [mqtts, https]) expect(await servedName(address, options)).toBe("first");
 });
 
-test("answers to the names in its certificate, and tells its ports and its expiry", async () => {
+test("the node accepts the host names in its certificate, and reports its TLS ports and certificate expiry", async () => {
   const ports = { mqttsPort: placeOf(mqtts).port, httpsPort: placeOf(https).port };
   expect(await askJson(https, "/node", { headers: { host: "A.broker.test:8443" } })).toMatchObject(ports);
   expect(await askJson(https, "/node", { headers: { host: "other.test" } })).toMatchObject({ status: 421 });
@@ -65,7 +65,7 @@ test.each([
   ["mqtt", node.mqtt, mqtts, /^$/],
   ["http", node.http, https, /400.*use https:/s],
 ])(
-  "%s: the wrong port, old TLS and an unnamed balancer are explained",
+  "%s: the wrong port, an old TLS version and an unexpected PROXY header are refused and logged",
   async (protocol, plain, secure, answer) => {
     expect(await text(connect(placeOf(secure)).end("GET / HTTP/1.0\r\n\r\n"))).toMatch(answer);
     await expect(servedName(plain)).rejects.toThrow();
@@ -81,7 +81,7 @@ test.each([
   },
 );
 
-test("a renewed certificate is served while a stream goes on; a broken one changes nothing and is logged", async () => {
+test("a renewed certificate is served while a stream continues, and a broken one is logged and ignored", async () => {
   const stream = await ask(https, "/topics/news/stream");
   const client = await mqttAt(`mqtts://${mqtts}`);
   const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });
@@ -105,7 +105,7 @@ test("a renewed certificate is served while a stream goes on; a broken one chang
   put(cert + key);
 });
 
-test("on every address, the plain ports stay on loopback and still ask for a login", async () => {
+test("with TLS on 0.0.0.0, the plain ports stay on loopback and require authentication", async () => {
   const wide = await autoClose(startTlsNode({ host: "0.0.0.0" }));
   const hosts = [wide.node.mqtt, wide.node.http, wide.mqtts, wide.https].map(
     (address) => address.split(":")[0],
@@ -114,7 +114,7 @@ test("on every address, the plain ports stay on loopback and still ask for a log
   expect((await fetch(`http://${wide.node.http}/topics`)).status).toBe(401);
 });
 
-test("--allow-plain-mqtt opens the plain MQTT port too, and not that of HTTP", async () => {
+test("--allow-plain-mqtt exposes the plain MQTT port, but not the plain HTTP port", async () => {
   const wide = await autoClose(startTlsNode({ host: "0.0.0.0", allowPlainMqtt: true }));
   expect([wide.node.mqtt, wide.node.http].map((address) => address.split(":")[0])).toEqual([
     "0.0.0.0",
@@ -122,11 +122,11 @@ test("--allow-plain-mqtt opens the plain MQTT port too, and not that of HTTP", a
   ]);
 });
 
-test("a taken TLS port names its flag", async () => {
+test("a TLS port in use fails with an error that names its flag", async () => {
   await expect(startTlsNode({ httpsPort: placeOf(https).port })).rejects.toThrow(/is taken.*--https-port/);
 });
 
-test("a node joins over HTTPS, and refers only TLS clients to the other's TLS port when it stops", async () => {
+test("a node joins over HTTPS, and on stopping redirects only TLS clients to the other node's TLS port", async () => {
   const ports = ["mqtt", "http", "mqtts", "https", "peer"].map((name) => `--${name}-port=0`);
   const files = [`--data-dir=${folder}/second`, `--tls-cert=${folder}/server.pem`];
   const child = start(["serve", "--node-id=2", "--learner", `--join=https://${https}`, ...ports, ...files], {

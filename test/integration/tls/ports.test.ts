@@ -1,4 +1,4 @@
-/** Sockets on their way to a server, under a clock that the test moves. */
+/** Tests what happens to a socket before it reaches a protocol server (PROXY header, TLS handshake), with a manual clock. */
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -36,18 +36,21 @@ test.each<[string, string | Buffer, string | null]>([
   ["v2, IPv6", v2(`21 21 0024 ${IPV6} ${IPV6} 0009 075b`), "2001:db8::7"],
   ["v2, LOCAL", v2("20 11 000c c0000207 c0000201 0009 075b"), null],
   ["v2, unspecified", v2("21 00 0000"), null],
-])("a PROXY header, cut anywhere or damaged: %s", (_name, header, address) => {
-  const bytes = Buffer.concat([Buffer.from(header), Buffer.from("rest\r\n")]);
-  const { length } = header;
-  expect(readProxyHeader(bytes)).toEqual({ length, source: address && { address, port: 9 } });
-  for (let end = 0; end < length; end += 1)
-    expect(readProxyHeader(bytes.subarray(0, end))).toBe("incomplete");
-  const staysInside = (at: number, byte: number): boolean => {
-    const read = readProxyHeader(Buffer.from(bytes).fill(byte, at, at + 1));
-    return typeof read === "string" || read.length <= bytes.length;
-  };
-  fc.assert(fc.property(fc.nat(length), fc.nat(255), staysInside));
-});
+])(
+  "a PROXY header is parsed, is incomplete when truncated, and is read safely when damaged: %s",
+  (_name, header, address) => {
+    const bytes = Buffer.concat([Buffer.from(header), Buffer.from("rest\r\n")]);
+    const { length } = header;
+    expect(readProxyHeader(bytes)).toEqual({ length, source: address && { address, port: 9 } });
+    for (let end = 0; end < length; end += 1)
+      expect(readProxyHeader(bytes.subarray(0, end))).toBe("incomplete");
+    const staysInside = (at: number, byte: number): boolean => {
+      const read = readProxyHeader(Buffer.from(bytes).fill(byte, at, at + 1));
+      return typeof read === "string" || read.length <= bytes.length;
+    };
+    fc.assert(fc.property(fc.nat(length), fc.nat(255), staysInside));
+  },
+);
 
 test.each([
   "PROXY TCP4 a b 1 2\r\n",
@@ -55,16 +58,16 @@ test.each([
   "PROXY ".repeat(20),
   v2("31 11 0000"),
   v2("21 11 0001 00"),
-])("malformed PROXY header %#", (header) => {
+])("malformed PROXY header %# is rejected", (header) => {
   expect(readProxyHeader(Buffer.from(header))).toBe("malformed");
 });
 
-test("networks hold their addresses in both spellings", () => {
+test("a network matches its addresses, also in IPv4-mapped IPv6 form", () => {
   const addresses = ["10.0.0.9", "::ffff:10.0.0.9", "fd00::1", "10.0.1.9", "::1", ""];
   expect(addresses.filter(inNetworks(["10.0.0.0/24", "fd00::/8"]))).toEqual(addresses.slice(0, 3));
 });
 
-test("handshakes take a bounded part of each turn without a pause, and the protocol servers take turns", async () => {
+test("handshakes use a bounded part of each event loop turn, and alternate between the protocol servers", async () => {
   const clock = new ManualClock();
   const queue = new HandshakeQueue(clock);
   const begun: string[] = [];
@@ -116,7 +119,7 @@ async function openPorts(socketsMax = 2, perSecond = 0) {
   return { clock, lines, refused, accepted, service, sockets, plain, dial };
 }
 
-test("silent sockets count, get no TLS state, and are gone after five seconds", async () => {
+test("silent sockets count towards the limit, start no handshake, and are closed after five seconds", async () => {
   const { clock, lines, refused, service, sockets, dial } = await openPorts();
   const handshake = vi.spyOn(service, "handshake");
   const release = vi.spyOn(sockets, "release");
@@ -135,8 +138,8 @@ test("silent sockets count, get no TLS state, and are gone after five seconds", 
   await eventually(() => expect(release).toHaveBeenCalledTimes(2));
 });
 
-test("a ClientHello waits for its turn beyond the deadline, and one that was given up takes none", async () => {
-  // The second turn comes after six seconds.
+test("a ClientHello queued by the admission rate does not time out, and an abandoned one uses no slot", async () => {
+  // The second admission is due after six seconds.
   const { clock, refused, service, dial } = await openPorts(99, 1 / 6);
   const queued = vi.spyOn(service.queue, "add").mockReturnValue(vi.fn());
   const hello = async (): Promise<Socket> => {
@@ -160,7 +163,7 @@ test("a ClientHello waits for its turn beyond the deadline, and one that was giv
   expect([queued.mock.calls.length, refused]).toEqual([2, ["tls_abandoned"]]);
 });
 
-test("a crowd that is silent after its handshake is closed, and a client that has spoken stays", async () => {
+test("many clients that are silent after their handshake are closed, and one that has sent data stays", async () => {
   const { clock, accepted, dial } = await openPorts(99);
   const count = limits.tlsSilentMax + 2;
   const clients = Array.from({ length: count }, () =>
@@ -176,7 +179,7 @@ test("a crowd that is silent after its handshake is closed, and a client that ha
   expect(accepted.filter(({ destroyed }) => !destroyed).map(({ bytesRead }) => bytesRead)).toEqual([1]);
 });
 
-test("the wait in the queue does not count, and a client that leaves it costs no handshake", async () => {
+test("time in the handshake queue does not count towards the timeout, and a client that leaves costs no handshake", async () => {
   const { clock, refused, accepted, service, dial } = await openPorts();
   const [add, handshake] = [vi.spyOn(service.queue, "add"), vi.spyOn(service, "handshake")];
   const [leaving] = [dial(), dial()].map((socket) =>
@@ -193,7 +196,7 @@ test("the wait in the queue does not count, and a client that leaves it costs no
   expect(handshake).toHaveBeenCalledOnce();
 });
 
-test("a handshake that stalls after its first record is ended too", async () => {
+test("a handshake that stalls after its first record times out", async () => {
   const { clock, refused, service, dial } = await openPorts();
   const add = vi.spyOn(service.queue, "add");
   const socket = dial();

@@ -56,7 +56,7 @@ export async function startTlsNode(overrides: Partial<ServeConfig> = {}): Promis
   };
 }
 
-/** On a new connection, unless an agent is given. */
+/** Sends an HTTPS request, on a new connection unless an agent is given. */
 export async function ask(
   address: string,
   path: string,

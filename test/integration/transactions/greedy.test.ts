@@ -5,7 +5,7 @@ import type { Address } from "../../../load/lib/server.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 
-it("takes the tiny patches of one user while another patches a large document 400 times at once", async () => {
+it("one user's small patches succeed while another sends 400 concurrent patches to a large document", async () => {
   const node = await autoClose(startTestNode());
   const http = { host: "127.0.0.1", port: node.httpPort };
   const admin = await Administrator.first(http);
@@ -18,7 +18,7 @@ it("takes the tiny patches of one user while another patches a large document 40
   expect([await patch(greedy, { text: "x".repeat(60_000) }), await patch(ana, {})]).toEqual([200, 200]);
 
   const logins = Array.from({ length: 420 }, (_, nth) => (nth % 21 === 20 ? ana : greedy));
-  // Open connections, so that the node reads all patches in one turn.
+  // Open the connections first, so that the node reads all patches in one event loop turn.
   const connections = logins.map((login) => new HttpConnection({ ...http, login }));
   onTestFinished(() => {
     for (const connection of connections) connection.close();

@@ -26,7 +26,7 @@ const many = <Item>(length: number, make: (n: number) => Item): Item[] =>
   Array.from({ length }, (_, n) => make(n));
 
 describe("a conditional write", () => {
-  it("has one winner, and the others learn its version", async () => {
+  it("has one winner among concurrent writers, and the others get a 412 with its version", async () => {
     const { id } = (await put("race", "0", { "If-None-Match": "*" })).json;
     const answers = await Promise.all(many(20, (n) => put("race", `${n}`, { "If-Match": `"${id}"` })));
     const now = await read("race");
@@ -39,7 +39,7 @@ describe("a conditional write", () => {
   });
 
   it.each(['"ID"', "ID", 'W/"ID"', '"ID-gzip"', '"9-0-zzzz", "ID"', "*"])(
-    "takes %s, as a read does",
+    "accepts the ETag form %s, as a conditional read does",
     async (form) => {
       const { id } = (await put("forms", "0")).json;
       const tag = form.replace("ID", id);
@@ -51,7 +51,7 @@ describe("a conditional write", () => {
     },
   );
 
-  it("clears, and then finds the value absent", async () => {
+  it("can clear the value, after which only If-None-Match: * succeeds", async () => {
     const { id } = (await put("lock", "mine")).json;
     const cleared = await put("lock", "", { "If-Match": id });
     for (const tag of [id, cleared.json.id, "*"])
@@ -62,7 +62,7 @@ describe("a conditional write", () => {
     expect((await put("lock", "x", { "If-None-Match": "*" })).status).toBe(201);
   });
 
-  it("answers a repeat as it did the first time", async () => {
+  it("with an idempotency key gives a retry the first response", async () => {
     const headers = { "If-None-Match": "*", "Idempotency-Key": "k" };
     const { json } = await put("again", "1", headers);
     await put("again", "2");
@@ -71,13 +71,13 @@ describe("a conditional write", () => {
   });
 });
 
-it("a message that is due when a copied directory starts gets no version that the original has given", async () => {
+it("a message that becomes due when a copied data directory starts gets a version with the copy's tag", async () => {
   const original = await autoClose(startTestNode());
   const before = new Api(original.url);
   await eventually(() => before.do("POST /transactions", {}));
   const { due } = await before.do("POST /topics/v/messages?retain=true&delay=1", "due");
   await original.stop();
-  // On a busy machine the message may have become due in the original, and then rightly has its tag.
+  // On a busy machine the message may have become due in the original, and then correctly has the original's tag.
   const wasWaiting = Date.now() < due - 200;
   const dataDir = `${original.dataDir}-copy`;
   cpSync(original.dataDir, dataDir, { recursive: true });
@@ -91,16 +91,19 @@ it("a message that is due when a copied directory starts gets no version that th
 });
 
 describe("a patch", () => {
-  it.each([0, 100_000])("loses no field to others that come at once, beside %i bytes", async (bytes) => {
-    const topic = `shadow${bytes}`;
-    await patch(topic, { pad: "x".repeat(bytes) });
-    const answers = await Promise.all(many(10, (n) => patch(topic, { of: { [n]: n } })));
-    const sizes = answers.map(({ json }) => Object.keys(JSON.parse(json.payload).of).length);
-    expect(sizes.sort((a, b) => a - b)).toEqual(many(10, (n) => n + 1));
-    expect(answers.map(({ json }) => json)).toContainEqual(await read(topic));
-  });
+  it.each([0, 100_000])(
+    "loses no field to concurrent patches of a document with %i bytes of padding",
+    async (bytes) => {
+      const topic = `shadow${bytes}`;
+      await patch(topic, { pad: "x".repeat(bytes) });
+      const answers = await Promise.all(many(10, (n) => patch(topic, { of: { [n]: n } })));
+      const sizes = answers.map(({ json }) => Object.keys(JSON.parse(json.payload).of).length);
+      expect(sizes.sort((a, b) => a - b)).toEqual(many(10, (n) => n + 1));
+      expect(answers.map(({ json }) => json)).toContainEqual(await read(topic));
+    },
+  );
 
-  it("takes a condition and a key", async () => {
+  it("supports preconditions and an idempotency key", async () => {
     const headers = { "If-None-Match": "*", "Idempotency-Key": "k" };
     const { json } = await patch("once", { a: 1 }, headers);
     expect(json).toMatchObject({ payload: '{"a":1}', contentType: "application/json", retain: true });
@@ -111,7 +114,7 @@ describe("a patch", () => {
 });
 
 describe("a transaction", () => {
-  it("publishes in order, and repeats its answer", async () => {
+  it("publishes in order, gives a retry the same response, and names a failed condition", async () => {
     const body = {
       if: [{ topic: "t/a", absent: true }],
       publish: [
@@ -164,7 +167,7 @@ describe("a transaction", () => {
     await api.shows("work", { lag: 0 });
   });
 
-  it("takes a thousand of each", async () => {
+  it("accepts 1,000 conditions and 1,000 publishes", async () => {
     const body = {
       if: many(1_000, (n) => ({ topic: `none/${n}`, absent: true })),
       publish: many(1_000, () => ({ topic: "full", payload: "1", retain: true })),
@@ -173,7 +176,7 @@ describe("a transaction", () => {
   });
 });
 
-describe("bad input names its cause and changes nothing", () => {
+describe("an invalid request changes nothing", () => {
   const good = { topic: "bad", payload: "1" };
   const second = (more: object) => () => transact({ publish: [good, { ...good, ...more }] });
   const half = "x".repeat(1_100_000);
@@ -217,7 +220,7 @@ describe("bad input names its cause and changes nothing", () => {
     [413, "at most 1000", () => transact({ publish: many(20_000, () => good) })],
     [413, "at most 8388608 bytes", () => transact({ publish: many(8, () => ({ ...good, payload: half })) })],
     [507, "limit of topics", () => transact({ publish: many(200, (n) => ({ ...good, topic: `new/${n}` })) })],
-  ])("%i %s", async (status, cause, send) => {
+  ])("and gets a %i that says: %s", async (status, cause, send) => {
     const before = await api.do("GET /messages?topic=%23&last=1");
     expect(await send()).toMatchObject({ status, json: { detail: expect.stringContaining(cause) } });
     expect(await api.do("GET /messages?topic=%23&last=1")).toEqual(before);

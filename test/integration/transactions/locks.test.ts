@@ -23,19 +23,19 @@ const read = (topic: string) => api.ask(`GET /topic/retained?topic=${topic}`);
 const transact = (condition: object, message: object) =>
   api.ask("POST /transactions", { if: [condition], publish: [{ retain: true, ...message }] });
 
-describe("an empty body", () => {
-  it("clears what is absent, if it has no expiry", async () => {
+describe("a retained publish with an empty body", () => {
+  it("and no expiry succeeds with If-None-Match: *", async () => {
     expect((await put("nothing", "", ABSENT)).status).toBe(201);
   });
 
-  it("takes no lock", async () => {
+  it("and an expiry is refused as a way to take a lock", async () => {
     const expiry = "&expires=30";
     expect(await put(`free${expiry}`, "", ABSENT)).toMatchObject(REFUSED);
     const line = `POST /topic/records?retain=true&topic=free${expiry}`;
     expect(await ask(node.url, line, ABSENT, '{"payload":"me"}\n{"payload":""}')).toMatchObject(REFUSED);
   });
 
-  it("renews no lock, and releases one without an expiry", async () => {
+  it("cannot renew a lock, but releases it if it has no expiry", async () => {
     const { id } = (await put("held&expires=600", "me", ABSENT)).json;
     expect(await put("held&expires=600", "", { "If-Match": id })).toMatchObject(REFUSED);
     expect((await read("held")).json.id).toBe(id);
@@ -43,13 +43,13 @@ describe("an empty body", () => {
     expect((await read("held")).status).toBe(404);
   });
 
-  it("clears without a condition, whatever its expiry", async () => {
+  it("and no precondition clears the value, even with an expiry", async () => {
     await put("plain", "1");
     expect((await put("plain&expires=30", "")).status).toBe(201);
     expect((await read("plain")).status).toBe(404);
   });
 
-  it("takes no lock in a transaction, and clears there as the client's update does", async () => {
+  it("in a transaction cannot take a lock, but clears a given version with a warning", async () => {
     const topic = "updated";
     expect(await transact({ topic, absent: true }, { topic, payload: "", expires: 30 })).toMatchObject(
       REFUSED,
@@ -65,8 +65,8 @@ describe("an empty body", () => {
   });
 });
 
-describe("an expiry", () => {
-  it("is shown by every read, and is gone with a warning after a renewal that lacks it", async () => {
+describe("a message's expiry", () => {
+  it("is shown by every kind of read, and is removed with a warning by a renewal that omits it", async () => {
     await api.add("shown");
     const { id, timestamp } = (await put("shown/a&expires=600", "me", ABSENT)).json;
     const stream = await autoClose(StreamClient.open(`${node.url}/stream?topic=shown/a&retained=true`));
@@ -87,7 +87,7 @@ describe("an expiry", () => {
     expect((await read("shown/a")).json).not.toHaveProperty("expiresAt");
   });
 
-  it("does not go with a record that a transaction publishes again, and makes no lock without end", async () => {
+  it("is not copied when a transaction republishes the record: it warns, and refuses to take a lock that way", async () => {
     await put("original&expires=600", "1");
     const { id, offset, timestamp, ...record } = (await read("original")).json;
     const copy = { ...record, topic: "copy" };

@@ -1,4 +1,4 @@
-/** Conditions and versions for MQTT.js, and the rights that conditions need in both protocols. */
+/** Tests conditional publishes and versions with MQTT.js, and the permissions that conditions need in MQTT and HTTP. */
 import type { IClientOptions, IClientPublishOptions } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -50,21 +50,27 @@ it.each([
   [1, 0],
   [2, 0],
   [2, 60],
-] as const)("answers with the version at QoS %i in a session of %i s", async (qos, sessionExpiryInterval) => {
-  const { put } = await device({ properties: { sessionExpiryInterval } });
-  const topic = `lock/${qos}/${sessionExpiryInterval}`;
-  const taken = await put(topic, "1", ABSENT, { qos });
-  const version = await versionOf(topic);
-  expect(taken).toEqual({ reason: 0, version });
-  expect(await put(topic, "2", ABSENT, { qos })).toMatchObject({ reason: 0x83, version });
-  expect(await put(topic, "", { "jangada-if-match": version }, { qos })).toEqual({ reason: 0, version: "" });
-  expect(await put(topic, "3", { "jangada-if-match": version }, { qos })).toMatchObject({
-    reason: 0x83,
-    version: "",
-  });
-});
+] as const)(
+  "a conditional publish at QoS %i is acknowledged with the version (session expiry %i s)",
+  async (qos, sessionExpiryInterval) => {
+    const { put } = await device({ properties: { sessionExpiryInterval } });
+    const topic = `lock/${qos}/${sessionExpiryInterval}`;
+    const taken = await put(topic, "1", ABSENT, { qos });
+    const version = await versionOf(topic);
+    expect(taken).toEqual({ reason: 0, version });
+    expect(await put(topic, "2", ABSENT, { qos })).toMatchObject({ reason: 0x83, version });
+    expect(await put(topic, "", { "jangada-if-match": version }, { qos })).toEqual({
+      reason: 0,
+      version: "",
+    });
+    expect(await put(topic, "3", { "jangada-if-match": version }, { qos })).toMatchObject({
+      reason: 0x83,
+      version: "",
+    });
+  },
+);
 
-it("gives versions only to a subscriber that asks, and conditions to none", async () => {
+it("only a subscriber that asks gets versions, and conditions are forwarded to none", async () => {
   const plain = await device({ properties: { requestProblemInformation: false } });
   const asking = await device({ properties: { userProperties: { "jangada-versions": "true" } } });
   expect(await plain.put("v", "1", { ...ABSENT, own: "1" })).toEqual({ reason: 0 });
@@ -79,7 +85,7 @@ it("gives versions only to a subscriber that asks, and conditions to none", asyn
   await expect.poll(() => plain.got).toEqual([{ own: "1" }, {}, {}]);
 });
 
-it("ignores no condition", async () => {
+it("a malformed condition, or one on a non-retained, delayed or will message, is refused", async () => {
   const { put } = await device();
   const refused = (cause: string) => ({ reason: 0x83, text: expect.stringContaining(cause) });
   expect(await put("bad", "1", { "jangada-if-match": "3" })).toEqual(refused("not a version"));
@@ -101,7 +107,7 @@ it.each([
   "jangada-if-matches",
   "jangada-ifVersion",
   "jangada-dry-run",
-])("refuses the user property %s, which would guard nothing", async (name) => {
+])("the misspelt or unsupported condition %s is refused instead of ignored", async (name) => {
   const { put } = await device();
   const refused = { reason: 0x83, text: expect.stringContaining(name) };
   expect(await put("mistyped", "1", { [name]: "*" })).toEqual(refused);
@@ -109,7 +115,7 @@ it.each([
   expect((await root.ask("GET /topics/mistyped")).status).toBe(404);
 });
 
-it("passes on a client's own properties, and those of a message that it has received", async () => {
+it("a client's own user properties, and those copied from a received message, are stored unchanged", async () => {
   const { put } = await device();
   const names = [
     "if-match",
@@ -126,7 +132,7 @@ it("passes on a client's own properties, and those of a message that it has rece
   );
 });
 
-it("takes and renews no lock without a payload, or with an expiry that is none", async () => {
+it("a lock is refused with an empty payload, or with jangada-expires instead of a Message Expiry", async () => {
   const { put } = await device();
   const lock = (text: string, userProperties: Record<string, string>) =>
     put("empty", text, {}, { properties: { userProperties, messageExpiryInterval: 600 } });
@@ -139,7 +145,7 @@ it("takes and renews no lock without a payload, or with an expiry that is none",
   expect(await versionOf("empty")).toBe(version);
 });
 
-it("a condition needs the right to read, and a receipt the right to pull", async () => {
+it("a condition needs read permission, and a receipt needs permission to pull", async () => {
   await root.do("POST /access/users", { name: "blind", password: PASSWORD });
   await root.do("POST /access/grants", { to: "blind", rights: ["write"], filter: "#" });
   await root.do("POST /access/grants", { to: "blind", rights: ["read"], filter: "own/%c" });

@@ -1,4 +1,4 @@
-/** A webhook's own headers and its rate, as settings. */
+/** Tests a webhook's custom headers and rate limit settings. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { receiver } from "../../support/endpoints.js";
@@ -25,7 +25,7 @@ async function webhook() {
   return { own, to, send, pushed, made };
 }
 
-it("headers are sent, outlast other changes, and are never shown or logged", async () => {
+it("custom headers are sent, survive other changes, and their values are never shown or logged", async () => {
   const { own, to, send, pushed, made } = await webhook();
   const answers = [
     made,
@@ -50,7 +50,7 @@ it("headers are sent, outlast other changes, and are never shown or logged", asy
   ]);
 });
 
-it("stored values do not follow the address to another origin", async () => {
+it("moving a webhook to another origin requires giving its header values again", async () => {
   const { send, pushed } = await webhook();
   const { url: to, calls } = await receiver();
   for (const change of [{ to }, { to, headers: masked }])
@@ -59,7 +59,7 @@ it("stored values do not follow the address to another origin", async () => {
   expect(await pushed(calls)).toMatchObject({ authorization: "Bearer other" });
 });
 
-it("bad headers and rates are refused with their cause, and without a value", async () => {
+it("invalid headers and rates are refused with the cause, without echoing a header value", async () => {
   const { to, send } = await webhook();
   const many = Object.fromEntries(Array.from({ length: 33 }, (_, at) => [`X-${at}`, "sesame"]));
   const cases: [object, string][] = [

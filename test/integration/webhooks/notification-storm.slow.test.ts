@@ -7,12 +7,14 @@ import { notificationService } from "../../support/notification-services.js";
 import { urlOf } from "../access/matrix-stage.js";
 import { Api } from "../consumers/api.js";
 
-it("the alarms that wait for their notification survive the leader", { timeout: 120_000 }, async () => {
+it("alarms that wait for their notification are still sent after the leader is killed", {
+  timeout: 120_000,
+}, async () => {
   const testbed = new LoopbackTestbed(testDirectory("notification-storm"));
   const cluster = await autoClose(Cluster.start({ size: 3, testbed }));
   const api = new Api(urlOf(await cluster.follower(), ""));
   const { address: to, texts } = await notificationService("ntfy");
-  // The low rate keeps all changes after the first one waiting.
+  // The low rate limit makes every alarm after the first one wait.
   await api.add("phone", { filters: ["$alarms/#"], to, preset: "ntfy", maxRate: 0.001 });
   expect(await api.do("POST /consumers/phone/test")).toMatchObject({ delivered: true });
   await api.do("PUT /alarms/quiet", { filter: "house/+", silent: "1s" });

@@ -17,31 +17,34 @@ async function started(config: Partial<ServeConfig> = {}) {
   return { api: new Api(`http://${node.http}`), lines };
 }
 
-it.each(PRESET_NAMES)("%s is tested, added and corrected, and its token is never shown", async (preset) => {
-  const { api, lines } = await started();
-  const { address, wrongAddress, chat, token, texts } = await notificationService(preset);
-  const wrong = { to: wrongAddress, preset, ...(preset === "telegram" && { chat }) };
-  expect(await api.do("POST /consumers/phone/test", { ...wrong, to: address })).toEqual(DELIVERED);
-  const { error } = await api.do("POST /consumers/phone/test", wrong);
-  expect(error).toMatch(new RegExp(`^${PRESETS[preset].label} answered 40\\d [\\w ]+: .+; `));
-  expect((await api.ask("POST /consumers/phone/test")).status).toBe(404);
+it.each(PRESET_NAMES)(
+  "a %s webhook can be tested, added and corrected, and its token is never shown",
+  async (preset) => {
+    const { api, lines } = await started();
+    const { address, wrongAddress, chat, token, texts } = await notificationService(preset);
+    const wrong = { to: wrongAddress, preset, ...(preset === "telegram" && { chat }) };
+    expect(await api.do("POST /consumers/phone/test", { ...wrong, to: address })).toEqual(DELIVERED);
+    const { error } = await api.do("POST /consumers/phone/test", wrong);
+    expect(error).toMatch(new RegExp(`^${PRESETS[preset].label} answered 40\\d [\\w ]+: .+; `));
+    expect((await api.ask("POST /consumers/phone/test")).status).toBe(404);
 
-  const added = await api.add("phone", { ...wrong, filters: ["$alarms/#"] });
-  await api.do("PUT /alarms/leak", { filter: "cellar", when: "= 1" });
-  await api.publish("cellar", "1");
-  await api.shows("phone", { preset, state: "down", lastError: { message: error } });
-  const pages = await Promise.all(["/consumers", "/overview", "/metrics"].map((path) => api.text(path)));
-  for (const page of pages) expect(page).toContain("phone");
-  await api.do("PATCH /consumers/phone", { to: address });
-  await api.shows("phone", { done: 1 });
-  await api.do("PATCH /consumers/phone", { to: added.to, filters: ["$alarms/leak/#"], paused: true });
-  expect(await api.do("POST /consumers/phone/test")).toEqual(DELIVERED);
-  expect(texts).toEqual([TEST, "leak: cellar is 1.", TEST]);
-  expect(JSON.stringify(lines)).toContain("POST /consumers/phone/test");
-  expect(JSON.stringify([added, pages, lines])).not.toContain(token);
-});
+    const added = await api.add("phone", { ...wrong, filters: ["$alarms/#"] });
+    await api.do("PUT /alarms/leak", { filter: "cellar", when: "= 1" });
+    await api.publish("cellar", "1");
+    await api.shows("phone", { preset, state: "down", lastError: { message: error } });
+    const pages = await Promise.all(["/consumers", "/overview", "/metrics"].map((path) => api.text(path)));
+    for (const page of pages) expect(page).toContain("phone");
+    await api.do("PATCH /consumers/phone", { to: address });
+    await api.shows("phone", { done: 1 });
+    await api.do("PATCH /consumers/phone", { to: added.to, filters: ["$alarms/leak/#"], paused: true });
+    expect(await api.do("POST /consumers/phone/test")).toEqual(DELIVERED);
+    expect(texts).toEqual([TEST, "leak: cellar is 1.", TEST]);
+    expect(JSON.stringify(lines)).toContain("POST /consumers/phone/test");
+    expect(JSON.stringify([added, pages, lines])).not.toContain(token);
+  },
+);
 
-it("a plain webhook gets a signed test, and can gain and lose a preset", async () => {
+it("a plain webhook gets a signed test message, and a preset can be added and removed", async () => {
   const { api } = await started();
   const { url, calls } = await receiver();
   const { secret = "" } = await api.add("a", { to: `${url}/a`, body: "payload", headers: { "X-Key": "1" } });
@@ -74,7 +77,7 @@ it("a plain webhook gets a signed test, and can gain and lose a preset", async (
 it.each<[Partial<ServeConfig>, string]>([
   [{ clusterVersionMax: 8 }, "needs cluster version 9"],
   [{ pushNetworks: ["public"] }, "--push-networks"],
-])("with %j, adding and testing are refused", async (config, cause) => {
+])("with %j, adding and testing a preset webhook are refused", async (config, cause) => {
   const { api } = await started(config);
   const { address: to, statuses } = await notificationService("ntfy");
   const added = await api.ask("PUT /consumers/a", { filters: ["a"], to, preset: "ntfy" });

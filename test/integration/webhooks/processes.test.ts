@@ -1,4 +1,4 @@
-/** What needs a process of its own: a node that trusts a private CA. */
+/** Webhook tests that need a separate process, because the node has to trust a private CA. */
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { eventually } from "../../support/eventually.js";
 import { ask } from "../http/access/closed-host.js";
 import { certify, root } from "../tls/certificates.js";
 
-it("a node trusts NODE_EXTRA_CA_CERTS, and checks the certificate against the name and its dates", async () => {
+it("a webhook trusts NODE_EXTRA_CA_CERTS, and checks the certificate's name and expiry", async () => {
   const folder = testDirectory("webhooks");
   writeFileSync(join(folder, "ca.pem"), root.cert);
   const launcher = ["env", `NODE_EXTRA_CA_CERTS=${join(folder, "ca.pem")}`];

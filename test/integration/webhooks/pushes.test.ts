@@ -1,4 +1,4 @@
-/** Consumers with an address, on a whole node. */
+/** Tests webhooks (consumers that push to a URL) on a real node. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { type Call, isSigned, rawEndpoint, receiver, withoutEnd } from "../../support/endpoints.js";
@@ -16,12 +16,12 @@ afterAll(() => node.close());
 
 const payloadOf = ({ body }: Call): string => JSON.parse(String(body)).payload;
 
-/** A consumer of the topics below its name. */
+/** Creates a consumer of the topics under its name. */
 async function consumer(name: string, settings: object, url = node.url) {
   const send = async (line: string, body?: unknown) => (await ask(url, line, {}, body)).json;
   const path = `/consumers/${name}`;
   const { secret } = await send(`PUT ${path}`, { filters: [`${name}/#`], ...settings });
-  // It must not call its endpoint's port after the test.
+  // Delete the consumer, so that it does not call its endpoint's port after the test.
   onTestFinished(async () => void (await send(`DELETE ${path}`)));
   return {
     secret: secret as string,
@@ -36,7 +36,7 @@ async function consumer(name: string, settings: object, url = node.url) {
   };
 }
 
-it("a topic's messages come in order, and one that waits holds up no other topic", async () => {
+it("a topic's messages are pushed in order, and a slow one does not block other topics", async () => {
   let release = (): unknown => undefined;
   const { url, calls } = await receiver((call, response) => {
     if (payloadOf(call) !== "a1") return 200;
@@ -54,7 +54,7 @@ it("a topic's messages come in order, and one that waits holds up no other topic
   expect(calls.filter((call) => !isSigned(call, secret))).toEqual([]);
 });
 
-it("an outage spends no attempt, and its reason and the log have no secret", async () => {
+it("an endpoint outage uses up no attempt, and neither the error nor the log shows a secret", async () => {
   const own = await autoClose(startTlsNode());
   let status = 503;
   const { url, calls } = await receiver((_, response) => {
@@ -68,7 +68,7 @@ it("an outage spends no attempt, and its reason and the log have no secret", asy
   await publish("2");
   const shown = await shows({ state: "down", lastError: { message: expect.stringContaining("503") } });
   status = 200;
-  // A change ends the pause.
+  // Changing the consumer ends the Retry-After pause.
   await send("PATCH /consumers/outage", { maxOpen: 2 });
   await shows({ state: "active", done: 2, dead: 0, retried: 0 });
   expect(calls.map((call) => `${payloadOf(call)}#${call.headers["jangada-attempt"]}`)).toEqual([
@@ -81,7 +81,7 @@ it("an outage spends no attempt, and its reason and the log have no secret", asy
   for (const hidden of ["sesame", secret]) expect(seen).not.toContain(hidden);
 });
 
-it("410 pauses the consumer, and the message comes when it is resumed", async () => {
+it("a 410 pauses the consumer, and the message is pushed again when it is resumed", async () => {
   const statuses = [410, 200];
   const { url, calls } = await receiver(() => statuses.shift());
   const { publish, shows, send } = await consumer("gone", { to: url, maxAttempts: 1 });
@@ -92,7 +92,7 @@ it("410 pauses the consumer, and the message comes when it is resumed", async ()
   expect(calls.map(payloadOf)).toEqual(["1", "1"]);
 });
 
-it("500 leads to a dead letter, and its id stays through the attempts and a redrive", async () => {
+it("repeated 500s make a dead letter, and the webhook-id stays the same across attempts and a redrive", async () => {
   const statuses = [500, 500, 200];
   const { url, calls } = await receiver(() => statuses.shift());
   const { publish, shows, send } = await consumer("bad", { to: url, maxAttempts: 2, backoffSeconds: [0] });
@@ -110,7 +110,7 @@ it("500 leads to a dead letter, and its id stays through the attempts and a redr
   expect(new Set(calls.map(({ headers, body }) => `${headers["webhook-id"]} ${body}`)).size).toBe(1);
 });
 
-it("both secrets verify during the grace of a rotation, and only the new one without", async () => {
+it("a rotation signs with both secrets during its grace period, and only with the new one if that is 0", async () => {
   const { url, calls } = await receiver();
   const { secret, publish, send } = await consumer("rotate", { to: url, body: "payload" });
   const secrets = [secret];
@@ -125,7 +125,7 @@ it("both secrets verify during the grace of a rotation, and only the new one wit
   ]);
 });
 
-it("an endpoint that hangs spends the attempts, and one that answers without end is cut off", async () => {
+it("an endpoint that hangs uses up the attempts, and one with an endless response is disconnected", async () => {
   const hanging = await rawEndpoint(() => undefined);
   const endless = await rawEndpoint(withoutEnd("HTTP/1.1 200 OK\r\n\r\n", "a".repeat(4_096)));
   const first = await consumer("hangs", { to: hanging.url, ackWaitSeconds: 1, maxAttempts: 1 });
@@ -136,7 +136,7 @@ it("an endpoint that hangs spends the attempts, and one that answers without end
   await until(() => [...hanging.sockets, ...endless.sockets].every(({ destroyed }) => destroyed));
 });
 
-it("--push-networks refuses an address when it is set, and keeps the backlog of one that was set before", async () => {
+it("--push-networks refuses a new webhook outside it, and an existing one goes down but keeps its backlog", async () => {
   const { url, sockets } = await receiver();
   const before = await startTestNode();
   const settings = { filters: ["#"], to: url };

@@ -1,4 +1,4 @@
-/** A user's limits, the guard on guessed passwords and logins hold for a whole node with workers. The node has no cluster secret. */
+/** Tests that user limits, password throttling and logins apply across all workers of a node. The node has no cluster secret. */
 import { once } from "node:events";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
@@ -14,7 +14,7 @@ const QUOTA_EXCEEDED = 0x97;
 
 let node: NodeWithWorkers;
 let root: Administrator;
-/** A kept connection to each of the two workers. */
+/** One keep-alive connection to each of the two workers. */
 let lanes: readonly [Agent, Agent];
 
 type Headers = Record<string, string>;
@@ -47,7 +47,7 @@ async function usageOf(name: string) {
   return (await manage("GET /access/usage")).users.find(({ user }: { user: string }) => user === name);
 }
 
-/** The number of the worker that has logged a line with these facts last. */
+/** Returns the number of the worker that last logged a line with these fields. */
 function workerOf(facts: object, from = 0): Promise<unknown> {
   return eventually(() => {
     const line = node.lines
@@ -64,7 +64,7 @@ function device(account: Account, options: IClientOptions = {}): Device {
   return made;
 }
 
-/** A connection that stays open sends the next one to the other worker, sooner or later. */
+/** Connects devices until each worker has one. Open connections make the node send later ones to the other worker. */
 async function devicesAtBoth(account: Account): Promise<readonly [Device, Device]> {
   const byWorker = new Map<unknown, Device>();
   for (let number = 0; byWorker.size < 2; number += 1) {
@@ -96,8 +96,8 @@ beforeAll(async () => {
 
 afterAll(() => node?.close());
 
-describe("a limit of connections", () => {
-  it("lets one of many clients in that come at the same moment, and the next when that one has left", async () => {
+describe("a user's connection limit", () => {
+  it("admits one of many concurrent clients, and another after that one disconnects", async () => {
     const account = await userWith("single", { connections: 1 });
     const devices = Array.from({ length: 8 }, () => device(account));
     const codes = await Promise.all(devices.map(({ connected }) => connected));
@@ -107,7 +107,7 @@ describe("a limit of connections", () => {
     expect(await usageOf("single")).toMatchObject({ connections: 1, refused: 7, limits: { connections: 1 } });
   });
 
-  it("counts a client against the streams and pulls at every worker", async () => {
+  it("counts an MQTT client against streams and pulls at every worker", async () => {
     const account = await userWith("mixed", { connections: 1 });
     await manage("PUT /consumers/mixed", { filters: ["mixed/#"] });
     expect(await device(account).connected).toBe(0);
@@ -128,12 +128,12 @@ describe("a limit of connections", () => {
     onTestFinished(() => streams.forEach((stream) => void stream.destroy()));
     expect(await usageOf("early")).toMatchObject({ connections: 4, subscriptions: 4 });
     await manage("PATCH /access/limits?to=early", { connections: 5 });
-    // Each worker answers the first question after it has learnt of the limit, and the second after its report.
+    // Ask twice: a worker answers the first request after it has learnt of the limit, and the second after it has reported its usage.
     for (const _ of [1, 2]) expect(await usageOf("early")).toMatchObject({ limits: { connections: 5 } });
     expect([await device(account).connected, await device(account).connected]).toEqual([0, QUOTA_EXCEEDED]);
   });
 
-  it("lets a device take the place of its own connection at another worker", async () => {
+  it("lets a device take over its own connection at another worker", async () => {
     const account = await userWith("returning", { connections: 1, subscriptions: 1 });
     const workers = new Set<unknown>();
     while (workers.size < 2) {
@@ -147,7 +147,7 @@ describe("a limit of connections", () => {
   });
 });
 
-it("a limit of subscriptions is shared by the workers, filter by filter", async () => {
+it("a user's subscription limit is shared by the workers, filter by filter", async () => {
   const [one, other] = await devicesAtBoth(await userWith("reader", { subscriptions: 4 }));
   const subscribe = ({ client }: Device, filters: string[]): Promise<unknown[]> =>
     new Promise((resolve) => {
@@ -160,13 +160,13 @@ it("a limit of subscriptions is shared by the workers, filter by filter", async 
     [0, QUOTA_EXCEEDED, QUOTA_EXCEEDED],
   ]);
   await one.client.unsubscribeAsync("r/1");
-  // The publish right behind it waits until the subscription is made.
+  // The publish that follows the SUBSCRIBE waits until the subscription is made.
   const subscribed = other.subscribe("r/4");
   other.client.publish("r/4", "1");
   expect([await subscribed, await other.through("r/4")]).toEqual([1, ["r/4"]]);
 });
 
-it("a rate is spent at one worker, and owed at the other until the rate changes", async () => {
+it("a publish rate exceeded at one worker also throttles the other, until the limit is raised", async () => {
   const headers = headersOf(await userWith("writer", { publishesPerSecond: 1 }));
   const batch = { ...headers, "content-type": "application/x-ndjson" };
   const path = "POST /topics/written/messages";
@@ -182,17 +182,17 @@ it("a rate is spent at one worker, and owed at the other until the rate changes"
     await eventually(async () => expect(await statusOf(lane, path, headers, "1")).toBe(201));
 });
 
-it("guesses at both workers count together, and then even the right password waits at both", async () => {
+it("wrong passwords at both workers count together, and then even the right one is throttled at both", async () => {
   await manage("POST /access/users", { name: "guessed", password: "chosen by a person" });
   const attempt = (at: number, password: string) =>
     statusOf(lanes[at % 2] as Agent, "GET /login", headersOf({ name: "guessed", password }));
   expect([await attempt(0, "chosen by a person"), await attempt(1, "chosen by a person")]).toEqual([
     200, 200,
   ]);
-  // The same outdated password is one guess, wherever it arrives.
+  // Repeating the same outdated password counts as one guess, at whichever worker.
   for (let at = 0; at < 12; at += 1) expect(await attempt(at, "outdated")).toBe(401);
   const statuses = await Promise.all(Array.from({ length: 16 }, (_, at) => attempt(at, `guess ${at}`)));
-  // A slow machine may have earned a few more meanwhile.
+  // On a slow machine, the throttle may have allowed a few more attempts meanwhile.
   expect(statuses.filter((status) => status === 401).length).toBeGreaterThanOrEqual(9);
   expect(statuses.filter((status) => status === 429).length).toBeGreaterThanOrEqual(4);
   let more = 0;
@@ -206,7 +206,7 @@ it("guesses at both workers count together, and then even the right password wai
   expect(await statusOf(lanes[1], "GET /login", headersOf(root.account))).toBe(200);
 });
 
-describe("a login from one worker holds at the other", () => {
+describe("a login from one worker is valid at the other", () => {
   it("as a cookie, until its logout", async () => {
     const answer = await send(lanes[0], "POST /login", headersOf(await root.addUser("browser")));
     const cookie = { cookie: String(answer.resume().headers["set-cookie"]) };
@@ -240,14 +240,14 @@ describe("a login from one worker holds at the other", () => {
       const cookie = {
         cookie: String((await send(lanes[0], "POST /login", bearer)).resume().headers["set-cookie"]),
       };
-      // The worker passes this route on, so the node's own process has to know the key too.
+      // The worker forwards this route, so the node's main process has to know the key too.
       for (const headers of [cookie, bearer])
         expect(await statusOf(lanes[1], "GET /topics", headers)).toBe(200);
     }
   });
 });
 
-it("the connections of a dead worker count no longer", async () => {
+it("the connections of a dead worker no longer count towards the limit", async () => {
   const account = await userWith("survivor", { connections: 1 });
   const first = device(account);
   expect(await first.connected).toBe(0);

@@ -10,9 +10,9 @@ export interface NodeWithWorkers extends Server {
   readonly url: string;
   readonly mqttUrl: string;
   readonly dataDir: string;
-  /** Its log so far. */
+  /** The node's log lines so far. */
   readonly lines: readonly Readonly<Record<string, unknown>>[];
-  /** The process ids of its present workers. */
+  /** Returns the process ids of its current workers. */
   workerPids(): number[];
   /** Kills the node, and removes its directory. */
   close(): Promise<void>;

@@ -1,4 +1,4 @@
-/** A node with workers as real processes: its ports, its TLS, and what follows when a process dies or is told to stop. */
+/** Tests a node with workers as real processes: its ports, TLS, and what happens when a process dies or is stopped. */
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
@@ -25,7 +25,7 @@ const [LENT, TAKEN_BACK] = [/accept them directly/, /to its workers again/];
 const folder = mkdtempSync(join(tmpdir(), "jangada-workers-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** A client, with the number of the worker that the log names for it. */
+/** Connects a client, and returns it with the number of its worker, taken from the log. */
 async function clientOf(node: NodeWithWorkers, clientId: string, options: IClientOptions = {}) {
   const from = node.lines.length;
   const client = await mqttAt(node.mqttUrl, { clientId, ...options });
@@ -47,7 +47,7 @@ function reasonOf(client: MqttClient): Promise<number | undefined> {
   return new Promise((resolve) => client.once("disconnect", ({ reasonCode }) => resolve(reasonCode)));
 }
 
-/** On a connection of its own. */
+/** Returns the status of a GET on a new connection. */
 async function statusOf(url: string, headers = {}): Promise<number | undefined> {
   const [answer]: IncomingMessage[] = await once(get(url, { agent: false, headers }), "response");
   return answer?.resume().statusCode;
@@ -57,7 +57,7 @@ function count({ lines }: NodeWithWorkers, pattern: RegExp): number {
   return lines.filter(({ msg }) => pattern.test(String(msg))).length;
 }
 
-/** Every request must be answered, before the loan of the port and during it. */
+/** Floods the HTTP port until the node hands it to the workers. Every request must succeed, before and after the handover. */
 async function floodUntilLent(node: NodeWithWorkers): Promise<void> {
   const flood = async (): Promise<void> => {
     const statuses = await Promise.all(Array.from({ length: 100 }, () => statusOf(`${node.url}/healthz`)));
@@ -67,7 +67,7 @@ async function floodUntilLent(node: NodeWithWorkers): Promise<void> {
   await flood();
 }
 
-/** A process whose parent has died may stay in the table until it is collected. */
+/** Whether a process runs. An orphan that has exited may stay in the process table as a zombie. */
 function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -77,7 +77,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** The connection stays open, so the next one goes to another worker. */
+/** Makes a TLS handshake and keeps the connection open, so that the next one goes to another worker. */
 async function shakeHands(address: Address | null, session?: Buffer) {
   const socket = connectTls({ host: "127.0.0.1", port: address?.port, ca: root.cert, session });
   onTestFinished(() => void socket.destroy());
@@ -98,7 +98,7 @@ describe("a node with two workers", () => {
   });
   afterAll(() => node.close());
 
-  it("is ready once, with its public ports, and repeats no warning", async () => {
+  it("logs each startup message once, and reports its public ports", async () => {
     const texts = node.lines.filter(({ level }) => Number(level) > 20).map(({ msg }) => msg);
     expect(texts).toContain("ready");
     expect(texts).toEqual([...new Set(texts)]);
@@ -132,7 +132,7 @@ describe("a node with two workers", () => {
     const first = holder.worker;
     for (let nth = 0; holder.worker === first; nth += 1) {
       const reason = reasonOf(holder.client);
-      // Some ballast, in case the first worker has fewer connections.
+      // Add an idle connection, in case the first worker has fewer connections.
       if (nth % 2 === 1) await mqttAt(node.mqttUrl);
       holder = await clientOf(node, "mover", kept);
       expect(await reason).toBe(0x8e);
@@ -143,7 +143,7 @@ describe("a node with two workers", () => {
     await eventually(() => expect(got).toEqual(["follows"]));
   });
 
-  it("answers a client that has sent its last byte, and judges an edge by its own address", async () => {
+  it("responds to a half-closed client, refuses a remote edge by its PROXY address, and serves a local edge", async () => {
     const upgrade =
       "GET /cluster/edges HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: jangada-edge";
     const proxied = "PROXY TCP4 192.0.2.7 127.0.0.1 40000 80\r\n";
@@ -158,7 +158,7 @@ describe("a node with two workers", () => {
     await eventually(() => expect(got).toEqual(["through a worker"]));
   });
 
-  it("resumes a TLS session at any worker, until SIGHUP has given all a new certificate", async () => {
+  it("resumes a TLS session at any worker, until SIGHUP gives all of them a new certificate", async () => {
     const ticket = await (await shakeHands(node.mqtts)).ticket;
     for (let nth = 0; nth < 6; nth += 1) expect((await shakeHands(node.mqtts, ticket)).isResumed).toBe(true);
 
@@ -173,7 +173,7 @@ describe("a node with two workers", () => {
     expect(node.lines.filter(({ msg }) => msg === "the new TLS certificate is served")).toHaveLength(1);
   });
 
-  it("lets the workers accept a flood by themselves, and takes the port back afterwards", async () => {
+  it("lets the workers accept directly during a connection storm, and takes the port back afterwards", async () => {
     await floodUntilLent(node);
     await eventually(() => expect(count(node, TAKEN_BACK)).toBe(count(node, LENT)));
     expect(await statusOf(`${node.url}/readyz`)).toBe(200);
@@ -189,7 +189,7 @@ describe("a node with two workers", () => {
     for (const pid of before) process.kill(pid, "SIGKILL");
     await eventually(() => expect(count(node, /a worker has ended/)).toBe(2));
 
-    // The MQTT port has stayed with the node. The HTTP port, which was lent, is opened again.
+    // The node still holds the MQTT port. It reopens the HTTP port, which it had handed to the workers.
     const { client } = await clientOf(node, "after");
     expect(await eventually(() => statusOf(`${node.url}/readyz`))).toBe(200);
     await eventually(() => expect(count(node, /a worker has started/)).toBe(2));
@@ -199,7 +199,7 @@ describe("a node with two workers", () => {
     expect(count(node, /a node does not answer/)).toBe(0);
   });
 
-  it("stops in order at Ctrl-C, which reaches all its processes", async () => {
+  it("stops gracefully on Ctrl-C, which signals all its processes", async () => {
     const clients = [await clientOf(node, "x"), await clientOf(node, "y")];
     const reasons = Promise.all(clients.map(({ client }) => reasonOf(client)));
     const [pids, from] = [node.workerPids(), node.lines.length];
@@ -213,7 +213,7 @@ describe("a node with two workers", () => {
   });
 });
 
-it("a closed node takes its local administrator, a joining node and an edge through a worker, and a kill ends its worker", async () => {
+it("a node with users serves its local administrator, a joining node and an edge through a worker, which exits with it", async () => {
   const clusterSecretFile = secretFile();
   const flags = [...SMALL, "--peer-port", "0", "--cluster-secret-file", clusterSecretFile];
   const node = await autoClose(startWithWorkers(1, flags));
@@ -239,7 +239,7 @@ it("a closed node takes its local administrator, a joining node and an edge thro
   await eventually(() => expect(pids.filter(isRunning)).toEqual([]));
 });
 
-it("answers health checks while it waits for its cluster, and can be stopped then", async () => {
+it("a node with workers answers health checks while it waits for its cluster, and can be stopped then", async () => {
   const [httpPort, first, second] = [await freePort(), await freePort(), await freePort()];
   const founders = ["--initial-cluster", `1=127.0.0.1:${first},2=127.0.0.1:${second}`];
   const flags = [...SMALL, "--workers", "1", ...founders];
@@ -250,7 +250,7 @@ it("answers health checks while it waits for its cluster, and can be stopped the
   expect(await child.stop()).toBe(0);
 });
 
-it("names a port that is taken", async () => {
+it("a node with workers fails with port_taken if its port is in use", async () => {
   const other = createServer().listen(0, "127.0.0.1");
   onTestFinished(() => void other.close());
   await once(other, "listening");

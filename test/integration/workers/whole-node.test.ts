@@ -1,4 +1,4 @@
-/** To an operator, a node with workers is one node. */
+/** Tests that a node with workers looks like a single node to an operator. */
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { memberTable } from "../../../src/cli/cluster.js";
@@ -57,7 +57,7 @@ async function idsOf(query: string): Promise<string[]> {
   return ids;
 }
 
-it("the overview, the search and the sessions have all clients, under the node's id", async () => {
+it("the overview, client search and sessions show the clients of all workers under the node's id", async () => {
   const overview = shapes.overview.parse(await read(node, "/overview"));
   expect(overview).toMatchObject({
     nodeId: "1",
@@ -82,15 +82,15 @@ it("the overview, the search and the sessions have all clients, under the node's
   expect(JSON.stringify([overview, found, sessions, report, cluster])).not.toContain("worker-");
 });
 
-it("/clients pages through all workers, by id and by a figure", async () => {
+it("/clients pages through all workers, sorted by id or by a rate", async () => {
   expect((await idsOf("sort=messagesIn")).slice(0, 3)).toEqual(["e", "d", "a"]);
   const ids = await idsOf("");
   expect([ids.slice(0, 6), new Set(ids).size]).toEqual([IDS, 10]);
-  // The ids of streams tell their workers apart, and show that this test has used both.
+  // Stream ids identify their worker, which shows that this test has used both.
   expect(new Set(ids.slice(6).map((id) => id.replace(/\d+$/, ""))).size).toBe(2);
 });
 
-it("/metrics adds up the workers, and has the metrics of a node without workers", async () => {
+it("/metrics sums over the workers, and has the same metrics as a node without workers", async () => {
   const series = await seriesAt(node);
   expect(series).toMatchObject({
     [RECEIVED]: 21,
@@ -109,7 +109,7 @@ it("/metrics adds up the workers, and has the metrics of a node without workers"
   expect(await types(node)).toEqual(await types(await started()));
 });
 
-it("$SYS is the node's at every worker", async () => {
+it("$SYS shows the totals of the whole node at every worker", async () => {
   const boards = await Promise.all(devices.map(sysAt));
   const whole = { "clients/connected": "6", "messages/received": "21", "messages/stored": "21" };
   await eventually(() => expect(boards).toMatchObject(devices.map(() => whole)));
@@ -138,7 +138,7 @@ it("the refusals of one client at several workers count together, and $clients n
   expect(announced).toMatch(/node\\?":\\?"1/);
 });
 
-it("an edge of the node passes its requests on through a worker", async () => {
+it("an edge of the node forwards its requests through a worker", async () => {
   const edge = await edgeOf([node]);
   expect(await read(edge, "/cluster")).toMatchObject({
     members: [{ workers: 2 }],
@@ -146,7 +146,7 @@ it("an edge of the node passes its requests on through a worker", async () => {
   });
 });
 
-it("a stream or a client is disconnected at whichever worker it is", async () => {
+it("a stream or an MQTT client can be disconnected at any worker", async () => {
   const kick = async (id: string) => (await fetch(`${node.url}/clients/${id}`, { method: "DELETE" })).status;
   const streamIds = async () => (await idsOf("")).filter((id) => id.startsWith("sse-"));
   for (let left = await streamIds(); left.length > 0; left = left.slice(1)) {
@@ -159,7 +159,7 @@ it("a stream or a client is disconnected at whichever worker it is", async () =>
   );
 });
 
-it("counters do not fall when a worker dies, and its clients no longer count", async () => {
+it("when a worker dies, counters do not decrease and its clients are no longer counted", async () => {
   const before = await seriesAt(node);
   const [victim = 0] = node.workerPids();
   process.kill(victim, "SIGKILL");
@@ -182,7 +182,7 @@ it("counters do not fall when a worker dies, and its clients no longer count", a
   await eventually(() => expect(sys).toMatchObject({ "messages/received": "22" }));
 });
 
-it("a time series, which a worker forwards to the member, has what was just published", async () => {
+it("a time series that a worker forwards to the member includes the latest publish", async () => {
   await fetch(`${node.url}/topics/meter/messages`, { method: "POST", body: "7" });
   const line = { points: [{ count: 1, last: 7 }] };
   expect(await read(node, "/topics/meter/series")).toMatchObject(line);
