@@ -51,7 +51,7 @@ groups:
         for: 15s
         labels: { severity: page }
         annotations:
-          summary: "the disk of {{ or $labels.instance \"a member\" }} does not complete writes"
+          summary: 'the disk of {{ or $labels.instance "a member" }} does not complete writes'
 
       - alert: JangadaLinkBroken
         expr: max by (job, namespace) (jangada_problems{kind="link_broken"})
@@ -264,13 +264,13 @@ groups:
           summary: "the TLS certificate of {{ $labels.instance }} expires soon, or has expired"
 
       - alert: JangadaCriticalProblem
-        # Every critical problem for which no rule above pages. JangadaQuorumAtRisk pages for a critical member_down.
+        # Every critical problem for which no rule above pages. A member that is down or starting is critical only with the quorum at risk.
         expr: >
           max by (job, namespace, kind) (
             {
               __name__=~"jangada_problems|jangada_node_problems",
               severity="critical",
-              kind!~"quorum_at_risk|member_down|disk_hung|link_broken|disk_full|damaged|memory_full|messages_lost|removal_postponed|removed_early|rule_cut_short|rule_refusing|endpoint_down|bridge_down|login_service"
+              kind!~"quorum_at_risk|member_down|member_starting|disk_hung|link_broken|disk_full|damaged|memory_full|messages_lost|removal_postponed|removed_early|rule_cut_short|rule_refusing|endpoint_down|bridge_down|login_service"
             }
           )
           unless on (job, namespace) ALERTS{alertname="JangadaNoLeader"}

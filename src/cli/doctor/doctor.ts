@@ -59,11 +59,11 @@ export const doctor: CliCommand = {
 disk space, disk speed and clock. It reads the same flags, variables and file as jangada serve.
 
 If a node responds at JANGADA_URL, or at the HTTP port of these settings, it also checks that node's
-leader, members, authentication, disk, clients and load. With --tls-cert or an https address, it
-checks the certificate's names, chain and expiry as a client would.
+settings, and prints all problems of its cluster, as the dashboard does. With --tls-cert or an https
+address, it checks the certificate's names, chain and expiry as a client would.
 
-Each line begins with ok, hm (a warning) or bad (a problem to fix). The exit code is 1 if any line
-is bad.
+Each line begins with ok, hm (a warning) or bad (a critical problem). The exit code is 1 if any line
+is bad, as it is when the node's problems cannot be read.
 
 ${optionsHelp(options)}`,
   async run(argv) {

@@ -270,6 +270,8 @@ const RECOVERED_MS = 60_000;
  * user.
  */
 const OUTAGE_FAILURES = 3;
+/** A login service that answers some logins counts as failing only this long after its latest failure. */
+const FAILING_MS = 10_000;
 
 /**
  * Yields a warning if the external login service has failed recently. If no request has succeeded since, the
@@ -290,7 +292,8 @@ export function* loginServiceProblems(
   const count = (...outcomes: string[]): number =>
     outcomes.reduce((sum, outcome) => sum + (events[`login_questions ${outcome}`] ?? 0), 0);
   const failed = count("timeout", "failed", "invalid") + (events["logins_unasked overloaded"] ?? 0);
-  const failsMostly = failed >= OUTAGE_FAILURES && failed > count("accepted", "refused");
+  const failsMostly =
+    ageMs < FAILING_MS && failed >= OUTAGE_FAILURES && failed > count("accepted", "refused");
   yield problem("login_service", inRow >= OUTAGE_FAILURES || failsMostly, {
     node,
     cause: `The login service of node ${node} could not check ${which}, most recently ${formatSpan(ageMs)} ago: ${reason}.`,

@@ -44,40 +44,65 @@ it("finds the node of the settings, whose ports are in the way only of another n
   expect(other).toContain(`node 1 runs at ${broker.url}`);
 });
 
-const members = (...alive: boolean[]): object[] =>
-  alive.map((is, at) => ({ id: `${at + 1}`, role: "voter", peer: `n${at + 1}:7000`, alive: is }));
 const WELL = {
   nodeId: "1",
   leaderId: "1",
-  commitIndex: 5,
-  appliedIndex: 5,
-  members: members(true, true, true),
+  members: ["1", "2", "3"].map((id) => ({ id, role: "voter", peer: `n${id}:7000`, alive: true })),
 };
+const listed = (severity: string, kind: string, more = {}) => ({
+  ...{ kind, severity, node: "1", subject: "", topics: [], cause: "Cause.", remedy: "Remedy." },
+  ...more,
+});
 
-it.each<[{ group?: object; facts?: object; metrics?: string }, RegExp]>([
-  [{}, /^$/],
-  [{ group: { nodeId: null } }, /^bad .*not a Jangada node/],
-  [{ group: { leaderId: "" } }, /^bad no leader/],
-  [
-    { group: { members: members(true, true, false) } },
-    /^warning .*2 of 3.*one more failure.*\nwarning node 3 at n3:7000/,
-  ],
-  [{ group: { commitIndex: 20_000 } }, /^warning .*behind/],
-  [{ facts: { diskFull: true } }, /^bad .*disk is full/],
-  [{ facts: { durability: "os" } }, /^warning .*power cut/],
-  [{ metrics: 'jangada_log_append_seconds_bucket{le="1"} 9' }, /^warning .*log writes/],
-  [{ metrics: "jangada_session_messages_lost_total 3" }, /^warning 3 messages/],
-  [{ metrics: "jangada_subscriptions_behind 2" }, /^warning .*catching up/],
-  [{ metrics: "nodejs_eventloop_lag_p99_seconds 1" }, /^warning .*CPU/],
-  [{ metrics: "jangada_wall_clock_offset_seconds -9" }, /^warning its clock is 9 s/],
-  [{ metrics: "process_open_fds 9\nprocess_max_fds 10" }, /^warning .*ulimit/],
-])("judges %j", async ({ group, facts, metrics }, expected) => {
+interface Responses {
+  readonly cluster?: object;
+  readonly facts?: object;
+  readonly metrics?: string;
+  /** With `null`, the node refuses the request for its overview. */
+  readonly problems?: readonly object[] | null;
+}
+
+async function doctorAt({ cluster, facts, metrics, problems = [] }: Responses): Promise<string> {
   const { url } = await node((request, response) => {
-    if (request.url === "/metrics") response.end(metrics);
-    else if (request.url !== "/node") json(response, 200, { ...WELL, ...group });
+    const path = request.url?.split("?")[0];
+    if (path === "/metrics") response.end(metrics);
+    else if (path === "/overview" && problems === null) problem(response, 403, "not_authorized", "no grant");
+    else if (path === "/overview") json(response, 200, { problems });
+    else if (path !== "/node") json(response, 200, { ...WELL, ...cluster });
     else if (facts !== undefined) json(response, 200, facts);
     else problem(response, 404, "not_found", "an older build");
   });
-  const troubles = (await examineNode(new URL(url))).filter(({ verdict }) => verdict !== "good");
-  expect(troubles.map(({ verdict, text }) => `${verdict} ${text}`).join("\n")).toMatch(expected);
+  return (await examineNode(new URL(url))).map(({ verdict, text }) => `${verdict} ${text}\n`).join("");
+}
+
+it.each<[string, Responses, RegExp]>([
+  ["a healthy node has no complaint", {}, /^$/],
+  ["another program is bad", { cluster: { nodeId: null } }, /^bad .*not a Jangada node/],
+  ["--durability os is a warning", { facts: { durability: "os" } }, /^warning .*power cut\S* .*\n$/],
+  [
+    "a problem of a kind that it does not know is printed with its severity",
+    { problems: [listed("critical", "new_kind"), listed("warning", "other", { topics: ["a", "b\u001b"] })] },
+    /^bad new_kind: Cause\. Remedy\.\nwarning other: Cause\. Topics: a, b\\u001b\. Remedy\.\n$/,
+  ],
+  [
+    "a missing leader is bad",
+    { cluster: { leaderId: "" }, problems: [listed("critical", "no_leader")] },
+    /^bad no leader is known.*\nbad no_leader: /,
+  ],
+  [
+    "figures are not judged",
+    { metrics: "jangada_wall_clock_offset_seconds -9\nprocess_open_fds 9\nprocess_max_fds 10" },
+    /^$/,
+  ],
+  ["a refused overview is bad", { problems: null }, /^bad not_authorized: .*\nbad .*health is unknown/],
+])("%s", async (_title, responses, expected) => {
+  expect((await doctorAt(responses)).replace(/^good .*\n/gm, "")).toMatch(expected);
+});
+
+it("a figure is shown as ok unless this node has a problem with it", async () => {
+  const metrics = "process_open_fds 9\nprocess_max_fds 10";
+  const withProblemAt = (node: string) =>
+    doctorAt({ metrics, problems: [listed("warning", "descriptors_low", { node })] });
+  expect(await withProblemAt("2")).toContain("good 9 of 10 file descriptors");
+  expect(await withProblemAt("1")).not.toContain("9 of 10");
 });

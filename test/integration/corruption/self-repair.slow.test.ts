@@ -239,7 +239,7 @@ it("a single node reports its damaged messages, and damage give-up discards exac
   );
   expect(await stage.jangada("1", "doctor")).toMatchObject({
     code: 1,
-    text: expect.stringContaining("bad damaged files: 1"),
+    text: expect.stringContaining("bad damaged: The file "),
   });
   expect(await stage.faults("1")).toEqual([expect.stringContaining(OLDEST)]);
   await expect(stage.ask("1", "backup", { method: "POST" })).rejects.toThrow(/503.*damaged/);

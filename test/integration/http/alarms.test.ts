@@ -1,7 +1,7 @@
 /** Tests alarms on a real node: the routes, the client, the command line and the permissions. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { overviewFindings } from "../../../src/cli/doctor/overview-findings.js";
+import { examineNode } from "../../../src/cli/doctor/node-examination.js";
 import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -117,11 +117,11 @@ it("raises an alarm for a probe that is already dead, and reports it in the over
   const { notes } = await said("alarm set probe probes/+ --when 't is missing' --for 1s");
   expect(notes).toContain('1 of 2 topics has no value for "t"');
   await expect.poll(() => alarmsOf("probe")).toEqual(["raised probes/dead"]);
-  expect(JSON.stringify(await overviewFindings(new URL(node.url)))).toContain(
+  expect(JSON.stringify(await examineNode(new URL(node.url)))).toContain(
     "The alarm rule probe no longer finds any t in the messages of 1 topic. Topics: probes/dead.",
   );
   await client.publish("probes/dead", { t: -20 });
-  expect(await overviewFindings(new URL(node.url))).toEqual([]);
+  expect(JSON.stringify(await examineNode(new URL(node.url)))).not.toContain("field_missing");
 });
 
 it("at cluster version 8, a new rule evaluates a late last message, and cannot detect a missing field", async () => {

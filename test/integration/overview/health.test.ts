@@ -1,0 +1,116 @@
+/** The overview, `doctor` and the metrics of real nodes report the same problems. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
+import { examineNode } from "../../../src/cli/doctor/node-examination.js";
+import { shapes } from "../../../src/services/overview/report.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import { eventually } from "../../support/eventually.js";
+import type { TestNode } from "../../support/test-node.js";
+import { run } from "../cli/support.js";
+import { clientAt, edgeOf, started, threeMembers } from "../edge/stage.js";
+
+const soon = (check: () => Promise<unknown>) => eventually(check, 200);
+
+async function listedAt({ url }: TestNode): Promise<string[]> {
+  const { problems } = shapes.overview.parse(await (await fetch(`${url}/overview`)).json());
+  return problems.map(({ severity, kind }) => `${severity} ${kind}`).sort();
+}
+
+/** Returns one item for each problem that the gauge counts, or `null` if the node does not export it. */
+async function countedAt({ url }: TestNode, gauge = "problems"): Promise<string[] | null> {
+  const text = await (await fetch(`${url}/metrics`)).text();
+  if (!text.includes(`# TYPE jangada_${gauge} gauge`)) return null;
+  const series = text.matchAll(
+    new RegExp(`^jangada_${gauge}\\{kind="(\\w+)",severity="(\\w+)"\\} (\\d+)$`, "gm"),
+  );
+  return [...series]
+    .flatMap(([, kind, severity, count]) => Array(Number(count)).fill(`${severity} ${kind}`))
+    .sort();
+}
+
+async function doctorAt({ url }: TestNode): Promise<string> {
+  return (await examineNode(new URL(url))).map(({ verdict, text }) => `${verdict} ${text}\n`).join("");
+}
+
+it("a new node has no problem anywhere, although it has never had a backup", async () => {
+  const node = await started();
+  const ofMachine = (problem: string): boolean => problem.includes("disk_");
+  for (const problems of [
+    await listedAt(node),
+    await countedAt(node),
+    await countedAt(node, "node_problems"),
+  ])
+    expect(problems?.filter((problem) => !ofMachine(problem))).toEqual([]);
+});
+
+it("a flooding client is printed by doctor and counted at every member, and concerns only its own node", async () => {
+  const [first, second] = await threeMembers();
+  const init = {
+    method: "POST",
+    headers: { "content-type": "application/x-ndjson" },
+    body: "1\n".repeat(1_000),
+  };
+  await soon(async () => {
+    for (let batch = 0; batch < 3; batch += 1)
+      await (await fetch(`${second!.url}/topic/messages?topic=a`, init)).text();
+    expect(await doctorAt(first!)).toMatch(/^warning flooding_client: HTTP publisher .* on node 2 /m);
+    expect(await countedAt(first!)).toContain("warning flooding_client");
+    expect(await countedAt(first!, "node_problems")).not.toContain("warning flooding_client");
+    expect(await countedAt(second!, "node_problems")).toContain("warning flooding_client");
+  });
+});
+
+it("without a leader, the metrics count what the overview lists, and doctor exits with 1", async () => {
+  const [first, ...others] = await threeMembers();
+  await Promise.all(others.map((node) => node.stop()));
+  await soon(async () => {
+    const listed = await listedAt(first!);
+    expect(listed).toEqual(expect.arrayContaining(["critical no_leader", "critical member_down"]));
+    expect(await countedAt(first!)).toEqual(listed);
+  });
+  const { code, stdout } = await run(["doctor", "--url", first!.url]);
+  expect([code, String(stdout)]).toEqual([1, expect.stringMatching(/^bad no_leader: /m)]);
+});
+
+it("--max-cluster-version is named as what holds the cluster, until the member restarts without it", async () => {
+  const first = await started({ peerPort: await freePort(), clusterVersionMax: NEWEST_CLUSTER_VERSION - 1 });
+  await soon(async () => expect(await countedAt(first)).toContain("warning cluster_version_held"));
+  const { code, stdout } = await run(["doctor", "--url", first.url]);
+  expect(String(stdout)).toMatch(/^hm {2}cluster_version_held: Node 1 holds .*--max-cluster-version/m);
+  expect(code).toBe(0);
+  await first.stop();
+  expect(await listedAt(await started({ dataDir: first.dataDir }))).not.toContain(
+    "warning cluster_version_held",
+  );
+});
+
+it("messages dropped at an edge are reported by the members, and by the edge for itself only", async () => {
+  const member = await started();
+  const edge = await edgeOf([member]);
+  const client = await clientAt(edge, { protocolVersion: 5, properties: { maximumPacketSize: 200 } });
+  await client.subscribeAsync("camera");
+  await (await clientAt(member)).publishAsync("camera", "x".repeat(1_000));
+  await soon(async () => {
+    expect(await doctorAt(member)).toMatch(
+      /^warning messages_dropped: .* 1 for the reason packet_too_large/m,
+    );
+    expect(await countedAt(edge, "node_problems")).toContain("warning messages_dropped");
+    expect(await countedAt(member)).toContain("warning messages_dropped");
+  });
+  expect(await countedAt(member, "node_problems")).not.toContain("warning messages_dropped");
+  expect(await countedAt(edge)).toBeNull();
+});
+
+it("a backup that is two days old is overdue, until the next one is confirmed", async () => {
+  const before = await started();
+  await before.stop();
+  const atMs = Date.now() - 48 * 3_600_000;
+  writeFileSync(join(before.dataDir, "groups/0/last-backup.json"), JSON.stringify({ atMs }));
+  const node = await started({ dataDir: before.dataDir });
+  expect(await listedAt(node)).toContain("warning backup_overdue");
+  const { code } = await run(["backup", join(before.dataDir, "new.backup"), "--url", node.url]);
+  expect(code).toBe(0);
+  expect(await listedAt(node)).not.toContain("warning backup_overdue");
+});

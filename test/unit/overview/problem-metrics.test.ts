@@ -1,0 +1,47 @@
+/** What a scrape of the problem gauges waits for, and how often it asks the cluster. */
+import { expect, it } from "vitest";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
+import { registerProblemMetrics } from "../../../src/services/overview/problem-metrics.js";
+import { problem } from "../../../src/services/overview/problems.js";
+import type { OverviewProblem } from "../../../src/services/overview/report.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+const diskFullAt = (node: string) => problem("disk_full", true, { node, cause: "", remedy: "" });
+const settle = () => new Promise((resolve) => setImmediate(resolve));
+
+function member() {
+  const [clock, metrics] = [new ManualClock(), createMetrics()];
+  /** One function for each time that the cluster was asked, which gives its response. */
+  const asked: ((problems: readonly OverviewProblem[]) => void)[] = [];
+  const problems = () => new Promise<readonly OverviewProblem[]>((resolve) => asked.push(resolve));
+  registerProblemMetrics(metrics, { problems, ownProblems: async () => [] }, { self: () => "1" }, clock);
+  const scrape = async (meanwhile = (): void => undefined): Promise<string[]> => {
+    const exposed = metrics.expose((name) => name.endsWith("problems"));
+    for (let turn = 0; turn < 5; turn += 1) await settle();
+    meanwhile();
+    return (await exposed).text.split("\n").filter((line) => line.startsWith("jangada_"));
+  };
+  return { clock, asked, scrape };
+}
+
+it("both gauges and all scrapes within a second share one query, and a resolved problem loses its series", async () => {
+  const { clock, asked, scrape } = member();
+  const expected = [
+    'jangada_problems{kind="disk_full",severity="critical"} 2',
+    'jangada_node_problems{kind="disk_full",severity="critical"} 1',
+  ];
+  expect(await scrape(() => asked[0]!([diskFullAt("1"), diskFullAt("2")]))).toEqual(expected);
+  expect([await scrape(), asked.length]).toEqual([expected, 1]);
+  clock.advance(1_000);
+  expect(await scrape(() => asked[1]!([]))).toEqual([]);
+});
+
+it("a scrape does not wait for a silent node, and the next one has the late result", async () => {
+  const { clock, asked, scrape } = member();
+  const giveUp = (): void => clock.advance(500);
+  expect([await scrape(giveUp), await scrape(giveUp), asked.length]).toEqual([[], [], 1]);
+  asked[0]!([diskFullAt("2")]);
+  await settle();
+  clock.advance(15_000);
+  expect(await scrape(giveUp)).toEqual(['jangada_problems{kind="disk_full",severity="critical"} 1']);
+});
