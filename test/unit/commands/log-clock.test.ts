@@ -68,7 +68,7 @@ describe("a log clock", () => {
   });
 
   it.each([HOUR_MS, -HOUR_MS])(
-    "corrects only the date when a majority's clocks are set by %i ms",
+    "corrects only the date, not log time, when a majority's clocks jump by %i ms",
     (jumpMs) => {
       clock.polled(pollOf(START_MS));
       own.jump(jumpMs);
@@ -85,7 +85,7 @@ describe("a log clock", () => {
   });
 
   describe("after a stop of the cluster", () => {
-    it("jumps over the downtime once, without the lag of the last entry", () => {
+    it("skips the downtime only once, minus the lag of the last entry", () => {
       log.lagMs = 5_000;
       clock.polled(pollOf(START_MS + HOUR_MS));
       expect(clock.polled(pollOf(START_MS + 2 * HOUR_MS))).toBe(0);
@@ -117,7 +117,7 @@ describe("a log clock", () => {
       { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 8, runningMs: null, counts: false },
       { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 9, runningMs: START_MS, counts: false },
     ])(
-      "decides whether a correction is downtime: %j",
+      "counts only a large, early correction as missed downtime, from cluster version 9: %j",
       ({ stepMs, afterMs, clusterVersion, runningMs, counts }) => {
         log.clusterVersion = clusterVersion;
         clock.polled(pollOf(START_MS, { runningMs }));
@@ -149,7 +149,7 @@ describe("a log clock", () => {
     expect(clock.nowMs()).toBe(log.timeMs);
   });
 
-  it("ignores a jump of the uptime", () => {
+  it("ignores a jump in the system's uptime", () => {
     clock.polled(pollOf(START_MS));
     uptimeGainMs = 72 * HOUR_MS;
     own.advance(1_000);

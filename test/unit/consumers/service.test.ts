@@ -99,7 +99,7 @@ describe("a pull", () => {
     expect(await failure).toBe("consumer_not_found");
   });
 
-  it("finds the messages of jobs that lie far apart", async () => {
+  it("finds the messages of jobs whose positions are far apart", async () => {
     const node = new Node();
     await node.put();
     await node.run(...jobs(...Array(1_000).fill("a")));

@@ -50,7 +50,7 @@ it.each<[Partial<DiskStatus>, string[]]>([
   [{ refuses: "growth" }, ["tick", "delete-topic"]],
   [{ refuses: "all" }, ["delete-topic"]],
   [{ refuses: "all", isPaused: true }, []],
-])("a disk with %j admits %j", (status, kinds) => {
+])("a disk with the status %j admits only the commands %j", (status, kinds) => {
   const { machine } = withUsers();
   const { admit } = admissionOf(() => machine, { disk: () => ({ ...FULL, ...status }) });
   const commands: Command[] = [publish("a"), { kind: "tick" }, { kind: "delete-topic", topic: "a" }];

@@ -149,7 +149,7 @@ describe("a node near its memory limit", () => {
     expect(ledger.isMemorySaturated).toBe(false);
   });
 
-  it("counts the memory of subscribers' topic lists, and rejects a long one that does not fit", () => {
+  it("counts the memory of subscribers' lists of retained messages, and rejects a long one that does not fit", () => {
     const { watch, fillTo } = watched();
     fillTo(1.19);
     const release = watch.reserveList(10_000);

@@ -38,7 +38,7 @@ it.each([
   [["damaged", "sound"], ["sound"]],
   [["damaged", "older"], ["older"]],
   [["damaged", "down", "full", "silent", "behind"], []],
-])("a damaged leader whose peers are %j hands over to %j", async (peers, expected) => {
+])("a damaged leader whose peers are %j transfers leadership to %j", async (peers, expected) => {
   const transfer = vi.fn(async () => "");
   const call = async (peer: string) => {
     if (peer === "older") throw new ClusterError("call_failed", "this release knows no such call");

@@ -137,7 +137,7 @@ it("a starting follower waits for the leader's time instead of using its own wal
   expect(clock.nowMs()).toBeCloseTo(voterMs + own.monotonicMs(), -4);
 });
 
-it("a follower among older releases takes the time from the log, which may lag behind the wall clocks", async () => {
+it("a follower among older releases adopts the log's time, even if it lags behind the wall clocks", async () => {
   isReadyLeader = false;
   hasOlderVoter = true;
   own.jump(HOUR_MS);

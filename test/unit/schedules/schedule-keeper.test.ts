@@ -323,11 +323,11 @@ describe("when the clock is set back", () => {
     ["@daily", DAY],
     ["0,30 0-1 * * *", 30 * MINUTE],
     [DAY, DAY],
-  ])("the fixed time of %s does not run twice", (rule, afterMidnightMs) => {
+  ])("the fixed-time schedule %s does not run twice", (rule, afterMidnightMs) => {
     setBack(10, rule, 2 * HOUR).expectNextRun(2 * HOUR + afterMidnightMs);
   });
 
-  it.each(["@daily", DAY])("by a year, the fixed time of %s runs on the corrected date", (rule) => {
+  it.each(["@daily", DAY])("by a year, the fixed-time schedule %s runs on the corrected date", (rule) => {
     setBack(10, rule, 365 * DAY + HOUR).expectNextRun(HOUR);
   });
 

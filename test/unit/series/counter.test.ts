@@ -50,7 +50,7 @@ it.each<[string, number[], total: number, resets: number, glitches: number]>([
   ["a net meter with a false zero", [5000, 4999, 0, 4998, 4997], -3, 0, 1],
   ["a net meter below zero", [-5000, -5001, 0, -5002, -5001], -1, 0, 1],
   ["floating-point jitter", [1000.1, 1000.099976, 1000.1, 1000.2], 0.1, 0, 0],
-])("computes the total without a jump for %s", (_, values, total, resets, glitches) => {
+])("a counter has the correct total and no jump for %s", (_, values, total, resets, glitches) => {
   for (const everyMs of [MINUTE_MS, HOUR_MS, 24 * HOUR_MS])
     expect(count(values, everyMs)).toMatchObject({
       total,
@@ -63,7 +63,7 @@ it.each<[string, number[], total: number, resets: number, glitches: number]>([
 it.each<[string, number[], number]>([
   ["error codes while a yield is zero", [1.1, 1.2, 0, 65535, 0, -1, 0, 0.1], 0.2],
   ["unrelated false values", [13423, 13424, 0, 6001, 13425, 13426], 3],
-])("drops %s if they are brief, and reports a jump otherwise", (_, values, total) => {
+])("a counter ignores %s if they are brief, and reports a jump otherwise", (_, values, total) => {
   expect(count(values).total).toBe(total);
   expect(count(values, 24 * HOUR_MS).jumps.count).toBeGreaterThan(0);
 });
@@ -78,7 +78,7 @@ it.each<[string, number[], number]>([
   ["a total that reads zero while it goes on counting", [397, 397.1, ...times(140, 0), 413.5], 16.5],
   ["a long gap", [500, 501, ...times(999, GAP), 1501, 1502], 1002],
   ["a reset during a long gap", [1199, 1200, ...times(999, GAP), 600, 601], 602],
-])("computes the total and reports a jump for %s", (_, values, total) => {
+])("a counter has the expected total and reports a jump for %s", (_, values, total) => {
   expect(count(values).total).toBe(total);
   expect(count(values).jumps.count).toBeGreaterThan(0);
 });
@@ -94,34 +94,37 @@ it.each<[string, number[]]>([
   ["too many false values", [8000, 8001, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 8011, 8012]],
   ["readings per interval", [0.31, 0.52, 0.24, 0.4, 0.38, 0.9, 0.3]],
   ["two meters on one topic", [100, 5000, 101, 5001, 102, 5002]],
-])("reports a jump for %s", (_, values) => {
+])("a counter reports a jump for %s", (_, values) => {
   expect(count(values).jumps.count).toBeGreaterThan(0);
 });
 
-it("counts all glitches, but lists only the latest ones", () => {
+it("a counter counts all glitches, but lists only the latest ones", () => {
   const { glitches } = count(Array.from({ length: 201 }, (_, at) => (at % 2 === 0 ? 9000 + at : 0)));
   expect([glitches.count, glitches.latest.length]).toEqual([100, EVENTS_MAX]);
   expect(glitches.latest.at(-1)).toEqual({ time: 199 * MINUTE_MS, from: 9198, to: 0, increase: 0 });
 });
 
-it.each([5, 15, 60])("counts a year of a daily solar yield that is read every %d minutes", (minutes) => {
-  const random = fc.sample(fc.noBias(fc.nat(1_000)), { seed: 1, numRuns: 9_973 });
-  const share = (at: number): number => random[at % random.length]! / 1_000;
-  for (const peak of [3, 50, 5_000]) {
-    const values: number[] = [];
-    let total = 0;
-    for (let day = 0; day < 365; day += 1) {
-      let today = 0;
-      for (let hour = 0; hour < 24; hour += minutes / 60) {
-        const sun = Math.max(0, Math.sin(((hour - 7) / 10) * Math.PI));
-        today += (peak * sun * share(day) ** 2 * share(values.length) * minutes) / 60;
-        values.push(Math.floor(today));
+it.each([5, 15, 60])(
+  "a counter has the correct total for a year of daily solar yields, read every %d minutes",
+  (minutes) => {
+    const random = fc.sample(fc.noBias(fc.nat(1_000)), { seed: 1, numRuns: 9_973 });
+    const share = (at: number): number => random[at % random.length]! / 1_000;
+    for (const peak of [3, 50, 5_000]) {
+      const values: number[] = [];
+      let total = 0;
+      for (let day = 0; day < 365; day += 1) {
+        let today = 0;
+        for (let hour = 0; hour < 24; hour += minutes / 60) {
+          const sun = Math.max(0, Math.sin(((hour - 7) / 10) * Math.PI));
+          today += (peak * sun * share(day) ** 2 * share(values.length) * minutes) / 60;
+          values.push(Math.floor(today));
+        }
+        total += Math.floor(today);
       }
-      total += Math.floor(today);
+      expect(count(values, minutes * MINUTE_MS)).toMatchObject({ total, glitches: { count: 0 } });
     }
-    expect(count(values, minutes * MINUTE_MS)).toMatchObject({ total, glitches: { count: 0 } });
-  }
-});
+  },
+);
 
 const change = fc.oneof(
   { weight: 12, arbitrary: fc.constantFrom(0, 0, 1, 2, 3, -1) },
@@ -136,7 +139,7 @@ const meter = fc.array(change, { minLength: 100, maxLength: 200 }).map((changes)
   });
 });
 
-it("gives the same result when it skips pages", () => {
+it("a counter gives the same result when it skips summarized pages", () => {
   let skipped = 0;
   const run = (values: number[], size: number, skips: boolean) => {
     const steps = times(values.length, 0);
@@ -158,7 +161,7 @@ it("gives the same result when it skips pages", () => {
   expect(skipped).toBeGreaterThan(200);
 });
 
-it("gives the same total when the range is split at any reading", () => {
+it("a counter gives the same total when its range is split at any reading", () => {
   const property = fc.property(meter, fc.nat(99), (values, split) => {
     const changes = [...values.keys()].filter((at) => at < split && values[at] !== values[at + 1]);
     const recent = values.map((value, at) => (at < (changes.at(-CONTEXT_CHANGES) ?? 0) ? GAP : value));

@@ -78,7 +78,7 @@ it("after the clock is set back, a cron schedule is rescheduled without publishi
   expect(minutesLeft(driver)["cron"]).toBe(1);
 });
 
-it("publishes a late message whose properties cannot be read", () => {
+it("a late delayed message is published even if its properties are malformed", () => {
   const driver = new Driver();
   driver.apply(
     { kind: "adopt-behaviour", clusterVersion: 8 },

@@ -46,7 +46,7 @@ it.each<[string, Coded]>([
   ["another command's byte with a flag set", [{ code: [0x01], flagBits: 0x08 }, { code: [0x09] }]],
   ["the byte of an actor", [{ code: [ACTOR] }]],
   ["a zero byte", [{ code: [0] }]],
-])("commands cannot have %s as their code", (_, codecs) => {
+])("the code table rejects a command whose code is %s", (_, codecs) => {
   expect(() => codeTable(codecs)).toThrow(/the code/);
 });
 

@@ -35,7 +35,7 @@ function driverAt(clusterVersion: number): Driver {
 it.each([
   [IMPORT, "90010174010001010137"],
   [ERASE, "90020174"],
-])("keeps the stored format of command %#", (command, hex) => {
+])("an import or erase command matches the expected bytes (case %#)", (command, hex) => {
   const bytes = Buffer.from(encodeEnvelope(envelopeOf(command)));
   expect([bytes[0], bytes.toString("hex").slice(-hex.length)]).toEqual([9, hex]);
   expect(decodeEnvelope(bytes).commands).toEqual([command]);

@@ -76,7 +76,7 @@ it("the idempotency table behaves like a plain list across random checkpoints an
   fc.assert(property, { seed: 8, numRuns: 200 });
 });
 
-it("the state file keeps its size when a slow user's keys outlast those of a busy one", async () => {
+it("the state file does not grow when a slow user's idempotency keys outlive those of a busy user", async () => {
   const dir = mkdtempSync(join(tmpdir(), "jangada-keys-"));
   const store = new LmdbStateStore({ dir });
   onTestFinished(() => store.close().then(() => rmSync(dir, { recursive: true })));

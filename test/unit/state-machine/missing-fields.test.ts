@@ -66,7 +66,7 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
     },
   );
 
-  it("a topic that alternates between kinds of message is a problem only if it sends a placeholder", () => {
+  it("a topic with alternating kinds of message is listed as a problem only if it sends a placeholder such as null", () => {
     const cluster = new Cluster(UPGRADE, HOT);
     for (const count of [1, 2, 12, 4]) {
       send(cluster, VALUE, count);
@@ -82,7 +82,7 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
     expect(send(cluster, BATTERY, 3)).toEqual(["d/1"]);
   });
 
-  it("an unavailable sensor is a problem for a rule that compares text", () => {
+  it('a sensor that sends "unavailable" is listed as a problem for a rule that compares text', () => {
     const cluster = new Cluster(UPGRADE, set("leak", { when: "= wet" }));
     send(cluster, "dry");
     expect(send(cluster, "unavailable", 3)).toEqual(["d/1"]);
@@ -93,7 +93,7 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
     ["another field", set("hot", { when: "u > 8" }), []],
     ["muting", mute("hot", HOUR), []],
     ["forgetting", { kind: "forget-topic", name: "hot", topic: "d/1" }, []],
-  ])("the problem is updated after %s", (_, command, topics) => {
+  ])("the list of missing-field problems is updated after %s", (_, command, topics) => {
     const cluster = new Cluster(UPGRADE, HOT, reports(1));
     send(cluster, '{"t":null}', 3);
     cluster.apply(command);
@@ -110,7 +110,7 @@ it.each([0, false, "off", { inner: 1 }])("the value %j does not count as missing
   expect(new Cluster(UPGRADE, PROBE, reports(1), reports(value)).pass(HOUR).news()).toEqual([]);
 });
 
-it("a rule without a wildcard needs no earlier value (ThingsBoard 13284)", () => {
+it("a missing-field rule without a wildcard raises its alarm without an earlier value (ThingsBoard 13284)", () => {
   const rule = set("probe", { ...MISSING, filter: "d/1", when: "is missing" });
   expect(new Cluster(UPGRADE, rule, publishOf("d/1", "nan")).pass(HOUR).sent).toMatchObject([
     { text: "probe: the value on d/1 has been missing for 30 minutes." },

@@ -71,7 +71,7 @@ it("an access change needs an administrator when it is applied, and open access 
   expect(outcome(driver, by(loginOf("b"), unblock))).toBe("done");
 });
 
-it("actors and logouts are written in version 6, a repeated actor in one byte", () => {
+it("actors and logouts need envelope version 6, in which a repeated actor takes one byte", () => {
   const cookie = { ...identity, cookie: "k" };
   const publish: Command = publishOf("x", "m");
   const logOut: Command = { kind: "log-out", user: "a", cookie: "k", expiresAtMs: START_MS };

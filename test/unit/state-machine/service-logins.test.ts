@@ -105,7 +105,7 @@ it("a persistent session keeps its grants across restarts and access changes, un
   expect(story(driver.apply(BLOCK))).toBe("session-displaced 1");
 });
 
-it("the grants of a session count as memory", () => {
+it("a session's grants from a login service count towards its memory", () => {
   const { machine } = served();
   const many = answered(Array.from({ length: 200 }, (_, nth) => `devices/${nth}/`.padEnd(50, "x")));
   const bytesOf = (identity: Identity) => machine.needsOf(open("c", { identity })).memory?.bytes ?? 0;

@@ -8,7 +8,7 @@ import { close, open, optionsOf, willOf } from "./session-script.js";
 const publish = (packetId: number) => publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
 
 describe("the limit on the total size of wills", () => {
-  it("counts their properties as well, which may be larger than the payload", () => {
+  it("counts their properties as well as their payloads", () => {
     const driver = new Driver({ willBytesMax: 10 });
     const will = (payload: number, properties: number) => ({
       will: willOf("w", {

@@ -52,7 +52,7 @@ test("a progress report with a window needs envelope version 6", () => {
   expect(decodeEnvelope(bytes)).toEqual(envelope);
 });
 
-test("the record of a member with a window is of version 6, and may have no messages", () => {
+test("the record of a member with a window has format version 6, and round-trips without messages", () => {
   const writer = new ByteWriter(16);
   encodeMember(writer, { window: 20, items: [] });
   const bytes = writer.take();

@@ -129,7 +129,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
   );
 });
 
-it("evicts from a budget exactly the messages that the manual's rule selects", async () => {
+it("a budget evicts exactly the messages that the manual's eviction rule selects", async () => {
   const message = fc.record({
     id: fc.oneof(fc.constant(1), fc.integer({ min: 2, max: 6 }), fc.integer({ min: 7, max: 60 })),
     bytes: fc.integer({ min: 200, max: 900 }),

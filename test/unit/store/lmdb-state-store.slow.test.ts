@@ -51,7 +51,7 @@ it("a file from a 32-bit system fails with store_version, and the error suggests
   });
 });
 
-it("opens a file whose last pages were freed before they were written, and uses them later", async () => {
+it("a file whose last pages were freed before they were written opens, and later uses those pages", async () => {
   const keys = Array.from({ length: 2_000 }, (_, i) => `k${i}`);
   const values = keys.map((key) => put(key, Buffer.alloc(100)));
   let store = await opened();

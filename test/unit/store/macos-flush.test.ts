@@ -23,7 +23,7 @@ it.each([
   ["darwin", "update-durable", "flushing x"],
   ["darwin", "update", 1],
   ["linux", "update-durable", 1],
-] as const)("a write on %s in mode %s gives %j when flushes fail", async (name, mode, outcome) => {
+] as const)("when flushes fail, a write on %s in mode %s results in %j", async (name, mode, outcome) => {
   const path = join(dir, "log");
   fs.writeFileSync(path, "");
   runOn(name);

@@ -165,11 +165,14 @@ it.each([
 it.each([
   [1, false],
   [4, true],
-])("writes trims version %i when mayStoreBacklogFloors is %s", async (version, mayStoreBacklogFloors) => {
-  const disk = new SimulatedDisk();
-  const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
-  store.append([new Stream().message(PICTURES, { qos: 0, payload: picture(30_000) })]);
-  await store.retain({ ...limits(undefined, 0), mayStoreBacklogFloors });
-  const path = disk.paths().find((path) => path.endsWith(".trims"))!;
-  expect(decodeTrims(await readWhole(disk, path), path).version).toBe(version);
-});
+])(
+  "the trims file is written in version %i when mayStoreBacklogFloors is %s",
+  async (version, mayStoreBacklogFloors) => {
+    const disk = new SimulatedDisk();
+    const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
+    store.append([new Stream().message(PICTURES, { qos: 0, payload: picture(30_000) })]);
+    await store.retain({ ...limits(undefined, 0), mayStoreBacklogFloors });
+    const path = disk.paths().find((path) => path.endsWith(".trims"))!;
+    expect(decodeTrims(await readWhole(disk, path), path).version).toBe(version);
+  },
+);

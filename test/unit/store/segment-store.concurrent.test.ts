@@ -85,7 +85,7 @@ describe("concurrent readers", () => {
   });
 });
 
-describe("a read that retention overtakes", () => {
+describe("a read that overlaps with retention", () => {
   /** A disk whose reads wait until `gate` resolves. */
   class SlowDisk extends SimulatedDisk {
     gate: Promise<void> = Promise.resolve();

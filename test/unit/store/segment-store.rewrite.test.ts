@@ -223,7 +223,7 @@ describe("the store's byte limit", () => {
     await expectWhole(store, stream);
   });
 
-  it("charges a session for its own messages, not for the files that they share", async () => {
+  it("charges a session only for its own messages, not for the whole files that contain them", async () => {
     const { store, stream } = await mixed(20);
     const holds = async () => (id: number) => (id === AUDIT ? 0 : Number.POSITIVE_INFINITY);
     await store.retain(policy({ bytesMax: 0, heldBytesMax: 4_000, holds }));

@@ -32,11 +32,11 @@ async function catchUp(sinks: readonly RecordingSink[]): Promise<number> {
   return store.reads;
 }
 
-it("sessions share the pages of their backlogs", async () => {
+it("persistent sessions with the same backlog share one store read", async () => {
   expect(await catchUp(Array.from({ length: 50 }, () => new SessionSink(4)))).toBe(1);
 });
 
-it("no subscriber misses a message outside its own backlog", async () => {
+it("a subscriber skips QoS 0 messages only within its own backlog", async () => {
   const sessions = [new SessionSink(4), new SessionSink(2)];
   const sinks = [...sessions, new RecordingSink()];
   await catchUp(sinks);

@@ -22,7 +22,7 @@ async function pass({ clock, store }: Bench, ms: number): Promise<void> {
   }
 }
 
-it("sends the first change at once, and then each topic's newest message once per interval", async () => {
+it("a latest-value subscriber gets the first change at once, and then each topic's newest message per interval", async () => {
   const bench = new Bench();
   const { sink, subscription } = latest(bench);
   bench.publish(["cars/1"]);
@@ -36,7 +36,7 @@ it("sends the first change at once, and then each topic's newest message once pe
   expect([subscription.cursor, bench.clock.nextTimerMs]).toEqual([6, null]);
 });
 
-it("resumes with one read for each changed topic, however long the history is", async () => {
+it("a latest-value subscriber resumes with one read per changed topic, however long the history is", async () => {
   const bench = new Bench();
   bench.publish(["cars/unchanged"]);
   for (const name of cars(5)) bench.publish(new Array(2_000).fill(name));
@@ -47,7 +47,7 @@ it("resumes with one read for each changed topic, however long the history is", 
   expect(bench.store.reads).toBe(5);
 });
 
-it("searches 100,000 topics only if many of them have changed", async () => {
+it("latest-value delivery scans 100,000 topics only if many of them have changed", async () => {
   const bench = new Bench();
   bench.publish(cars(100_000), 0);
   const { sink } = latest(bench);
@@ -60,7 +60,7 @@ it("searches 100,000 topics only if many of them have changed", async () => {
 });
 
 it.each(["publish", "snapshot", "stall", "close"])(
-  "searches many topics in steps, and stays correct if a %s happens in between",
+  "latest-value delivery scans many topics in steps, and stays correct across a %s",
   async (kind) => {
     const bench = new Bench();
     bench.publish(cars(10_000), 0);
@@ -86,7 +86,7 @@ it.each(["publish", "snapshot", "stall", "close"])(
   },
 );
 
-it("counts the memory of changed topics until the subscriber leaves", async () => {
+it("the memory of changed topics is counted until the latest-value subscriber leaves", async () => {
   const bench = new Bench();
   const sink = Object.assign(new RecordingSink(), { isDrained: () => false });
   const { subscription } = latest(bench, {}, sink);
@@ -97,7 +97,7 @@ it("counts the memory of changed topics until the subscriber leaves", async () =
   expect(bench.brokers.notedBytes).toBe(0);
 });
 
-it("shares encodings among subscribers that arrived at different times", async () => {
+it("latest-value subscribers that arrived at different times share encodings", async () => {
   const bench = new Bench();
   const sinks: RecordingSink[] = [];
   for (let step = 0; step < 800; step += 1) {
@@ -111,7 +111,7 @@ it("shares encodings among subscribers that arrived at different times", async (
   expect(encoder.calls).toBeLessThanOrEqual(11);
 });
 
-it("delivers every topic in turn to a subscriber that is slower than the publishers", async () => {
+it("a latest-value subscriber that is slower than the publishers gets every topic in turn", async () => {
   const bench = new Bench({ catchUpPageMessagesMax: 2 });
   const { sink, subscription } = latest(bench, { latestMs: 10 });
   for (let step = 0; step < 30; step += 1) {
@@ -125,7 +125,7 @@ it("delivers every topic in turn to a subscriber that is slower than the publish
   expect(sink.positions.at(-1)).toBeGreaterThan(200);
 });
 
-it("picks no messages until the connection has drained", async () => {
+it("latest-value delivery picks no messages until the connection has drained", async () => {
   const bench = new Bench();
   let isDrained = false;
   const { sink } = latest(bench, {}, Object.assign(new RecordingSink(), { isDrained: () => isDrained }));
@@ -138,7 +138,7 @@ it("picks no messages until the connection has drained", async () => {
   expect(sink.log).toEqual([[3]]);
 });
 
-it("reports a gap only for a newest message that is neither stored nor retained", async () => {
+it("a latest-value subscriber gets a gap only for a newest message that is neither stored nor retained", async () => {
   const bench = new Bench();
   const messages = bench.publish(["cars/lost", "cars/moved", "cars/retained", "cars/moved"]);
   for (const { topic } of messages) bench.store.trim(topic.id, 3);
@@ -148,7 +148,7 @@ it("reports a gap only for a newest message that is neither stored nor retained"
   expect(readers.map(({ sink }) => sink.log)).toEqual([["gap 0-1", [3, 4]], [[3, 4]]]);
 });
 
-it("reports a gap for a changed topic that was removed when empty", async () => {
+it("a latest-value subscriber gets a gap for a changed topic that was removed when empty", async () => {
   const bench = new Bench();
   const connected = latest(bench);
   bench.publish(["cars/1"]);
@@ -159,7 +159,7 @@ it("reports a gap for a changed topic that was removed when empty", async () => 
   expect([connected.sink.log, resumed.sink.log]).toEqual([["gap 0-1"], ["gap 0-1"]]);
 });
 
-it("applies a filter change only to later messages, and loses nothing of the filters that stay", async () => {
+it("a latest-value filter change applies only to later messages, and loses nothing of the remaining filters", async () => {
   const bench = new Bench();
   const { sink, subscription } = latest(bench);
   bench.publish(["cars/1", "cars/2", "vans/hidden"]);
@@ -169,7 +169,7 @@ it("applies a filter change only to later messages, and loses nothing of the fil
   expect(sink.positions).toEqual([1, 4, 5]);
 });
 
-it("ends a subscription whose only topic is deleted, or whose read fails", async () => {
+it("a latest-value subscription ends when its only topic is deleted or its read fails", async () => {
   const bench = new Bench();
   bench.publish(cars(3));
   const readers = cars(3).map((name) => latest(bench, { filters: filterSet(name), after: 0 }));
@@ -190,7 +190,7 @@ const STEP = fc.record({
   count: fc.nat(4),
 });
 
-it("reaches the same final state as a full subscriber, across reconnects, snapshots, retention and deletions", async () => {
+it("a latest-value subscriber reaches a full one's state across reconnects, snapshots, retention and deletions", async () => {
   const property = fc.asyncProperty(fc.array(STEP, { maxLength: 60, size: "max" }), async (steps) => {
     const bench = new Bench({
       catchUpPageMessagesMax: 3,
