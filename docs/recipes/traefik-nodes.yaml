@@ -6,7 +6,7 @@ http:
       entryPoints: [http]
       rule: PathPrefix(`/`)
       middlewares: [prefix, another]
-      service: nodes
+      service: ready-or-running
     streams:
       entryPoints: [http]
       rule: Header(`Accept`, `text/event-stream`)
@@ -31,10 +31,19 @@ http:
         # accessControlAllowOriginList: [https://pages.example]
 
   services:
+    ready-or-running:
+      failover: { service: nodes, fallback: running-nodes }
     nodes:
       loadBalancer:
-        # A node that is not ready gets nothing.
         healthCheck: { path: /readyz, interval: 1s, timeout: 1s }
+        servers:
+          - url: http://127.0.0.1:8080
+          - url: http://127.0.0.1:8081
+          - url: http://127.0.0.1:8082
+    # Without a quorum, a node that has finished starting still serves the dashboard, logins, /overview, /metrics and local reads.
+    running-nodes:
+      loadBalancer:
+        healthCheck: { path: /, method: HEAD, interval: 1s, timeout: 1s }
         servers:
           - url: http://127.0.0.1:8080
           - url: http://127.0.0.1:8081

@@ -1,4 +1,5 @@
-/** The changes that a reader makes to a recipe: addresses, the number of nodes, and the lines for the world. Pure. */
+/** The edits that a reader makes to a recipe: its addresses, the number of nodes, and the commented lines for public use. */
+import { randomUUID } from "node:crypto";
 
 /** Ports that stand in the recipes, and those that stand for them here. */
 export interface Ports {
@@ -42,13 +43,14 @@ function withoutNodesFrom(recipe: string, count: number): string {
     .join("\n");
 }
 
-/** The balancer of docker-compose.cluster.yml with the addresses of a recipe. */
+/** Gives a Compose load balancer the addresses of a recipe. Its internal socket gets a unique name, so that several can run at once. */
 export function uncontained(balancer: string): string {
   return balancer
-    .replace(/node(\d):8080/g, (_, node) => `127.0.0.1:${FIRST_HTTP + Number(node) - 1}`)
-    .replace(/node(\d):1883/g, (_, node) => `127.0.0.1:${FIRST_MQTT + Number(node) - 1}`)
-    .replace("bind :8080", `bind 127.0.0.1:${FRONT}`)
-    .replace("bind :1883", `bind 127.0.0.1:${FRONT_MQTT}`);
+    .replaceAll("abns@", `abns@${randomUUID()}-`)
+    .replace(/node(\d):(?:8080|8443)/g, (_, node) => `127.0.0.1:${FIRST_HTTP + Number(node) - 1}`)
+    .replace(/node(\d):(?:1883|8883)/g, (_, node) => `127.0.0.1:${FIRST_MQTT + Number(node) - 1}`)
+    .replace(/bind :(8080|8443)/, `bind 127.0.0.1:${FRONT}`)
+    .replace(/bind :(1883|8883)/, `bind 127.0.0.1:${FRONT_MQTT}`);
 }
 
 /** A certificate with its key, and a file that has both. */

@@ -13,13 +13,14 @@ export class Stage {
   readonly directory = temporaryDirectory("recipes");
   readonly #places = new Map<string, Place>();
 
-  /** Starts all proxies; `variant` tells them from those of another call. */
+  /** Starts the proxies. `variant` distinguishes them from those of another call. */
   async build(
     variant: string,
     nodes: FrontOptions["nodes"],
     edit = (recipe: string, _name: ProxyName): string => recipe,
+    names = PROXY_NAMES,
   ): Promise<void> {
-    const starting = PROXY_NAMES.map(async (name) => {
+    const starting = names.map(async (name) => {
       const key = `${name}-${variant}`;
       const directory = join(this.directory, key);
       const front = Front.start(PROXIES[name], { nodes, directory, edit: (recipe) => edit(recipe, name) });
