@@ -121,7 +121,10 @@ export function rowsOf<Row extends object>(
   return paged<Row>(send, { path, query: { ...query, limit } }, field, shape, cursorName);
 }
 
-/** Returns the `consistency` query parameter that corresponds to the `--local` flag. */
+/**
+ * Returns the `consistency` query parameter that corresponds to the `--local` flag. If a read with this
+ * parameter finds no leader, its error advises the flag.
+ */
 export function consistencyOf({ local }: { readonly local?: boolean }): Query {
   return { consistency: local === true ? "local" : undefined };
 }

@@ -58,10 +58,13 @@ export function timeoutFailure({ origin }: URL): ClientFailure {
 }
 
 /**
- * Converts an HTTP error response to a `ClientFailure` with the node's error code. Throws `SilenceError` if
- * reading the body times out.
+ * Converts an HTTP error response to a `ClientFailure` with the node's error code. `hasLocalFlag` says whether
+ * the command accepts `--local`. Throws `SilenceError` if reading the body times out.
  */
-export async function failureOfResponse({ head, body }: HttpResponse): Promise<ClientFailure> {
+export async function failureOfResponse(
+  { head, body }: HttpResponse,
+  hasLocalFlag = false,
+): Promise<ClientFailure> {
   const { statusCode = 0, statusMessage, headers } = head;
   const text = await textOf(body).catch((error: unknown) => {
     if (error instanceof SilenceError) throw error;
@@ -74,10 +77,14 @@ export async function failureOfResponse({ head, body }: HttpResponse): Promise<C
   } = problemIn(text);
   const retryAfterMs = retryAfterMsIn(headers["retry-after"]);
   const retryable = RETRYABLE_STATUSES.has(statusCode);
+  const advised = detail.replace(LOCAL_READ_ADVICE, hasLocalFlag ? ", or ask with --local" : "");
   return withRemedy(
-    new ClientFailure(code, oneLine(inCommandWords(detail, retryAfterMs)), { retryable, retryAfterMs }),
+    new ClientFailure(code, oneLine(inCommandWords(advised, retryAfterMs)), { retryable, retryAfterMs }),
   );
 }
+
+/** A node without a leader adds this to the errors of many routes, but only a few commands can follow it. */
+const LOCAL_READ_ADVICE = ", or ask for ?consistency=local";
 
 /**
  * The routes that older nodes lack, each with the feature name to use in error messages. The first match
@@ -116,7 +123,6 @@ export function withUpgradeAdvice(failure: unknown, base: URL, path: string): un
  * equivalents.
  */
 const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
-  ["ask for ?consistency=local", "ask with --local"],
   ["use ?from=earliest", "use --from earliest"],
   ["POST /topics to create it", "create it with jangada topics create"],
   ["GET /sessions lists them", "jangada sessions ls lists them"],

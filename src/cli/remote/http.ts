@@ -90,8 +90,11 @@ export function withRetryAfter<Result>(task: () => Promise<Result>): Promise<Res
  */
 export async function open(base: URL, request: NodeRequest): Promise<HttpResponse> {
   const { path, query, signal, responseMsMax: silenceMsMax = SILENCE_MS_MAX, ...parts } = request;
+  // In a read of a command that accepts `--local`, `consistencyOf` adds this key even without the flag.
+  const hasLocalFlag = parts.method === "GET" && query !== undefined && "consistency" in query;
   try {
-    return await openAt(addressAt(base, path, query), { ...parts, ...(signal && { signal }), silenceMsMax });
+    const asked = { ...parts, ...(signal && { signal }), silenceMsMax };
+    return await openAt(addressAt(base, path, query), asked, hasLocalFlag);
   } catch (failure) {
     const other = withoutSlashes(path);
     if (other !== path && failure instanceof ClientFailure && ESCAPED_SLASH_ERRORS.test(failure.code))
@@ -100,7 +103,7 @@ export async function open(base: URL, request: NodeRequest): Promise<HttpRespons
   }
 }
 
-async function openAt(url: URL, asked: HttpRequest): Promise<HttpResponse> {
+async function openAt(url: URL, asked: HttpRequest, hasLocalFlag: boolean): Promise<HttpResponse> {
   const proof = credentialsFor(url);
   const fail = (cause: unknown): never => {
     throw connectionFailure(cause, url);
@@ -115,11 +118,11 @@ async function openAt(url: URL, asked: HttpRequest): Promise<HttpResponse> {
   const warning = headers[WARNING_HEADER]?.toString();
   if (isNewWarning(warning)) noteWarning(warning);
   if (statusCode < 300) return { head: response.head, body: withFailures(response.body, url) };
-  const problem = await failureOfResponse(response).catch(fail);
+  const problem = await failureOfResponse(response, hasLocalFlag).catch(fail);
   // Retry a 401 if the administrator secret in the node's data directory has changed since the request was
   // sent. That means that the node has just started and written a new secret.
   if (statusCode === 401 && credentialsFor(url).mqtt.password !== proof.mqtt.password)
-    return await openAt(url, asked);
+    return await openAt(url, asked, hasLocalFlag);
   throw problem;
 }
 
