@@ -3,12 +3,14 @@
  * would harm the cluster. A template cannot do this, because Helm does not render one for a rollback.
  */
 import { execFileSync } from "node:child_process";
-import { createHmac } from "node:crypto";
+import { createHmac, X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
+import { isIP } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import tls from "node:tls";
 
 /** The revision that is about to be deployed, as upgrade-check.yaml describes it. */
 const TARGET = JSON.parse(process.env.TARGET);
@@ -34,12 +36,18 @@ async function send(client, options, body) {
   return { status: response.statusCode, body: await text(response) };
 }
 
+/** Some releases of Node, such as 24.17 and 24.18, never find an IPv6 address in a certificate by themselves. */
+function checkServerIdentity(host, certificate) {
+  if (isIP(host) && new X509Certificate(certificate.raw).checkIP(host)) return undefined;
+  return tls.checkServerIdentity(host, certificate);
+}
+
 /** Calls the Kubernetes API. Resolves with `null` if the object does not exist. */
 async function kubernetes(path, method = "GET") {
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env;
   const headers = { authorization: `Bearer ${readFileSync(`${ACCOUNT}/token`, "utf8")}` };
   const ca = readFileSync(`${ACCOUNT}/ca.crt`);
-  const { status, body } = await send(https, { host, port, path, method, headers, ca });
+  const { status, body } = await send(https, { host, port, path, method, headers, ca, checkServerIdentity });
   if (status === 404) return null;
   if (status >= 300) throw new Error(`${method} ${path}: ${body}`);
   return JSON.parse(body);
@@ -81,13 +89,18 @@ async function listPods() {
   return (await kubernetes(`/api/v1/namespaces/${TARGET.namespace}/pods?${query}`)).items;
 }
 
-/** Returns the cluster's versions and number of voters. They are missing if all ready members run 1.0.0. */
+/**
+ * Returns the cluster's versions, number of voters and fault tolerance. Release 1.1.0 does not report the
+ * tolerance, and 1.0.0 reports nothing, so this prefers the response of a newer member.
+ */
 async function clusterOf(members) {
+  let cluster = {};
   for (const member of members.filter((one) => one.isReady)) {
     const { status, body } = await callMember(member, "/cluster/check");
-    if (status === 200) return JSON.parse(body);
+    if (status === 200) cluster = JSON.parse(body);
+    if (cluster.tolerance !== undefined) break;
   }
-  return {};
+  return cluster;
 }
 
 /** A node exits when it is removed from the cluster, so exactly the pods that stay must be ready. */
@@ -105,14 +118,26 @@ async function checkShrinking(members) {
  * Kubernetes replaces the pods from the highest number down, and waits for each. It does not look at the pods
  * with lower numbers, so those that are down stay down while it stops a healthy one.
  */
-function checkQuorum(members) {
+async function checkQuorum(members) {
   const first = members.findLastIndex((member) => member.isReady && member.isOutdated);
-  const down = members.filter((member, ordinal) => ordinal < first && !member.isReady);
-  if (down.length === 0 || members.length - down.length - 1 > members.length / 2) return;
-  throw new Error(
-    `restarting ${members[first].name} would cost the quorum, because these pods are not ready: ${namesOf(down)}. ` +
-      `Try again when they are. ${see("Upgrading while a member is down")}`,
-  );
+  if (first === -1) return;
+  const remedy = see("Upgrading while a member is down");
+  // One or two members always lose their quorum during a restart, so their tolerance is no reason to refuse.
+  const { tolerance } = members.length > 2 ? await clusterOf(members) : {};
+  const down = members.slice(0, first).filter((member) => !member.isReady);
+  if (down.length > 0 && members.length - down.length - 1 <= members.length / 2)
+    throw new Error(
+      `restarting ${members[first].name} would cost the quorum, because these pods are not ready: ${namesOf(down)}. ` +
+        `Try again when they are. ${tolerance ? `${tolerance.summary} ` : ""}${remedy}`,
+    );
+  // The cluster also knows of faults in ready pods, such as a broken link. The broken pods that Kubernetes
+  // replaces first will be ready before it stops a healthy one.
+  const replacedFirst = members.slice(first).filter((member) => !member.isReady);
+  if (tolerance !== undefined && tolerance.failures + replacedFirst.length < 1)
+    throw new Error(
+      `restarting the members in turn would cost the quorum. ${tolerance.summary} ` +
+        `Run jangada doctor in a member's pod, and repair what it reports. ${remedy}`,
+    );
 }
 
 async function checkVersion(members) {
@@ -180,7 +205,7 @@ async function check(isLastAttempt) {
   await checkShrinking(members);
   const kept = members.slice(0, TARGET.members);
   if (kept.some((member) => member.isReady)) {
-    if (TARGET.isRolling) checkQuorum(kept);
+    if (TARGET.isRolling) await checkQuorum(kept);
     await checkVersion(kept);
     if (pods.length > 1 || TARGET.members > 1) await checkSecret(kept, pods);
   } else if (TARGET.isRolling && kept.length > 1 && kept.some((member) => member.isOutdated)) {

@@ -1,14 +1,14 @@
-/** A self-signed certificate for 127.0.0.1. */
+/** A self-signed certificate for one IP address. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Certificate } from "./recipe-text.js";
 
-export function certify(directory: string): Certificate {
+export function certify(directory: string, address = "127.0.0.1"): Certificate {
   const [certificate, key, both] = ["fullchain.pem", "key.pem", "both.pem"].map((name) =>
     join(directory, name),
   ) as [string, string, string];
-  const subject = ["-subj", "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1"];
+  const subject = ["-subj", `/CN=${address}`, "-addext", `subjectAltName=IP:${address}`];
   const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
   const files = ["-keyout", key, "-out", certificate];
   execFileSync("openssl", ["req", "-x509", ...newKey, ...subject, ...files], { stdio: "ignore" });

@@ -1,6 +1,6 @@
 /** The chart as Helm lints and renders it, without a cluster. releases.test.ts runs it. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
@@ -45,10 +45,10 @@ const NOT_OFFERED =
 const directory = temporaryDirectory("rendering");
 afterAll(() => removeDirectory(directory));
 
-function helm(command: string, values: object): string {
+function helm(command: string, values: object, kubeVersion = "1.30.0", chart = CHART): string {
   const file = join(directory, "values.json");
   writeFileSync(file, JSON.stringify({ image: { repository: "registry.example:5000/jangada" }, ...values }));
-  const args = [...command.split(" "), CHART, "--values", file, "--kube-version", "1.30.0"];
+  const args = [...command.split(" "), chart, "--values", file, "--kube-version", kubeVersion];
   const env = { ...process.env, KUBECONFIG: join(directory, "no-cluster") };
   return execFileSync("helm", args, { env, cwd: repositoryRoot(), encoding: "utf8", stdio: "pipe" });
 }
@@ -104,6 +104,21 @@ it("has the package's version, as the recipes' images have", () => {
   );
   for (const recipe of ["kubernetes", "kubernetes-edges"])
     expect(readText(`docs/recipes/${recipe}.yaml`)).toContain(`image: jangada:${version}\n`);
+});
+
+it.each([
+  ["1.34.9", false],
+  ["1.35.0", true],
+  ["1.35.3-eks-1234", true],
+  ["1.35.4-gke.100", false],
+])("on Kubernetes %s, the notes warn that a broken pod is not replaced: %s", (kubeVersion, warns) => {
+  // Helm prints the notes only when it installs, and then takes the version from a cluster. So render them as an object.
+  const chart = join(directory, kubeVersion);
+  cpSync(CHART, chart, { recursive: true });
+  const notes = readText(`${CHART}/templates/NOTES.txt`);
+  writeFileSync(join(chart, "templates/notes.yaml"), `text: {{ tpl ${JSON.stringify(notes)} . | toJson }}`);
+  const rendered = helm("template jangada --show-only templates/notes.yaml", {}, kubeVersion, chart);
+  expect(parse(rendered).text.includes("replaces no pod while one is not ready")).toBe(warns);
 });
 
 it.each([{}, { members: 1, admin: { enabled: false } }, EVERYTHING])("passes helm lint (%#)", (values) => {
