@@ -47,10 +47,14 @@ from_conda() {
   done
 }
 
+image_node_major() {
+  sed -n 's/^ARG BASE_IMAGE=node:\([0-9]*\).*/\1/p' Dockerfile
+}
+
 # Switches to the Dockerfile's major version of Node.
 use_image_node() {
   local major
-  major=$(sed -n 's/^ARG BASE_IMAGE=node:\([0-9]*\).*/\1/p' Dockerfile)
+  major=$(image_node_major)
   [[ $(node --version 2> /dev/null) != "v$major".* ]] || return 0
   conda_environment node "nodejs=$major" && export PATH="$tools/node/bin:$PATH"
 }
@@ -94,4 +98,14 @@ install_integration_programs() {
 
 install_nginx() {
   from_debian nginx /usr/lib/nginx/modules/ngx_stream_module.so=libnginx-mod-stream
+}
+
+# Installs a minimal Debian system into $tools/debian, for containers. It needs root.
+install_debian_tree() {
+  [ ! -d "$tools/debian" ] || return 0
+  from_debian debootstrap
+  rm -rf "$tools/debian.new"
+  mkdir -p "$tools"
+  debootstrap --variant=minbase bookworm "$tools/debian.new" > /dev/null
+  mv "$tools/debian.new" "$tools/debian"
 }
