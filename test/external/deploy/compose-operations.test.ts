@@ -1,10 +1,10 @@
 /**
- * Runs the manual's Compose commands for backups, restores and secret rotation. Each test has a copy of the
- * Compose files, because the manual tells the reader to edit them.
+ * Runs the manual's Compose commands for backups, restores, recovery and secret rotation. Each test has a
+ * copy of the Compose files, because the manual tells the reader to edit them.
  */
-import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort, isReady } from "../../../load/lib/support.js";
@@ -14,6 +14,7 @@ import { readText } from "../../tidy/source.js";
 import { clear, uniqueName } from "./engine.js";
 
 const COMMAND_MS_MAX = 900_000;
+const POLL = { timeout: 60_000, interval: 250 };
 const SINGLE = "docker-compose.yml";
 const CLUSTER = "docker-compose.cluster.yml";
 
@@ -33,7 +34,7 @@ async function createProject(file: string) {
   const url = `http://127.0.0.1:${env.HTTP_PORT}`;
   const type = (command: string) =>
     run("sh", ["-c", `exec < /dev/null; cd "$0" && ${command}`, folder], env, COMMAND_MS_MAX);
-  const ready = () => expect.poll(() => isReady(url), { timeout: 60_000, interval: 250 }).toBe(true);
+  const ready = () => expect.poll(() => isReady(url), POLL).toBe(true);
 
   function edit(from: string, to: string) {
     const text = readFileSync(join(folder, file), "utf8");
@@ -59,7 +60,7 @@ async function createProject(file: string) {
     await type("docker compose down --volumes");
     await clear(["rmi", name]);
   });
-  return { folder, type, edit, publish, payloads };
+  return { name, url, folder, type, edit, publish, payloads };
 }
 
 it.each([
@@ -85,6 +86,65 @@ it.each([
   }
   await publish("after the restore");
   expect(await payloads()).toEqual(["before the backup", "after the restore"]);
+});
+
+describe("recovery from quorum loss", () => {
+  const [, recover = ""] = /```sh\n(docker\/recover.*)\n```/.exec(readText("docker/README.md")) ?? [];
+
+  it("refuses while another node has data, and rebuilds the cluster once two volumes are lost", async () => {
+    const { name, url, folder, type, publish, payloads } = await createProject(CLUSTER);
+    await type("docker compose up --wait");
+    await publish("before the loss");
+    await expect(type(recover)).rejects.toThrow("the cluster needs no recovery");
+    await type("docker compose stop node2 node3");
+    await expect(type(recover)).rejects.toThrow("node2 still has its data");
+    await type("docker compose up --wait");
+    await publish("after the refusals");
+    await expect
+      .poll(() => type("docker compose exec -T node1 jangada history a"), POLL)
+      .toContain("refusals");
+
+    await type(
+      `docker compose rm --stop --force node2 node3 && docker volume rm ${name}_data2 ${name}_data3`,
+    );
+    await type("docker compose up --detach");
+    await expect.poll(() => isReady(url), POLL).toBe(false);
+    for (const path of ["/", "/overview", "/metrics", "/topics/a/messages"])
+      await expect.poll(async () => (await fetch(`${url}${path}`)).status, POLL).toBe(200);
+
+    await expect(type(recover.replace("node1", "node3"))).rejects.toThrow("node1 still has its data");
+    await type(recover);
+    await publish("after the recovery");
+    expect(await payloads()).toEqual(["before the loss", "after the refusals", "after the recovery"]);
+    const [backup = "", ...more] = readdirSync(folder).filter((file) => file.includes(".backup"));
+    expect([statSync(join(folder, backup)).mode & 0o777, more]).toEqual([0o600, []]);
+
+    // The rebuilt cluster survives the loss of the former survivor.
+    await type("docker compose stop node1");
+    await expect.poll(() => type("docker compose exec -T node2 jangada pub a last"), POLL).toBeDefined();
+  });
+
+  it("continues after it was interrupted at the backup, and after it has emptied a volume", async () => {
+    const { name, folder, type, publish, payloads } = await createProject(CLUSTER);
+    await type("docker compose up --wait");
+    await publish("before the loss");
+    await expect.poll(() => type("docker compose exec -T node1 jangada history a"), POLL).toContain("loss");
+    await type(`docker compose down && docker volume rm ${name}_data2 ${name}_data3`);
+
+    const script = readText("docker/recover.sh");
+    for (const [step, interrupted] of [
+      ["jangada backup -", "false"],
+      ["jangada restore - > /dev/null", '[ "$JANGADA_NODE_ID" != 1 ] && jangada restore -'],
+    ] as const) {
+      expect(script).toContain(step);
+      writeFileSync(join(folder, "docker/recover.sh"), script.replace(step, interrupted));
+      await expect(type(recover)).rejects.toThrow();
+    }
+    expect(await type("docker compose run --rm --no-deps --entrypoint ls node1 -A /data")).toBe("");
+    writeFileSync(join(folder, "docker/recover.sh"), script);
+    await type(recover);
+    expect(await payloads()).toEqual(["before the loss"]);
+  });
 });
 
 it("rotates the cluster secret, and accepts a publish after each restart", async () => {
