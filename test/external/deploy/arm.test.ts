@@ -81,7 +81,7 @@ it.each([
   { cpu: "arm", debian: "armhf", qemu: "qemu-arm-static" },
   { cpu: "arm64", debian: "arm64", qemu: "qemu-aarch64-static" },
 ])(
-  "on $cpu, a node keeps its data through a stop and a kill, and it can move here",
+  "on $cpu, a node keeps its data through a stop and a kill, and its backup is restored on this machine",
   async ({ cpu, debian, qemu }) => {
     const root = temporaryDirectory(cpu);
     onTestFinished(() => removeDirectory(root));

@@ -1,4 +1,4 @@
-/** Every campaign and benchmark in the short form of docs/campaigns.md, as it is written: it ends with 0, and has something to show. */
+/** Runs the short campaigns and benchmarks of docs/campaigns.md. Each must exit with 0 and print a result. */
 import { expect, it } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.js";
 import { commandsOf } from "../../integration/docs/doc-commands.js";
@@ -12,6 +12,6 @@ const commands = ["Campaigns", "Suites that need other programs", "Benchmarks"].
 
 it.each(commands.filter((command) => command !== "npm run suite deploy"))("%s", async (command) => {
   const said = await run("sh", ["-c", command], {}, COMMAND_MS_MAX);
-  // npm repeats the command in lines that begin so.
+  // npm echoes the command in lines that start with "> ".
   expect(said.split("\n").filter((line) => !line.startsWith("> "))).not.toEqual([]);
 });

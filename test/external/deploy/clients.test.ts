@@ -1,4 +1,4 @@
-/** What a newcomer installs to talk to a node, by the commands of its pages: the package for JavaScript, and what the chat in Python needs. */
+/** Installs the JavaScript client and the Python chat's dependencies with the commands of their READMEs. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -24,13 +24,13 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-it("the client for JavaScript", async () => {
+it("the JavaScript client installs as its README says, and the example receives its own message", async () => {
   const page = readText("clients/js/README.md");
   const [pack = "", install = "", ...others] = commandsOf(page, "Install");
   expect(others).toEqual([]);
   const project = join(directory, "project");
   mkdirSync(project);
-  // The clone lies beside the project in the page, and stays as it is here.
+  // The README has the clone next to the project. Pack into the temporary folder instead, so that the clone stays unchanged.
   await run("sh", ["-c", `${pack} --pack-destination ${directory}`], {}, COMMAND_MS_MAX);
   const command = install.replace("../jangada/", "../");
   await run("sh", ["-c", `cd ${project} && npm init --yes && ${command}`], {}, COMMAND_MS_MAX);
@@ -45,7 +45,7 @@ it("the client for JavaScript", async () => {
   expect(line).toBe("readings/1 { celsius: 21 }");
 });
 
-it("the chat in Python", async () => {
+it("the Python chat installs as its README says, and receives its own message", async () => {
   const [install = "", chat = ""] = commandsOf(readText("clients/chat/README.md"), "Chat").filter((text) =>
     /^(pip|python3) /.test(text),
   );
@@ -55,7 +55,7 @@ it("the chat in Python", async () => {
   await run("sh", ["-c", install], env, COMMAND_MS_MAX);
   const command = `exec ${chat.replace(/127\.0\.0\.1:\d+/, `127.0.0.1:${node.mqtt.port}`)}`;
   const talker = await Child.start("sh", ["-c", command], { cwd: repositoryRoot(), env });
-  // Who speaks before being connected does not hear it.
+  // Repeat the message, because the chat does not receive one that it sends before it is connected.
   const speaking = setInterval(() => talker.write("oi"), SPEAK_EVERY_MS);
   const line = await talker.waitForLine((said) => said, PATIENCE_MS, "what was said comes back");
   clearInterval(speaking);

@@ -1,6 +1,6 @@
 /**
- * The commands for `docker compose` of README, docker/README.md and docs/monitoring.md, as they are written, under a name and at ports of their own. Images
- * come from the same variables as the compose file's. Where there is none of Grafana, GRAFANA_IMAGE is any other, and WITHOUT_GRAFANA says so.
+ * Runs the Compose commands of docker/README.md and docs/monitoring.md, with a project name and ports of their own. It reads the Compose
+ * file's image variables. Without a Grafana image, set GRAFANA_IMAGE to any other image, and set WITHOUT_GRAFANA.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.js";
@@ -40,7 +40,7 @@ afterEach(async () => {
 });
 afterAll(() => run("docker", ["rmi", NAME], {}, COMMAND_MS_MAX));
 
-/** What a page of the monitoring answers, as text; "" while it does not. */
+/** Resolves with the body of a response from Prometheus or Grafana, or with "" if the request fails. */
 async function ask(port: number, path: string): Promise<string> {
   return fetch(`http://127.0.0.1:${port}${path}`).then(
     (answer) => answer.text(),
@@ -48,13 +48,13 @@ async function ask(port: number, path: string): Promise<string> {
   );
 }
 
-it("three nodes, clients, a node killed and started", async () => {
+it("the README's commands start three nodes, use them, and kill and restart one", async () => {
   const commands = commandsOf(readText("docker/README.md"), "Running in Docker and Compose");
   expect(commands[0]).toBe(`${FILE} up`);
   await terminal.type(commands);
 });
 
-it("Prometheus and Grafana beside them", async (context) => {
+it("with the monitoring profile, Prometheus scrapes three nodes and Grafana has the dashboard", async (context) => {
   const [status = "", up = "", ...others] = watching("docker compose");
   expect(others).toEqual([]);
   await terminal.type([up, status]);

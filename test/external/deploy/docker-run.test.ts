@@ -1,4 +1,4 @@
-/** `docker run` as docker/README.md has it, on three machines that are three containers. */
+/** Runs the `docker run` command of docker/README.md, with three containers in place of three machines. */
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { baseImage, clear, docker, uniqueName } from "./engine.js";
 const NAME = uniqueName();
 const MACHINES = [1, 2, 3];
 const READY_MS_MAX = 60_000;
-/** Who runs the node in its container: the secret has to be theirs. */
+/** The container's user differs from the test's, and must be able to read the secret. */
 const MODE_FOR_ALL = 0o644;
 
 const directory = temporaryDirectory("containers");
@@ -27,7 +27,7 @@ afterEach(async () => {
   removeDirectory(directory);
 });
 
-/** The same for one of the machines: its own number, a name for its address, its volume, and free ports of this host. */
+/** Adapts the command to one machine: its node id, host name and volume, and free ports on this host. */
 function onMachine(command: string, machine: number, secret: string): string {
   return command
     .replace("docker run -d", `docker run -d --name ${NAME}-${machine} --network ${NAME}`)
@@ -39,7 +39,7 @@ function onMachine(command: string, machine: number, secret: string): string {
     .replace(/10\.0\.0\.(\d)/g, `${NAME}-$1`);
 }
 
-it("makes three machines one cluster", async () => {
+it("the README's docker run command joins three machines into one cluster", async () => {
   const [command = "", ...others] = commandsOf(readText("docker/README.md"), "On several machines");
   expect(others).toEqual([]);
   await docker("build", "--tag", NAME, ...baseImage(), ".");

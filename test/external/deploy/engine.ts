@@ -1,40 +1,40 @@
-/** Containers that stand for the machines of one test, and are gone after it. */
+/** Helpers for tests that run nodes in containers. */
 import { randomBytes } from "node:crypto";
 import { askScript, run } from "../../../load/campaigns/compose/engine.js";
 import { commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
 
-/** An image is built in it, with what it takes from the network. */
+/** This must be enough to build an image, including its downloads. */
 const COMMAND_MS_MAX = 900_000;
 
-/** Gives what it printed; rejects with its last words, also where no engine answers. */
+/** Resolves with Docker's output. Rejects with the end of its error output, also if no engine is running. */
 export function docker(...args: readonly string[]): Promise<string> {
   return run("docker", args, {}, COMMAND_MS_MAX);
 }
 
-/** `BASE_IMAGE`, where somebody has set it, as for every image of this repository. */
+/** Returns the build argument for `BASE_IMAGE`, if that variable is set. */
 export function baseImage(): readonly string[] {
   const base = process.env["BASE_IMAGE"];
   return base ? ["--build-arg", `BASE_IMAGE=${base}`] : [];
 }
 
-/** Names nobody else has: for images, containers, networks and volumes. */
+/** Returns a random name for an image, container, network or volume. */
 export function uniqueName(): string {
   return `jangada-test-${randomBytes(4).toString("hex")}`;
 }
 
-/** In order; what is not there is no failure. */
+/** Runs cleanup commands in order, and ignores their failures. */
 export async function clear(...commands: readonly (readonly string[])[]): Promise<void> {
   for (const command of commands) await docker(...command).catch(() => undefined);
 }
 
-/** The commands of "Health checks and Prometheus metrics" in docs/monitoring.md for one place that a node runs in, by the program that they begin with. */
+/** Returns the commands of "Health checks and Prometheus metrics" in docs/monitoring.md that start with `program`. */
 export function watching(program: string): readonly string[] {
   const commands = commandsOf(readText("docs/monitoring.md"), "Health checks and Prometheus metrics");
   return commands.filter((command) => command.startsWith(`${program} `));
 }
 
-/** Whether what `askForAll` prints for `/readyz` says that the node serves; it does not while nobody answers. */
+/** Resolves with whether the output of `askForAll` for `/readyz` has status 200. A failed request counts as not ready. */
 export function isServing(said: Promise<string>): Promise<boolean> {
   return said.then(
     (text) => text.startsWith("200"),
@@ -42,7 +42,7 @@ export function isServing(said: Promise<string>): Promise<boolean> {
   );
 }
 
-/** JavaScript for `node --eval` inside a container: prints the status and the body of an answer. */
+/** Returns JavaScript for `node --eval` in a container, which prints a response's status and body. */
 export function askForAll(url: string, options?: RequestInit): string {
   return askScript(url, "answer.status, await answer.text()", options);
 }

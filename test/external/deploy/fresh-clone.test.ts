@@ -1,4 +1,4 @@
-/** The README's first command in a fresh clone, as a newcomer types it: a page that answers and a message seen, within three minutes. */
+/** Runs the README's first command in a fresh clone, which must start a working node within three minutes. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
@@ -14,17 +14,19 @@ const directory = temporaryDirectory("clone");
 const clone = join(directory, "jangada");
 let node: Child | undefined;
 afterEach(async () => {
-  // npm, its shell and the node: what Ctrl-C on a terminal reaches.
+  // Signal the whole process group (npm, its shell and the node), as Ctrl-C does.
   if (node !== undefined && !node.ended) process.kill(-node.pid, "SIGINT");
   await node?.exited;
   removeDirectory(directory);
 });
 
-it("serves its page and takes a message", { timeout: 2 * PATIENCE_MS }, async () => {
+it("in a fresh clone, the README's first command starts a node that serves the dashboard and accepts a publish", {
+  timeout: 2 * PATIENCE_MS,
+}, async () => {
   const [command = ""] = commandsOf(readText("README.md"), "Run it");
   execFileSync("git", ["clone", "--quiet", repositoryRoot(), clone]);
   const http = await freePort();
-  // Others may run a node where the page has it.
+  // The README's ports may be in use on this machine.
   const env = { JANGADA_HTTP_PORT: String(http), JANGADA_MQTT_PORT: String(await freePort()) };
   node = await Child.start("sh", ["-c", command], { cwd: clone, env, ownGroup: true });
   await node.waitForLine(

@@ -1,4 +1,4 @@
-/** The k6 commands of docs/measuring.md, briefly, at a closed node. */
+/** Runs the k6 commands of docs/measuring.md briefly, against a node that requires authentication. */
 import { exec } from "node:child_process";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Group } from "../../../load/bench/contestants.js";
@@ -55,13 +55,13 @@ else {
     [{ JANGADA_PASSWORD: "wrong" }, "the first publish failed"],
     [{ DURATION: "1m" }, "DURATION must be a whole number"],
     [{ BYTES: "2200000", PUBLISHERS: "1" }, "thresholds on metrics 'checks, publishes'"],
-  ])("%o fails", async (variables, words) => {
+  ])("a run with %o fails, and says why", async (variables, words) => {
     const { code, said } = await k6(publish, variables);
     expect(said).toContain(words);
     expect(code).not.toBe(0);
   });
 
-  it("a user outside @admins can measure publishes, and is told why not streams", async () => {
+  it("a user outside @admins can measure publishes, and is told why measuring streams is refused", async () => {
     const account = await administrator.addUser("writer");
     await administrator.grant("writer", ["read", "write"], "bench/#");
     expect(await k6(publish, {}, account)).toEqual({ code: 0, said: expect.stringContaining(" stays: ") });

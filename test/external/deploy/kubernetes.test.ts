@@ -1,6 +1,6 @@
 /**
- * The commands of the recipe for Kubernetes, as they are written, in a namespace of their own of the cluster that `kubectl` speaks to: three
- * machines with room for two CPUs each, disks for whoever claims one, and the image `jangada:1.1.0`.
+ * Runs the commands of the Kubernetes recipe in a new namespace of `kubectl`'s current cluster. That cluster needs three machines
+ * with two free CPUs each, a default storage class, and the image `jangada:1.1.0`.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ const READY_MS_MAX = 300_000;
 const PODS = ["jangada-0", "jangada-1", "jangada-2"];
 
 const directory = temporaryDirectory("kubernetes");
-/** A context of our own: whoever else uses kubectl here keeps theirs. */
+/** A copy of the kubeconfig, so that the user's current namespace stays unchanged. */
 const KUBECONFIG = join(directory, "config");
 
 const type = (command: string): Promise<string> => run("sh", ["-c", command], { KUBECONFIG }, COMMAND_MS_MAX);
@@ -26,7 +26,7 @@ const kubectl = (...args: readonly string[]): Promise<string> =>
 
 const MESSAGES = "/topics/a/messages";
 
-/** Asks from within a pod, which is a client of the node beside it, or of the service by its name. */
+/** Sends a request from inside a pod, to its own node or to a Service. */
 function ask(pod: string, path: string, host = "127.0.0.1", options?: RequestInit): Promise<string> {
   return kubectl("exec", pod, "--", "node", "--eval", askForAll(`http://${host}:8080${path}`, options));
 }
@@ -34,7 +34,7 @@ function ask(pod: string, path: string, host = "127.0.0.1", options?: RequestIni
 const publish = (pod: string, body: string, host?: string): Promise<string> =>
   ask(pod, MESSAGES, host, { method: "POST", body });
 
-/** What was asked for last is done, and each node serves. */
+/** Waits until the last rollout has finished and every node is ready. */
 async function settled(): Promise<void> {
   await kubectl("rollout", "status", "statefulset/jangada", "--timeout=5m");
   for (const pod of PODS) {
@@ -57,7 +57,7 @@ afterAll(async () => {
 });
 
 describe("the cluster of the recipe", () => {
-  it("is there after its commands, a machine for each node", async () => {
+  it("starts with the manual's commands, with each node on its own machine", async () => {
     const commands = commandsOf(readText("docs/kubernetes.md"), "Without Helm");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
@@ -69,12 +69,12 @@ describe("the cluster of the recipe", () => {
     expect(await type(status)).toContain("leader");
   });
 
-  it("takes a message at the service's name and has it on every node", async () => {
+  it("accepts a publish through the Service, and stores it on every node", async () => {
     expect(await publish("jangada-0", "kept", "jangada")).toMatch(/^201/);
     for (const pod of PODS) expect(await ask(pod, MESSAGES)).toContain("kept");
   });
 
-  it("goes on without a pod, which comes back as the node it was", async () => {
+  it("keeps serving while a pod is deleted, and the pod returns with the same node id", async () => {
     await kubectl("delete", "pod", "jangada-0", "--force", "--grace-period=0");
     expect(await publish("jangada-1", "meanwhile")).toMatch(/^201/);
     await settled();
@@ -82,13 +82,13 @@ describe("the cluster of the recipe", () => {
     expect(await ask("jangada-0", "/cluster")).toContain('"nodeId":"1"');
   });
 
-  it("is restarted a node at a time", async () => {
+  it("keeps its messages through a rolling restart", async () => {
     await kubectl("rollout", "restart", "statefulset/jangada");
     await settled();
     for (const pod of PODS) expect(await ask(pod, MESSAGES)).toContain("meanwhile");
   });
 
-  it("serves at edges that the autoscaler starts, and goes on when they are killed", async () => {
+  it("serves through edges that the autoscaler starts, and recovers when they are killed", async () => {
     const commands = commandsOf(readText("docs/kubernetes.md"), "Autoscaling edges");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
@@ -102,7 +102,7 @@ describe("the cluster of the recipe", () => {
     await kubectl("delete", "--filename=docs/recipes/kubernetes-edges.yaml");
   });
 
-  it("takes a pod whose disk was lost back as another node, which stays that when all are killed", async () => {
+  it("gives a pod that lost its disk a new node id, which it keeps when all pods are killed", async () => {
     for (const command of commandsOf(readText("docs/kubernetes.md"), "A disk is lost")) await type(command);
     await settled();
     await kubectl("delete", "pods", "--selector=app=jangada", "--force", "--grace-period=0");

@@ -1,4 +1,4 @@
-/** A machine for one test: a copy of a Debian tree under systemd-nspawn, with a network of its own that leads nowhere. It needs root. */
+/** A machine for one test: a copy of a Debian tree under systemd-nspawn, with an isolated network. It needs root. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { until } from "../../support/until.js";
 
-/** The machine's address beside loopback, and the first member's in the manual. */
+/** The machine's address other than loopback. The manual uses it for the first member. */
 export const ADDRESS = "10.0.0.1";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -38,7 +38,7 @@ export class Machine {
     const root = join(folder, "root");
     await onHost("cp", "-a", tree, root);
     const boots = existsSync(join(root, "lib/systemd/systemd"));
-    // On a host without systemd, nobody else gives the machine a control group of its own.
+    // On a host without systemd, the test must create the machine's control group itself.
     const groups = ["", "systemd", "unified"]
       .map((hierarchy) => join("/sys/fs/cgroup", hierarchy, basename(folder)))
       .filter(
@@ -86,7 +86,7 @@ export class Machine {
     }
   }
 
-  /** Types a command as root, in /root. */
+  /** Runs a shell command as root, in /root. */
   type(command: string): Promise<string> {
     const spaces = ["--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd"];
     const shell = [

@@ -59,7 +59,7 @@ async function releasedDeb(): Promise<string> {
   return join(checkout, readdirSync(checkout).find((file) => file.endsWith(".deb")) ?? "");
 }
 
-/** The tests of a group follow each other on one machine, which has the package in /root. */
+/** The tests of a group run in order on one machine, which has the package in /root. */
 function useMachine(tree: string): void {
   beforeAll(async () => {
     machine = await Machine.start(tree);
@@ -104,7 +104,7 @@ async function copyProgram(checkout: string, to: string): Promise<void> {
   );
 }
 
-/** A device's publish reaches a stream, both through the machine's outer address, and a stranger gets nothing. */
+/** Checks that a device's publish reaches a stream through the machine's external address, and that anonymous clients are refused. */
 async function expectDeviceServed(admin: string, sensor: string): Promise<void> {
   const publish = (...login: string[]): Promise<string> =>
     machine.inNetwork(
@@ -123,13 +123,13 @@ async function expectDeviceServed(admin: string, sensor: string): Promise<void> 
   await expect(curl(`${URL}/topics`)).rejects.toThrow("401");
   await publish("-u", "sensor", "-P", sensor);
   const stream = `${URL}/topics/house%2Fkitchen/stream?from=earliest`;
-  // A stream has no end, so curl gives up.
+  // A stream never ends, so curl times out.
   await expect(curl("--no-buffer", "--max-time", "5", "--user", `admin:${admin}`, stream)).rejects.toThrow(
     "\ndata: 21.5\n",
   );
 }
 
-it("gives lintian nothing to complain of", async () => {
+it("the package passes lintian", async () => {
   expect(await onHost("lintian", "--allow-root", "--fail-on", "error,warning", deb)).toBe("");
 });
 
@@ -168,7 +168,7 @@ describe("a minimal Debian, without Node, systemd or a network", () => {
     );
     expect(new Date(days.points[0].time).toISOString()).toContain("T18:15:00");
     await type("jangada certs init --names 127.0.0.1");
-    // Each default in the settings file has to be a value that the node takes.
+    // Each default in the settings file must be a valid value.
     await type(
       "sed -E 's/^#([a-z-]+: ([a-z][a-z,]*|[0-9]+[A-Za-z]*))$/\\1/' /etc/jangada.yaml > defaults.yaml",
     );
@@ -188,7 +188,7 @@ describe("a minimal Debian, without Node, systemd or a network", () => {
 describe("a Debian with systemd", () => {
   useMachine(systemdTree);
 
-  it("lets a device in after the commands that the install prints, which are the manual's", async () => {
+  it("accepts a device after the commands that the installer prints, which match the manual", async () => {
     const said = await install();
     expect(said).toContain("Jangada is running.");
     const commands = printedCommands(said.slice(said.indexOf("Jangada is running.")));
@@ -210,7 +210,7 @@ describe("a Debian with systemd", () => {
     expect(log).toContain('"msg":"ready"');
   });
 
-  it("fails a restart and an upgrade if the node cannot start, and otherwise returns when it serves", async () => {
+  it("fails a restart and an upgrade if the node cannot start, and otherwise returns once it is ready", async () => {
     await type("cp /etc/jangada.yaml good.yaml");
     for (const setting of ["mqtt-port: 1", "retention-age: soon"]) {
       await type(`(cat good.yaml; echo '${setting}') > /etc/jangada.yaml`);
@@ -223,7 +223,7 @@ describe("a Debian with systemd", () => {
     await curl(`${URL}/readyz`);
   });
 
-  it("keeps the timer's newest backups, and restores one whole with the manual's commands", async () => {
+  it("keeps the timer's newest backups, and restores all data from one with the manual's commands", async () => {
     expect(await type("systemctl is-active jangada-backup.timer")).toBe("active");
     const dropIn = /```ini\n([\s\S]*?)```/.exec(readText("docs/scheduled-backups.md"))?.[1] ?? "";
     const contents = (): Promise<string[]> => Promise.all([history("house/#"), type("jangada user ls")]);
@@ -279,7 +279,7 @@ describe("a Debian with systemd", () => {
     expect(await type(`zsh -c '${zsh}'`)).toBe("grant");
   });
 
-  it("reloads without a restart, and starts again after kill -9 with what was acknowledged", async () => {
+  it("reloads without a restart, and restarts after kill -9 with all acknowledged messages", async () => {
     const before = await property("MainPID");
     await type("systemctl reload jangada");
     await expect.poll(() => type("journalctl -u jangada")).toContain("SIGHUP");
@@ -290,7 +290,7 @@ describe("a Debian with systemd", () => {
     expect(await history("house/#")).toContain("21.5");
   });
 
-  it("leaves no file of root's in the data, whichever command root runs", async () => {
+  it("leaves no file owned by root in the data directory, whichever command root runs", async () => {
     await type("jangada backup monday.backup && systemctl stop jangada");
     expect(await type("jangada doctor --check-data || true")).toContain("no damage");
     await expect(type("jangada recover --dry-run")).rejects.toThrow("needs no recovery");
@@ -307,7 +307,7 @@ describe("a Debian with systemd", () => {
     expect(await history("house/#")).toContain("21.5");
   });
 
-  it("checks a start with the certificate and the group of the manual's drop-in", async () => {
+  it("passes the startup check with the certificate and the group of the manual's drop-in", async () => {
     await type("ln -s /usr/share/doc/jangada/docs .");
     const commands = section("tls-recipes", "systemd").slice(0, -1);
     await typeAll(commands.map((command) => command.replace("npx ", "")));
@@ -357,7 +357,7 @@ describe("a Debian with systemd", () => {
     expect(await type("jangada user ls")).toContain("sensor");
   });
 
-  it("says so if another broker has the port", async () => {
+  it("reports that another broker is using the port", async () => {
     await type(`cp -r /usr/lib/jangada/node . && apt purge --yes jangada && rm -r ${DATA}`);
     const pid = await type("node/bin/node -e 'net.createServer().listen(1883)' > /dev/null 2>&1 & echo $!");
     expect(await install()).toContain("NOT RUNNING");
@@ -396,7 +396,7 @@ describe.each(["", "auto-replace: true"])(
   },
 );
 
-describe("a machine that runs the last release as its manual said", () => {
+describe("a machine that runs the last release, installed as its manual described", () => {
   useMachine(systemdTree);
   const COUNT = 500;
   const LOCAL = "http://127.0.0.1:8080";
@@ -421,7 +421,7 @@ describe("a machine that runs the last release as its manual said", () => {
     expect(await type(`readlink ${DATA}`)).toBe("private/jangada");
   });
 
-  it("serves on when the package comes and goes", async () => {
+  it("keeps serving while the package is installed and purged", async () => {
     const pid = await property("MainPID");
     await install();
     await type("grep ^jangada: /etc/passwd && apt purge --yes jangada && test -e /etc/jangada.yaml");
@@ -431,7 +431,7 @@ describe("a machine that runs the last release as its manual said", () => {
     expect(await stored()).toEqual(before);
   });
 
-  it("switches by the printed commands, with its settings, messages, retained values and sessions", async () => {
+  it("switches to the package with the printed commands, and keeps its settings, messages, retained values and sessions", async () => {
     const commands = printedCommands(await install());
     expect(commands).toEqual(section("upgrades-before-1.0", "From a service in /opt/jangada"));
     await typeAll(commands);
@@ -475,7 +475,7 @@ describe("a Linux without the .deb", () => {
   useMachine(systemdTree);
 
   it("runs the recipe's unit with a jangada from npm", async () => {
-    // What a global install leaves: the package, and a link to its entry, which finds Node on the PATH.
+    // Imitate a global npm install: the package, and a link to its entry point, which finds Node on the PATH.
     await copyProgram(".", "usr/local/lib/node_modules/jangada");
     await type("ln -s ../lib/node_modules/jangada/dist/jangada.js /usr/local/bin/jangada");
     cpSync("docs/recipes", join(machine.root, "root/docs/recipes"), { recursive: true });

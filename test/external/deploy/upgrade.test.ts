@@ -1,4 +1,4 @@
-/** The rolling upgrade in its short form: one round from the last release to this build. And its own checkers, each of which finds the fault that is planted for it. */
+/** Runs one round of the upgrade campaign, from the last release to this build, and checks that its checkers find planted faults. */
 
 import { describe, expect, it } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.js";
@@ -8,8 +8,8 @@ import { Doors } from "../../../load/campaigns/upgrade/doors.js";
 
 const COMMAND_MS_MAX = 1_200_000;
 
-describe("the command", () => {
-  it("replaces the last release by this build under load, and nothing is lost", async () => {
+describe("the upgrade campaign", () => {
+  it("upgrades the last release to this build under load, without a violation", async () => {
     await run("npm", ["run", "build"], {}, COMMAND_MS_MAX);
     const said = await run(
       "node",
@@ -21,7 +21,7 @@ describe("the command", () => {
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
 
-  it("refuses an old build that there is not", async () => {
+  it("fails if the old build does not exist", async () => {
     const command = run(
       "node",
       ["dist/load/campaigns/upgrade/main.js", "--old", "no-such-build"],
@@ -32,13 +32,13 @@ describe("the command", () => {
   });
 });
 
-describe("the doors", () => {
+describe("the checks of refusals and disconnections", () => {
   const openDoors = (): { doors: Doors; reports: string[] } => {
     const reports: string[] = [];
     return { doors: new Doors((detail) => reports.push(detail)), reports };
   };
 
-  it("let a client move on from a node that is replaced", () => {
+  it("accept a client that moves from a restarting node to another", () => {
     const { doors, reports } = openDoors();
     doors.close(1);
     doors.lost("a", 1, "ended");
@@ -49,7 +49,7 @@ describe("the doors", () => {
     expect(reports).toEqual([]);
   });
 
-  it("excuse an attempt that began before its node was back", () => {
+  it("accept the refusal of an attempt that began before its node was back", () => {
     const { doors, reports } = openDoors();
     doors.close(1);
     const answer = doors.knock("a", 1);
@@ -66,7 +66,7 @@ describe("the doors", () => {
     expect(reports).toEqual(["a was turned away: node 1: not now; then node 1: not yet"]);
   });
 
-  it("report a refusal, and a connection's end, at a node that runs", () => {
+  it("report a refusal and a disconnection at a running node", () => {
     const { doors, reports } = openDoors();
     doors.close(1);
     doors.knock("a", 2)("busy");
@@ -78,14 +78,14 @@ describe("the doors", () => {
   });
 });
 
-describe("the book", () => {
+describe("the record of publishes", () => {
   /** One acknowledged message, stored twice. */
   const storedTwice = (book: Book): ReturnType<typeof checkStore> => {
     const records = [0, 1].map((offset) => ({ id: `id-${offset}`, offset, key: "p:0" }));
     return checkStore(book, new Map([["t", book.tellApart(records)]]));
   };
 
-  it("lets a message be there twice whose client sent it again at QoS 1", () => {
+  it("accepts a duplicate of a message that its client resent at QoS 1", () => {
     const book = new Book();
     const attempt = book.invoke("p", 0, "t", { qos: 1 });
     book.sentAgain(attempt);
@@ -95,13 +95,13 @@ describe("the book", () => {
     expect(storedTwice(book)).toEqual([]);
   });
 
-  it("lets no other be there twice", () => {
+  it("reports any other duplicate", () => {
     const book = new Book();
     book.ok(book.invoke("p", 0, "t", { qos: 2 }));
     expect(storedTwice(book).map(({ kind }) => kind)).toEqual(["doubled"]);
   });
 
-  it("knows the last message of a topic that was acknowledged", () => {
+  it("returns the last acknowledged message of a topic", () => {
     const book = new Book();
     expect(book.lastOf("t")).toBe(-1);
     for (const sequence of [0, 1]) book.ok(book.invoke("p", sequence, "t", { qos: 2 }));

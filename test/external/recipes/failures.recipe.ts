@@ -21,12 +21,12 @@ const PATIENCE_MS = 40_000;
 
 const stage = new Stage();
 let cluster: Cluster;
-/** Its pages follow topics of the nodes. */
+/** A site of another origin, whose pages subscribe to the nodes' topics. */
 let otherSite: { readonly server: Server; readonly origin: string };
 
 beforeAll(async () => {
   const { server, origin } = await servePage();
-  // The addresses of recipes are others here, and this is none of them.
+  // Use `localhost`, because `placed` rewrites every address of 127.0.0.1 in a recipe.
   otherSite = { server, origin: origin.replace("127.0.0.1", "localhost") };
   const flags = ["--cors-origins", otherSite.origin];
   cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(stage.directory), flags });
@@ -45,13 +45,13 @@ function portsOf({ nodes }: Cluster): Ports["nodes"] {
   return nodes.map(({ http, mqtt }) => ({ http: http.port, mqtt: mqtt.port }));
 }
 
-/** Asks the nodes themselves. */
+/** Returns a client that bypasses the proxies. */
 function nodesThemselves(): Jangada {
   return new Jangada(cluster.nodes.map(({ http }) => `http://${http.host}:${http.port}`));
 }
 
 describe("publishing while the leader dies and comes back", () => {
-  /** Answers after which a client may try again: no node, none that is ready, none that answered. */
+  /** The outcomes after which a client may retry: no node is reachable, is ready or responds. */
   const PASSING = [502, 503, 504, "none"];
   const published = new Map<string, readonly Published[]>();
 
@@ -71,7 +71,7 @@ describe("publishing while the leader dies and comes back", () => {
     await Promise.all(publishers);
   });
 
-  /** What was published, and what the topic has of it. */
+  /** Returns the messages that were sent, and those that the topic has stored. */
   async function outcome(name: ProxyName, how: "once" | "again") {
     const sent = published.get(`${name}/${how}`) ?? [];
     const kept: string[] = [];
@@ -80,7 +80,7 @@ describe("publishing while the leader dies and comes back", () => {
   }
 
   it.for(PROXY_NAMES)(
-    "behind %s, with a key and tried again, loses and doubles nothing",
+    "behind %s, retries with an Idempotency-Key lose and duplicate no message",
     async (name, context) => {
       stage.front(name, "plain", context);
       const { sent, kept } = await outcome(name, "again");
@@ -94,7 +94,7 @@ describe("publishing while the leader dies and comes back", () => {
   );
 
   it.for(PROXY_NAMES)(
-    "behind %s, without a key, doubles nothing and keeps what was taken",
+    "behind %s, publishes without a key are never duplicated, and the acknowledged ones are stored",
     async (name, context) => {
       stage.front(name, "plain", context);
       const { sent, kept } = await outcome(name, "once");
@@ -107,18 +107,18 @@ describe("publishing while the leader dies and comes back", () => {
   );
 });
 
-describe("while no node is there", () => {
-  /** At least so long, and until every page has tried in vain. */
+describe("while all nodes are down", () => {
+  /** The minimum length of the outage. It also lasts until every reader has failed to reconnect. */
   const OUTAGE_MS = Number(process.env["OUTAGE_MS"] ?? 0);
-  /** The first is the connection that the nodes had. */
+  /** The number of connection failures to wait for. The first is the loss of the open connection. */
   const BREAKS = 3;
   const STREAM = "/topics/room%2F1/stream?from=earliest";
 
   let browser: BrowserContext;
   const readers = new Map<string, Reader>();
-  /** The one for containers. */
+  /** The load balancer of the Compose cluster. */
   let balancer: Front;
-  /** As most proxies are: it answers 502. */
+  /** A proxy that responds to a stream with 502, as most do by default. */
   let strict: Front;
   let withScript: Reader;
 
@@ -169,7 +169,7 @@ describe("while no node is there", () => {
   });
 
   it.for(PROXY_NAMES.flatMap((name) => ["in Node", "in a browser"].map((where) => [name, where] as const)))(
-    "behind %s, an EventSource %s comes back and has missed nothing",
+    "behind %s, an EventSource %s reconnects and misses no message",
     async ([name, where], context) => {
       stage.front(name, where === "in Node" ? "plain" : "tls", context);
       const { texts, breaks, isOver } = await readers.get(`${name} ${where}`)!.state();
@@ -178,12 +178,12 @@ describe("while no node is there", () => {
     },
   );
 
-  it("behind the balancer for containers, an EventSource comes back and has missed nothing", async () => {
+  it("behind the Compose load balancer, an EventSource reconnects and misses no message", async () => {
     const { texts, isOver } = await readers.get("balancer")!.state();
     expect({ texts, isOver }).toEqual({ texts: ["before", "after"], isOver: false });
   });
 
-  it("behind a proxy that answers 502, an EventSource gives up, and the lines of docs/deploying.md go on", async () => {
+  it("behind a proxy that responds with 502, an EventSource gives up, but the followStream example of docs/deploying.md reconnects", async () => {
     expect(await readers.get("strict")!.state()).toMatchObject({ texts: ["before"], isOver: true });
     const texts = async (): Promise<readonly string[]> => (await withScript.state()).texts;
     await expect.poll(texts, { timeout: PATIENCE_MS }).toEqual(["after"]);

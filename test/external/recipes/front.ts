@@ -1,4 +1,4 @@
-/** A proxy that runs as its recipe stands in docs/recipes: only addresses, ports and paths are others. */
+/** Runs a proxy with its recipe from docs/recipes, changing only the addresses, ports and paths. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Child } from "../../../load/lib/children.js";
@@ -9,12 +9,12 @@ import type { ProxyKind } from "./proxies.js";
 import { type Ports, placed } from "./recipe-text.js";
 
 const PATIENCE_MS = 30_000;
-/** Traefik listens before it has read its routes, and answers 404 meanwhile. Some stand-ins for nodes never answer otherwise. */
+/** Traefik responds with 404 until it has loaded its routes. The wait is limited, because a mock node may respond with 404 too. */
 const ROUTES_MS = 3_000;
 
-/** The machine has no such program. */
+/** The error for a proxy that is not installed. */
 export class NotInstalled extends Error {
-  /** Whether Debian has it. */
+  /** Whether Debian has a package for the proxy. */
   readonly isInDebian: boolean;
 
   constructor({ program, debian }: ProxyKind) {
@@ -26,7 +26,7 @@ export class NotInstalled extends Error {
 
 export interface FrontOptions {
   readonly nodes: Ports["nodes"];
-  /** For all that it needs. */
+  /** The folder for the proxy's configuration, logs and other files. */
   readonly directory: string;
   /** Further changes to the recipe. */
   readonly edit?: (recipe: string) => string;
@@ -43,7 +43,7 @@ export class Front {
     this.#signal = signal;
   }
 
-  /** Starts it and waits until it listens. */
+  /** Starts the proxy, and waits until it listens. */
   static async start(proxy: ProxyKind, { nodes, directory, edit }: FrontOptions): Promise<Front> {
     const found = findProgram(proxy.program);
     if (found === null) throw new NotInstalled(proxy);
@@ -52,7 +52,7 @@ export class Front {
     for (const file of proxy.files) {
       const original = readText(`docs/recipes/${file}`);
       const recipe = placed(edit?.(original) ?? original, ports).replace("docs/recipes", directory);
-      // Caddy's own interface would take a port that this machine may need.
+      // Turn off Caddy's admin API, whose fixed port may be in use.
       const head = proxy.program === "caddy" ? "{\n\tadmin off\n}\n" : "";
       writeFileSync(join(directory, file), head + recipe);
     }
@@ -77,12 +77,12 @@ export class Front {
     throw new Error(`${proxy.program} does not listen; is ${proxy.debian} installed?\n${child.tail}`);
   }
 
-  /** For HTTP, without the scheme. */
+  /** The proxy's HTTP address, as `host:port`. */
   get address(): string {
     return `127.0.0.1:${this.#ports.front}`;
   }
 
-  /** For MQTT, where it takes that. */
+  /** The proxy's MQTT address, if its recipe has one. */
   get mqttAddress(): string {
     return `127.0.0.1:${this.#ports.mqtt}`;
   }

@@ -1,4 +1,4 @@
-/** A node that is stopped by SIGSTOP behind each proxy, as docs/deploying.md describes it. */
+/** How each proxy handles a node that is frozen with SIGSTOP, as docs/deploying.md describes it. */
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
@@ -13,7 +13,7 @@ import { type Reader, readInNode } from "./readers.js";
 import { type Ports, uncontained } from "./recipe-text.js";
 import { Stage } from "./stage.js";
 
-/** Less than any proxy's limit on a silent stream. */
+/** This is shorter than any proxy's timeout for an idle stream, so that a timeout cannot make a test pass. */
 const PATIENCE = { timeout: 40_000, interval: 100 };
 
 const stage = new Stage();
@@ -30,7 +30,7 @@ afterAll(async () => {
   await stage.clear();
 });
 
-/** Without a keep-alive, so that only the proxy can tell it of the frozen node. */
+/** Subscribes without a keep-alive, so that only the proxy can end a connection to the frozen node. */
 async function readByMqtt(url: string, topic: string): Promise<Reader> {
   const client = await connectAsync(url, { keepalive: 0, reconnectPeriod: 100, connectTimeout: 5_000 });
   const texts: string[] = [];
@@ -65,45 +65,51 @@ const publish = async (topic: string, body: string) =>
 it.each([
   ["recipe", readText("docs/recipes/haproxy.cfg")],
   ["containers", uncontained(readText("docker/haproxy.cfg"))],
-])("HAProxy (%s) moves MQTT clients, WebSockets and streams to another node", async (topic, recipe) => {
-  const directory = join(stage.directory, topic);
-  const front = await Front.start(PROXIES.haproxy, { nodes, directory, edit: () => recipe });
-  onTestFinished(() => front.stop());
-  await publish(topic, "before");
-  const kinds = [
-    () => readByMqtt(`mqtt://${front.mqttAddress}`, topic),
-    () => readByMqtt(`ws://${front.address}/mqtt`, topic),
-    async () => readInNode(`http://${front.address}/topics/${topic}/stream?from=earliest`),
-  ];
-  const readers: Reader[] = [];
-  onTestFinished(async () => void (await Promise.all(readers.map((reader) => reader.close()))));
-  const states = () => Promise.all(readers.map((reader) => reader.state()));
-  const lacking = async (text: string) => (await states()).filter(({ texts }) => !texts.includes(text));
-  const follower = await aFollower();
-  await expect.poll(() => subscriptionsAt(follower), PATIENCE).toBe(0);
-  // Until the balancer has given the follower a reader of each kind.
-  for (const [index, open] of kinds.entries()) {
-    while ((await subscriptionsAt(follower)) <= index) {
-      readers.push(await open());
-      await expect.poll(() => lacking("before"), PATIENCE).toEqual([]);
+])(
+  "HAProxy (%s) moves the MQTT clients, WebSockets and streams of a frozen node to another one",
+  async (topic, recipe) => {
+    const directory = join(stage.directory, topic);
+    const front = await Front.start(PROXIES.haproxy, { nodes, directory, edit: () => recipe });
+    onTestFinished(() => front.stop());
+    await publish(topic, "before");
+    const kinds = [
+      () => readByMqtt(`mqtt://${front.mqttAddress}`, topic),
+      () => readByMqtt(`ws://${front.address}/mqtt`, topic),
+      async () => readInNode(`http://${front.address}/topics/${topic}/stream?from=earliest`),
+    ];
+    const readers: Reader[] = [];
+    onTestFinished(async () => void (await Promise.all(readers.map((reader) => reader.close()))));
+    const states = () => Promise.all(readers.map((reader) => reader.state()));
+    const lacking = async (text: string) => (await states()).filter(({ texts }) => !texts.includes(text));
+    const follower = await aFollower();
+    await expect.poll(() => subscriptionsAt(follower), PATIENCE).toBe(0);
+    // Open readers until the balancer has sent one of each kind to the follower.
+    for (const [index, open] of kinds.entries()) {
+      while ((await subscriptionsAt(follower)) <= index) {
+        readers.push(await open());
+        await expect.poll(() => lacking("before"), PATIENCE).toEqual([]);
+      }
     }
-  }
 
-  freeze(follower);
-  await publish(topic, "after");
-  await expect.poll(() => lacking("after"), PATIENCE).toEqual([]);
-  expect((await states()).filter(({ breaks }) => breaks > 0).length).toBeGreaterThanOrEqual(kinds.length);
-});
+    freeze(follower);
+    await publish(topic, "after");
+    await expect.poll(() => lacking("after"), PATIENCE).toEqual([]);
+    expect((await states()).filter(({ breaks }) => breaks > 0).length).toBeGreaterThanOrEqual(kinds.length);
+  },
+);
 
-it.for(["haproxy", "caddy", "traefik"] as const)("%s sends no new request to it", async (name, context) => {
-  const { address } = stage.front(name, "plain", context);
-  freeze(await aFollower());
-  const answers = (): Promise<number> =>
-    fetch(`http://${address}/readyz`, { signal: AbortSignal.timeout(2_000) }).then(
-      ({ status }) => status,
-      () => 0,
-    );
-  // So many that a proxy which picks at random would meet the frozen node.
-  const round = async () => new Set(await Promise.all(Array.from({ length: 30 }, answers)));
-  await expect.poll(round, PATIENCE).toEqual(new Set([200]));
-});
+it.for(["haproxy", "caddy", "traefik"] as const)(
+  "%s sends no new request to a frozen node",
+  async (name, context) => {
+    const { address } = stage.front(name, "plain", context);
+    freeze(await aFollower());
+    const answers = (): Promise<number> =>
+      fetch(`http://${address}/readyz`, { signal: AbortSignal.timeout(2_000) }).then(
+        ({ status }) => status,
+        () => 0,
+      );
+    // Send so many requests that a proxy which picks at random would hit the frozen node.
+    const round = async () => new Set(await Promise.all(Array.from({ length: 30 }, answers)));
+    await expect.poll(round, PATIENCE).toEqual(new Set([200]));
+  },
+);

@@ -1,4 +1,4 @@
-/** The proxies of docs/recipes: what they are called, and how each is given its recipe. */
+/** The proxies of docs/recipes, and how to start each with its recipe. */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,18 +6,18 @@ import { readText } from "../../tidy/source.js";
 
 export interface ProxyKind {
   readonly program: string;
-  /** The package that Debian has of it, if any. */
+  /** The name of its Debian package, if there is one. */
   readonly debian: string | null;
-  /** In docs/recipes. */
+  /** The recipe's files in docs/recipes. */
   readonly files: readonly string[];
-  /** Prepares `directory`, where the recipe is already, and says how to start. */
+  /** Prepares `directory`, which already contains the recipe, and returns the command line. */
   readonly command: (directory: string) => Command;
 }
 
 export interface Command {
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Has processes of its own, and ends them when it is asked to. */
+  /** Whether the proxy has child processes. It stops them on SIGTERM, but SIGKILL would orphan them. */
   readonly endsOthers?: boolean;
 }
 
@@ -33,7 +33,7 @@ const nginx = (file: string, debian: string): ProxyKind => ({
   }),
 });
 
-/** All that take HTTP. */
+/** The proxies that serve HTTP. */
 export const PROXIES = {
   nginx: nginx("nginx.conf", "nginx"),
   caddy: {
@@ -60,13 +60,13 @@ export const PROXIES = {
   },
 } as const satisfies Record<string, ProxyKind>;
 
-/** nginx for MQTT by itself, which is a recipe of its own. */
+/** nginx as a proxy for plain MQTT, which has a separate recipe. */
 export const NGINX_FOR_MQTT = nginx("nginx-mqtt.conf", "libnginx-mod-stream");
 
 export type ProxyName = keyof typeof PROXIES;
 export const PROXY_NAMES = Object.keys(PROXIES) as readonly ProxyName[];
 
-/** What Debian sets up, in a directory of its own: the modules that the recipe names, and the recipe as the only site. */
+/** Copies Debian's configuration into `directory`, and enables the recipe's modules, with the recipe as the only site. */
 function apacheCommand(directory: string): Command {
   const home = join(directory, "apache2");
   cpSync("/etc/apache2", home, { recursive: true, verbatimSymlinks: true });

@@ -4,12 +4,12 @@ import { delay } from "../../../load/lib/support.js";
 const PACE_MS = 50;
 const ANSWER_TIMEOUT_MS = 15_000;
 
-/** A status, or that the connection ended without one. */
+/** An HTTP status, or "none" if the connection ended without a response. */
 export type Answer = number | "none";
 
 export interface Published {
   readonly text: string;
-  /** All that was answered, the last one last. */
+  /** The outcome of each attempt, in order. */
   readonly answers: readonly Answer[];
 }
 
@@ -24,12 +24,12 @@ async function publishOnce(url: string, text: string, headers: Record<string, st
   );
 }
 
-/** So many are taken after all nodes are back. */
+/** The number of messages that must be acknowledged after all nodes are back. */
 export const AFTERWARDS = 10;
 
 /**
- * Publishes until some have been taken since `isBack` came true. With `again`, each message has an Idempotency-Key and is sent until it is
- * taken; without it once, whatever is answered.
+ * Publishes until `AFTERWARDS` messages have been acknowledged since `isBack` became true. With `again`, each message has an
+ * Idempotency-Key and is retried until it is acknowledged. Otherwise each is sent once.
  */
 export async function publishSteadily(
   url: string,

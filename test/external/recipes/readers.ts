@@ -1,12 +1,12 @@
-/** Pages that follow a topic with an EventSource and nothing else: it is all that brings them back. */
+/** Subscribers that use a plain EventSource, and rely on its automatic reconnection. */
 import { EventSource } from "eventsource";
 import type { BrowserContext, Page } from "playwright-core";
 
 export interface ReaderState {
   readonly texts: readonly string[];
-  /** How often the connection broke, or did not come about. */
+  /** The number of lost connections and failed connection attempts. */
   readonly breaks: number;
-  /** Its `EventSource` has given up, as the standard wants it at any status but 200. */
+  /** Whether the `EventSource` has stopped reconnecting, as the standard requires after any status but 200. */
   readonly isOver: boolean;
 }
 
@@ -15,7 +15,7 @@ export interface Reader {
   close(): Promise<void>;
 }
 
-/** In Node, by the package `eventsource`. */
+/** Subscribes in Node, with the `eventsource` package. */
 export function readInNode(url: string): Reader {
   const texts: string[] = [];
   let breaks = 0;
@@ -30,7 +30,7 @@ export function readInNode(url: string): Reader {
   };
 }
 
-/** A page that takes self-signed certificates. */
+/** Opens a page that accepts self-signed certificates. */
 async function openPage(browser: BrowserContext, url: string): Promise<Page> {
   const page = await browser.newPage();
   const devTools = await browser.newCDPSession(page);
@@ -39,7 +39,7 @@ async function openPage(browser: BrowserContext, url: string): Promise<Page> {
   return page;
 }
 
-/** In a browser, in a page of its own site. */
+/** Subscribes in a browser, from a page of the given site. */
 export async function readInBrowser(browser: BrowserContext, site: string, url: string): Promise<Reader> {
   const page = await openPage(browser, site);
   await page.evaluate(`
@@ -55,7 +55,7 @@ export async function readInBrowser(browser: BrowserContext, site: string, url: 
   };
 }
 
-/** In a browser, with a script that follows `room/1` and prints what comes. Resolves when it knows its `place`. */
+/** Subscribes in a browser, with a script that logs the messages of `room/1`. Resolves once its stream has an event id to resume from. */
 export async function readWithScript(browser: BrowserContext, site: string, script: string): Promise<Reader> {
   const page = await openPage(browser, `${site}/healthz`);
   const texts: string[] = [];

@@ -1,11 +1,11 @@
 /** The edits that a reader makes to a recipe: its addresses, the number of nodes, and the commented lines for public use. */
 import { randomUUID } from "node:crypto";
 
-/** Ports that stand in the recipes, and those that stand for them here. */
+/** The free ports that replace those in a recipe. */
 export interface Ports {
   /** For HTTP, event streams and WebSockets. */
   readonly front: number;
-  /** For MQTT, where the proxy takes that. */
+  /** For plain MQTT, if the proxy serves it. */
   readonly mqtt: number;
   /** HTTP and MQTT of each node. */
   readonly nodes: readonly { readonly http: number; readonly mqtt: number }[];
@@ -16,7 +16,7 @@ const FRONT_MQTT = 1886;
 const FIRST_HTTP = 8080;
 const FIRST_MQTT = 1883;
 
-/** Gives a recipe the ports that are used here, and takes out nodes that there are not. Throws where it names another port. */
+/** Replaces a recipe's ports, and removes the nodes that the test does not have. Throws if the recipe has an unknown port. */
 export function placed(recipe: string, ports: Ports): string {
   const known = new Map([
     [FRONT, ports.front],
@@ -31,7 +31,7 @@ export function placed(recipe: string, ports: Ports): string {
   });
 }
 
-/** Takes out the lines of nodes that are too many; of a line that names the first one too, their addresses. */
+/** Removes the lines of all nodes after the first `count`. From a line that also names the first node, it removes only their addresses. */
 function withoutNodesFrom(recipe: string, count: number): string {
   const gone = [0, 1, 2].slice(count).flatMap((index) => [FIRST_HTTP + index, FIRST_MQTT + index]);
   if (gone.length === 0) return recipe;
@@ -60,11 +60,11 @@ export interface Certificate {
   readonly both: string;
 }
 
-/** Says that the lines below wait behind a `#`, and whether the one above goes when they are wanted. */
+/** Matches the comment that introduces commented-out lines for public use. It also says whether they replace the line above. */
 const FOR_THE_WORLD = /^\s*# For the world(, in place of the line above|: a certificate|: origins)/;
 const WAITING = /^(\s*)# (.+)$/;
 
-/** Puts in the lines for the world, with a certificate and another site from here. */
+/** Uncomments the lines for public use, and fills in the test's certificate and CORS origin. */
 export function forTheWorld(
   recipe: string,
   { certificate, key, both }: Certificate,

@@ -1,4 +1,4 @@
-/** Requests through each proxy: topics as they were written, large batches, silent clients, and publishes where only one of three nodes is ready. */
+/** Requests through each proxy: unusual topic names, large batches, idle clients, and publishes while only one of three nodes is ready. */
 
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -25,7 +25,7 @@ const MIB = 1024 * 1024;
 const stage = new Stage();
 const echo = createServer(({ headers }, response) => response.end(JSON.stringify(headers)));
 let ready: Server;
-/** A founder of a cluster whose other nodes never come: it answers 503, and takes no MQTT. */
+/** A node whose peers never start. It responds with 503, and does not listen for MQTT. */
 let waiting: Child;
 let nginxForMqtt: Front | Error;
 
@@ -37,7 +37,7 @@ async function startWaiting(http: number): Promise<void> {
   expect(await waitUntil(() => accepts(http), PATIENCE_MS)).toBe(true);
 }
 
-/** Recipes in which only MQTT may be silent for more than four seconds. Two of them have no limit to shorten. */
+/** Shortens the timeout of idle event streams to four seconds. Caddy and Traefik have no such timeout. */
 function hurried(recipe: string, name: ProxyName): string {
   const shorter = recipe.replace(/(?<=proxy_read_timeout |timeout (client|server) |timeout=)90/g, "4");
   return name === "apache" ? `Timeout 4\n${shorter}` : shorter;
@@ -70,7 +70,7 @@ afterAll(async () => {
 const publish = (site: string, topic: string, body: string, type = "text/plain"): Promise<Response> =>
   postMessage(site, topic, body, "", { "Content-Type": type });
 
-/** The same, again while the proxy says that no node is there: on a busy machine health checks fail. Resolves with the answer's fields. */
+/** Publishes, and retries while the proxy has no node, because health checks can fail on a busy machine. Resolves with the response's body. */
 async function publishPatiently(...publishing: Parameters<typeof publish>): Promise<unknown> {
   let answer = await publish(...publishing);
   await waitUntil(async () => {
@@ -80,32 +80,32 @@ async function publishPatiently(...publishing: Parameters<typeof publish>): Prom
   return answer.json();
 }
 
-it.for(PROXY_NAMES)("%s leaves topics as they were written, also under a path", async (name, context) => {
+it.for(PROXY_NAMES)("%s passes topic names unchanged, also under a path prefix", async (name, context) => {
   const site = `http://${stage.front(name, "one", context).address}`;
   for (const topic of ["room/1", "räume/50%/a?b;c d", "a//b", "stream"])
     for (const path of ["", "/jangada"])
       expect(await publishPatiently(`${site}${path}`, topic, "hello")).toMatchObject({ topic });
 });
 
-it.for(PROXY_NAMES)("%s takes the largest batch", async (name, context) => {
+it.for(PROXY_NAMES)("%s accepts a batch of the maximum size", async (name, context) => {
   const site = `http://${stage.front(name, "one", context).address}`;
   const line = `${"x".repeat(MIB - 1)}\n`;
   const answer = await publishPatiently(site, "large", line.repeat(8), "application/x-ndjson");
   expect(answer).toMatchObject({ count: 8 });
 });
 
-it.for(PROXY_NAMES)("%s gives publishes to the node that is ready", async (name, context) => {
+it.for(PROXY_NAMES)("%s sends publishes to the only node that is ready", async (name, context) => {
   const site = `http://${stage.front(name, "three", context).address}`;
   const round = async (): Promise<boolean> => {
     const answers: number[] = [];
     for (let i = 0; i < 12; i += 1) answers.push((await publish(site, `three/${name}`, `${i}`)).status);
     return answers.every((status) => status === 201);
   };
-  // Health checks need a moment to find out.
+  // The health checks need a moment to mark the other two nodes as down.
   expect(await waitUntil(round, PATIENCE_MS)).toBe(true);
 });
 
-/** The headers that the node behind a proxy is sent; null while the proxy says that no node is there. */
+/** Resolves with the headers that reach the node behind a proxy, or with null if the proxy has no node yet. */
 function headersBehind(address: string): Promise<unknown> {
   return new Promise((resolve, reject) => {
     request(`https://${address}/`, { rejectUnauthorized: false }, async (answer) => {
@@ -117,21 +117,24 @@ function headersBehind(address: string): Promise<unknown> {
   });
 }
 
-it.for(PROXY_NAMES)("%s says whom it speaks for", async (name, context) => {
-  const { address } = stage.front(name, "echo", context);
-  let headers: unknown = null;
-  await waitUntil(async () => {
-    headers = await headersBehind(address);
-    return headers !== null;
-  }, PATIENCE_MS);
-  expect(headers).toMatchObject({
-    host: address,
-    "x-forwarded-for": "127.0.0.1",
-    "x-forwarded-proto": "https",
-  });
-});
+it.for(PROXY_NAMES)(
+  "%s forwards the host name, the client's address and the scheme",
+  async (name, context) => {
+    const { address } = stage.front(name, "echo", context);
+    let headers: unknown = null;
+    await waitUntil(async () => {
+      headers = await headersBehind(address);
+      return headers !== null;
+    }, PATIENCE_MS);
+    expect(headers).toMatchObject({
+      host: address,
+      "x-forwarded-for": "127.0.0.1",
+      "x-forwarded-proto": "https",
+    });
+  },
+);
 
-/** Connects a client that says nothing by itself. */
+/** Connects an MQTT client without a keep-alive, so that its connection stays idle. */
 async function connectQuietly(url: string, topic: string): Promise<{ client: MqttClient; heard: string[] }> {
   const client = await mqtt.connectAsync(url, { keepalive: 0 });
   const heard: string[] = [];
@@ -141,27 +144,30 @@ async function connectQuietly(url: string, topic: string): Promise<{ client: Mqt
   return { client, heard };
 }
 
-it.concurrent.for(PROXY_NAMES)("%s keeps MQTT clients that are silent", async (name, context) => {
-  const { address, mqttAddress } = stage.front(name, "hurried", context);
-  const topic = `quiet/${name}`;
-  const urls = [`ws://${address}/mqtt`, `ws://${address}/jangada/mqtt`];
-  if (name === "haproxy" || name === "traefik") urls.push(`mqtt://${mqttAddress}`);
-  const clients = await Promise.all(urls.map((url) => connectQuietly(url, topic)));
-  // A stream that began later is cut first, where the proxy cuts any.
-  if (name !== "caddy" && name !== "traefik")
-    await fetch(`http://${address}/stream?topic=${topic}`)
-      .then((stream) => stream.text())
-      .catch(() => "cut");
-  await publish(`http://127.0.0.1:${ready.http.port}`, topic, "hello");
-  for (const { client, heard } of clients) {
-    await waitUntil(() => heard.length > 0, PATIENCE_MS);
-    expect(heard).toEqual(["hello"]);
-    await client.endAsync(true);
-  }
-});
+it.concurrent.for(PROXY_NAMES)(
+  "%s keeps idle MQTT connections open for longer than idle event streams",
+  async (name, context) => {
+    const { address, mqttAddress } = stage.front(name, "hurried", context);
+    const topic = `quiet/${name}`;
+    const urls = [`ws://${address}/mqtt`, `ws://${address}/jangada/mqtt`];
+    if (name === "haproxy" || name === "traefik") urls.push(`mqtt://${mqttAddress}`);
+    const clients = await Promise.all(urls.map((url) => connectQuietly(url, topic)));
+    // Wait until the proxy closes an idle stream. The MQTT connections are older, so the same timeout would have closed them too.
+    if (name !== "caddy" && name !== "traefik")
+      await fetch(`http://${address}/stream?topic=${topic}`)
+        .then((stream) => stream.text())
+        .catch(() => "cut");
+    await publish(`http://127.0.0.1:${ready.http.port}`, topic, "hello");
+    for (const { client, heard } of clients) {
+      await waitUntil(() => heard.length > 0, PATIENCE_MS);
+      expect(heard).toEqual(["hello"]);
+      await client.endAsync(true);
+    }
+  },
+);
 
 it.for(["haproxy", "traefik", "nginx"] as const)(
-  "%s gives MQTT clients to the node that is ready",
+  "%s sends MQTT clients to the only node that is ready",
   async (name, context) => {
     if (name === "nginx" && nginxForMqtt instanceof Error) throw nginxForMqtt;
     const front = name === "nginx" ? (nginxForMqtt as Front) : stage.front(name, "three", context);
@@ -172,14 +178,16 @@ it.for(["haproxy", "traefik", "nginx"] as const)(
   },
 );
 
-it("apache closes no kept-alive connection because it has idle threads", async ({ onTestFinished }) => {
+it("apache does not close keep-alive connections when it has many idle threads", async ({
+  onTestFinished,
+}) => {
   const front = await Front.start(PROXIES.apache, {
     nodes: [{ http: ready.http.port, mqtt: ready.mqtt.port }],
     directory: join(stage.directory, "apache-new"),
     edit: (recipe) => `KeepAliveTimeout 600\n${recipe}`,
   });
   onTestFinished(() => front.stop());
-  // Enough for each of its processes to get some.
+  // Open enough connections for each Apache process to get some.
   const sockets = Array.from({ length: 40 }, () => connect(Number(front.address.split(":")[1]), "127.0.0.1"));
   for (const socket of sockets) socket.resume().write("GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n");
   await Promise.all(sockets.map((socket) => once(socket, "data")));

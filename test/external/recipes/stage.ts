@@ -1,15 +1,15 @@
-/** Every proxy in front of the same nodes. One that cannot be had costs its own tests alone. */
+/** Runs every proxy in front of the same nodes. A proxy that cannot start fails only its own tests. */
 import { join } from "node:path";
 import type { TestContext } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { Front, type FrontOptions, NotInstalled } from "./front.js";
 import { PROXIES, PROXY_NAMES, type ProxyName } from "./proxies.js";
 
-/** A proxy, or why it is not there. */
+/** A running proxy, or the error from its start. */
 type Place = Front | Error;
 
 export class Stage {
-  /** For whatever a test needs; removed at the end. */
+  /** A temporary folder for the tests, which `clear` removes. */
   readonly directory = temporaryDirectory("recipes");
   readonly #places = new Map<string, Place>();
 
@@ -29,7 +29,7 @@ export class Stage {
     await Promise.all(starting);
   }
 
-  /** The proxies that are there. */
+  /** Returns the proxies that are running. */
   standing(variant: string): readonly (readonly [ProxyName, Front])[] {
     return PROXY_NAMES.flatMap((name) => {
       const front = this.#places.get(`${name}-${variant}`);
@@ -37,7 +37,7 @@ export class Stage {
     });
   }
 
-  /** Throws why it is not there; skips the test of one that Debian does not have. */
+  /** Returns a proxy, or throws the error from its start. Skips the test if the proxy is missing and Debian has no package for it. */
   front(name: ProxyName, variant: string, context: TestContext): Front {
     const front = this.#places.get(`${name}-${variant}`);
     if (front instanceof Front) return front;

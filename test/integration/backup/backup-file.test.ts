@@ -37,7 +37,7 @@ async function outcome(...chunks: Uint8Array[]): Promise<string> {
     );
 }
 
-it("tells every flipped bit, every cut, an appended byte and a missing frame", async () => {
+it("detects every flipped bit, every truncation, an appended byte and a missing frame", async () => {
   const file = await written(["state.bin", "state.bin"]);
   expect(await outcome(...Array.from(file, (byte) => Uint8Array.of(byte)))).toBe("intact");
   const frame = file.indexOf("data") - 5;
@@ -53,13 +53,13 @@ it("tells every flipped bit, every cut, an appended byte and a missing frame", a
 });
 
 it.each(["../node.json", "/000000000001.seg", "..\\000000000001.seg", "000000000001.seg\n", "", "state.bin"])(
-  "refuses the further name %j under a right checksum",
+  "rejects an additional file named %j, even with a valid checksum",
   async (name) => {
     expect(await outcome(await written(["state.bin", "000000000002.seg", name]))).toBe("backup_damaged");
   },
 );
 
-it("tells a newer format from damage", async () => {
+it("distinguishes a newer format from damage", async () => {
   expect(await outcome(await written(["state.bin"], { ...HEADER, version: 2 }))).toBe("data_version");
 });
 

@@ -1,4 +1,4 @@
-/** The commands of docs/backup.md as one story, on free ports. Only pipes get processes. */
+/** Runs the commands of docs/backup.md in order, on free ports. Only the commands with pipes run as separate processes. */
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
@@ -49,7 +49,7 @@ class Operator {
     }
   }
 
-  /** Gives the nodes that run afterwards. */
+  /** Returns the nodes that are running afterwards. */
   async follow(...sections: string[]): Promise<TestNode[]> {
     for (const { section, text } of COMMANDS) if (sections.includes(section)) await this.type(text);
     return await Promise.all(this.#starts);
@@ -64,7 +64,7 @@ class Operator {
   }
 }
 
-it("one node is restored as one and as three, of which one recovers and grows", async () => {
+it("a single node's backup is restored as one node and as three, and one of those is recovered and grows to three again", async () => {
   const operator = new Operator();
   for (const port of PORTS) operator.ports.set(port, String(await freePort()));
   await operator.type("npx jangada serve --data-dir data/first");

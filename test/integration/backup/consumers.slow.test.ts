@@ -28,7 +28,7 @@ async function records(node: TestNode, topic: string): Promise<Pulled["messages"
   return (await ask<Pulled>(node, `GET /topic/messages?topic=${encodeURIComponent(topic)}`)).messages;
 }
 
-/** Runs before anything is stored. The function that it gives stops the original, and starts the node that takes its place. */
+/** A way to replace a node. Call it before anything is stored; the function that it returns stops the original and starts the replacement. */
 type Way = (original: TestNode, dir: string) => Promise<() => Promise<TestNode>>;
 
 const restored: Way = async (original, dir) => async () => {
@@ -65,89 +65,95 @@ async function begin(way: Way): Promise<{ original: TestNode; replace: () => Pro
 
 const WAYS = Object.entries({ restored, recovered, copied });
 
-it.each(WAYS)("a %s node pushes only after a resume, with the old secret and ids", async (_, way) => {
-  const { original, replace } = await begin(way);
-  const calls: { headers: Record<string, string>; body: string }[] = [];
-  let hangs = false;
-  const endpoint = await standIn(({ headers, body }, response) => {
-    calls.push({ headers: headers as Record<string, string>, body: String(body) });
-    if (!hangs) response.end();
-  });
-  const settings = { filters: ["orders"], to: endpoint.url, ackWaitSeconds: 600 };
-  const { secret } = await ask<{ secret: string }>(original, "PUT /consumers/crm", settings);
-  await ask(original, "POST /topics/orders/messages", 1);
-  await expect.poll(() => ask(original, "GET /consumers/crm")).toMatchObject({ done: 1 });
-  hangs = true;
-  for (const order of [2, 3]) await ask(original, "POST /topics/orders/messages", order);
-  await expect.poll(() => calls.length).toBe(2);
-  const open = calls.splice(0)[1]!;
+it.each(WAYS)(
+  "a %s node calls a webhook only after it is resumed, with the old secret and ids",
+  async (_, way) => {
+    const { original, replace } = await begin(way);
+    const calls: { headers: Record<string, string>; body: string }[] = [];
+    let hangs = false;
+    const endpoint = await standIn(({ headers, body }, response) => {
+      calls.push({ headers: headers as Record<string, string>, body: String(body) });
+      if (!hangs) response.end();
+    });
+    const settings = { filters: ["orders"], to: endpoint.url, ackWaitSeconds: 600 };
+    const { secret } = await ask<{ secret: string }>(original, "PUT /consumers/crm", settings);
+    await ask(original, "POST /topics/orders/messages", 1);
+    await expect.poll(() => ask(original, "GET /consumers/crm")).toMatchObject({ done: 1 });
+    hangs = true;
+    for (const order of [2, 3]) await ask(original, "POST /topics/orders/messages", order);
+    await expect.poll(() => calls.length).toBe(2);
+    const open = calls.splice(0)[1]!;
 
-  const node = await replace();
-  hangs = false;
-  await ask(node, "POST /topics/orders/messages", 4);
-  // The push of another consumer shows that the node has had its chance to call.
-  const witness = await standIn((_, response) => void response.end());
-  await ask(node, "PUT /consumers/witness", { filters: ["orders"], to: witness.url, from: "earliest" });
-  await expect.poll(() => ask(node, "GET /consumers/witness")).toMatchObject({ done: 4 });
-  expect(calls).toEqual([]);
-  const lastError = { message: expect.stringContaining("resume the consumer") };
-  expect(await ask(node, "GET /consumers/crm")).toMatchObject({
-    state: "paused",
-    lag: 3,
-    open: 0,
-    lastError,
-  });
+    const node = await replace();
+    hangs = false;
+    await ask(node, "POST /topics/orders/messages", 4);
+    // Another consumer's webhook call shows that the node has had time to call the paused one.
+    const witness = await standIn((_, response) => void response.end());
+    await ask(node, "PUT /consumers/witness", { filters: ["orders"], to: witness.url, from: "earliest" });
+    await expect.poll(() => ask(node, "GET /consumers/witness")).toMatchObject({ done: 4 });
+    expect(calls).toEqual([]);
+    const lastError = { message: expect.stringContaining("resume the consumer") };
+    expect(await ask(node, "GET /consumers/crm")).toMatchObject({
+      state: "paused",
+      lag: 3,
+      open: 0,
+      lastError,
+    });
 
-  await ask(node, "PATCH /consumers/crm", { paused: false });
-  await expect.poll(() => ask(node, "GET /consumers/crm")).toMatchObject({ done: 4, lag: 0 });
-  const verified = calls.map(({ body, headers }) => new Webhook(secret).verify(body, headers));
-  expect(verified).toMatchObject([{ payload: "2" }, { payload: "3" }, { payload: "4" }]);
-  expect(calls[0]!.headers["webhook-id"]).toBe(open.headers["webhook-id"]);
-});
-
-it.each(WAYS)("a %s node goes on with pulls, dead letters and delayed messages", async (_, way) => {
-  const { original, replace } = await begin(way);
-  await ask(original, "PUT /consumers/jobs", { filters: ["jobs"], ackWaitSeconds: 600 });
-  for (const job of [1, 2, 3, 4, 5]) await ask(original, "POST /topics/jobs/messages", job);
-  const [done, dead, held] = (await pull(original, "max=3")).receipts;
-  await ask(original, "POST /consumers/jobs/ack", { done: [done], dead: [dead] });
-  await expect.poll(() => ask(original, "GET /consumers/jobs")).toMatchObject({ dead: 1 });
-  const letters = await records(original, "$dead/jobs");
-  await ask(original, "POST /topics/lamp/messages", 0);
-  const far = await ask<object>(original, "POST /topic/messages?topic=lamp&delay=600&key=far", 2);
-  const { due } = await ask<{ due: number }>(original, "POST /topic/messages?topic=lamp&delay=1", 1);
-  await ask(original, "PATCH /consumers/jobs", { ackWaitSeconds: 1 });
-  expect((await pull(original, "max=1")).jobs).toEqual(["job 4, attempt 1"]);
-
-  const node = await replace();
-  // The start renews the lease of job 4, by the setting of that moment.
-  await expect.poll(() => ask(node, "GET /consumers/jobs")).toMatchObject({ open: 1 });
-  await ask(node, "PATCH /consumers/jobs", { ackWaitSeconds: 600 });
-  expect(await ask(node, "POST /consumers/jobs/ack", { done: [held] })).toEqual({ stale: [held] });
-  const [one, other] = [await pull(node, "max=1&wait=20"), await pull(node, "max=9&wait=20")];
-  expect([...one.jobs, ...other.jobs].sort()).toEqual(["job 4, attempt 2", "job 5, attempt 1"]);
-  const receipts = [...one.receipts, ...other.receipts];
-  expect(await ask(node, "POST /consumers/jobs/ack", { done: receipts })).toEqual({ stale: [] });
-  // The lease of job 3 runs on.
-  expect(await ask(node, "GET /consumers/jobs")).toMatchObject({
-    state: "active",
-    done: 3,
-    dead: 1,
-    open: 1,
-    lag: 1,
-  });
-  expect(await records(node, "$dead/jobs")).toEqual(letters);
-  expect(await ask(node, "POST /consumers/jobs/redrive")).toEqual({ redriven: 1 });
-  expect((await pull(node, "max=9&wait=20")).jobs).toEqual(["job 2, attempt 1"]);
-
-  await expect.poll(() => ask(node, "GET /delayed")).toMatchObject({ delayed: [far] });
-  const lamp = await records(node, "lamp");
-  expect(lamp.map(({ payload }) => payload)).toEqual(["0", "1"]);
-  expect(new Date(lamp[1]!.timestamp).getTime()).toBeGreaterThanOrEqual(due);
-});
+    await ask(node, "PATCH /consumers/crm", { paused: false });
+    await expect.poll(() => ask(node, "GET /consumers/crm")).toMatchObject({ done: 4, lag: 0 });
+    const verified = calls.map(({ body, headers }) => new Webhook(secret).verify(body, headers));
+    expect(verified).toMatchObject([{ payload: "2" }, { payload: "3" }, { payload: "4" }]);
+    expect(calls[0]!.headers["webhook-id"]).toBe(open.headers["webhook-id"]);
+  },
+);
 
 it.each(WAYS)(
-  "a %s node repeats no alarm, clears it, and raises a silence that began before",
+  "a %s node keeps its pull consumers' leases, dead letters and delayed messages",
+  async (_, way) => {
+    const { original, replace } = await begin(way);
+    await ask(original, "PUT /consumers/jobs", { filters: ["jobs"], ackWaitSeconds: 600 });
+    for (const job of [1, 2, 3, 4, 5]) await ask(original, "POST /topics/jobs/messages", job);
+    const [done, dead, held] = (await pull(original, "max=3")).receipts;
+    await ask(original, "POST /consumers/jobs/ack", { done: [done], dead: [dead] });
+    await expect.poll(() => ask(original, "GET /consumers/jobs")).toMatchObject({ dead: 1 });
+    const letters = await records(original, "$dead/jobs");
+    await ask(original, "POST /topics/lamp/messages", 0);
+    const far = await ask<object>(original, "POST /topic/messages?topic=lamp&delay=600&key=far", 2);
+    const { due } = await ask<{ due: number }>(original, "POST /topic/messages?topic=lamp&delay=1", 1);
+    await ask(original, "PATCH /consumers/jobs", { ackWaitSeconds: 1 });
+    expect((await pull(original, "max=1")).jobs).toEqual(["job 4, attempt 1"]);
+
+    const node = await replace();
+    // Startup renews the lease of job 4, for the duration that is configured at that time.
+    await expect.poll(() => ask(node, "GET /consumers/jobs")).toMatchObject({ open: 1 });
+    await ask(node, "PATCH /consumers/jobs", { ackWaitSeconds: 600 });
+    expect(await ask(node, "POST /consumers/jobs/ack", { done: [held] })).toEqual({ stale: [held] });
+    const [one, other] = [await pull(node, "max=1&wait=20"), await pull(node, "max=9&wait=20")];
+    expect([...one.jobs, ...other.jobs].sort()).toEqual(["job 4, attempt 2", "job 5, attempt 1"]);
+    const receipts = [...one.receipts, ...other.receipts];
+    expect(await ask(node, "POST /consumers/jobs/ack", { done: receipts })).toEqual({ stale: [] });
+    // The lease of job 3 has not expired.
+    expect(await ask(node, "GET /consumers/jobs")).toMatchObject({
+      state: "active",
+      done: 3,
+      dead: 1,
+      open: 1,
+      lag: 1,
+    });
+    expect(await records(node, "$dead/jobs")).toEqual(letters);
+    expect(await ask(node, "POST /consumers/jobs/redrive")).toEqual({ redriven: 1 });
+    expect((await pull(node, "max=9&wait=20")).jobs).toEqual(["job 2, attempt 1"]);
+
+    await expect.poll(() => ask(node, "GET /delayed")).toMatchObject({ delayed: [far] });
+    const lamp = await records(node, "lamp");
+    expect(lamp.map(({ payload }) => payload)).toEqual(["0", "1"]);
+    expect(new Date(lamp[1]!.timestamp).getTime()).toBeGreaterThanOrEqual(due);
+  },
+);
+
+it.each(WAYS)(
+  "a %s node clears a raised alarm without repeating it, and raises an alarm for a silence that began earlier",
   async (_, way) => {
     const { original, replace } = await begin(way);
     await expect.poll(() => ask(original, "PUT /alarms/hot", { filter: "t", when: "> 8" })).toBeDefined();

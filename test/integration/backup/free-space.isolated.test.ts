@@ -28,7 +28,7 @@ it("a backup stops before it fills the disk, and leaves the earlier ones", async
   await expectRefused(`${folder} --keep 1 ${remote}`);
   await expectRefused(`${folder}/one.backup ${local}`);
 
-  // There is space for the backup, but not for the node to grow by as much.
+  // There is space for the backup, but not for the node's data to grow by the same amount.
   disk.freeBytes = 4 * 2 ** 30 + statSync(join(folder, before[0]!)).size + 16;
   await expectRefused(`${folder} --keep 1 ${local}`);
   expect(await said(`backup ${folder} --keep 1 ${remote}`)).toContain("deleted");

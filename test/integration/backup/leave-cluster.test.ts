@@ -1,4 +1,4 @@
-/** Numbers that the old cluster gave out after a backup mean nothing in the new one. */
+/** Packet identifiers and revisions that the old cluster used after a backup must not affect the restored one. */
 import { expect, it } from "vitest";
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import { Driver } from "../../unit/state-machine/driver.js";
@@ -14,7 +14,7 @@ function leave(driver: Driver): void {
   driver.restart();
 }
 
-it("a message of QoS 2 is stored although its packet identifier was open in the backup", () => {
+it("a QoS 2 message is stored although its packet identifier was in use at the time of the backup", () => {
   const driver = new Driver();
   const publish = (): string => {
     driver.apply(open("device"));
@@ -26,7 +26,7 @@ it("a message of QoS 2 is stored although its packet identifier was open in the 
   expect(publish()).toBe("published");
 });
 
-it("a new password ends a cookie that the old cluster made after the backup", () => {
+it("a new password revokes a cookie that the old cluster issued after the backup", () => {
   const driver = new Driver();
   const user = { name: "ana", password: "one", groups: [], blocked: false };
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 4 });

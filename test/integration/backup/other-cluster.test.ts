@@ -6,7 +6,7 @@ import { publishMessage } from "../../support/http-calls.js";
 import { startTestNode } from "../../support/test-node.js";
 import { run } from "../cli/support.js";
 
-it("a backup replaces one of its own cluster, and keeps one of another", async () => {
+it("a backup overwrites an earlier file from the same cluster, but keeps one from another cluster", async () => {
   const folder = testDirectory("backups");
   const file = join(folder, "nightly.backup");
   const node = await autoClose(startTestNode());

@@ -1,4 +1,4 @@
-/** `jangada recover` on a learner that has an entry of whose commit it never heard. */
+/** `jangada recover` on a learner whose last log entry is not known to be committed. */
 import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { SegmentLog } from "../../../cluster/log/segment-log.js";
@@ -65,7 +65,7 @@ it("changes nothing until it is confirmed, then keeps the whole log", async () =
   expect(existsSync(`${data}/typo`)).toBe(false);
 });
 
-it("can be repeated after each of its steps, and no node starts in between", async () => {
+it("can be repeated after an interruption at each step, and the node refuses to start until then", async () => {
   const data = survivor();
   const { append } = SegmentLog.prototype;
   const { unlink } = nodeDisk;

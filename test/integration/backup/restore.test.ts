@@ -19,7 +19,7 @@ import { history, nodeIn, publish, SMALL, said } from "./support.js";
 const GOLDEN = readGolden("backup-v1.txt").get("backup")!;
 const BASE = { ...defaultConfig(), ...SMALL, mqttPort: 0, httpPort: 0 };
 
-it("keeps ids, keys and shares, and tells a reader that was ahead, though the old node's clock was too", async () => {
+it("a restore keeps event ids, idempotency keys and shared subscriptions, and reports a gap to a reader that was ahead, even if the old node's clock was in the future", async () => {
   const dir = emptyFolder();
   await (await openDataDirectory(`${dir}/old`, "1", 0, Date.now() * 2)).unlock();
   const old = await nodeIn(`${dir}/old`);
@@ -60,12 +60,12 @@ it("keeps ids, keys and shares, and tells a reader that was ahead, though the ol
   await back.endAsync();
 });
 
-it("names a retention that keeps the backup's messages", () => {
+it("the advice after a restore names a retention age that keeps the backup's messages", () => {
   expect(retentionAdvice(-5)).toMatch(/ 0h old.*older than 24h.*--retention-age 2d /s);
   expect(retentionAdvice(100 * 3_600_000)).toMatch(/100h old.*ALL messages.*--retention-age 6d /s);
 });
 
-it("restores the golden file with its user, after a damaged copy, and never over data", async () => {
+it("the golden file is restored with its user after a damaged copy has failed, but never over existing data", async () => {
   const dir = emptyFolder();
   const restore = () => said(`restore ${dir}/b --data-dir ${dir}/new`);
   writeFileSync(`${dir}/b`, GOLDEN.subarray(0, -1));
@@ -87,7 +87,7 @@ it("restores the golden file with its user, after a damaged copy, and never over
   expect(retained).toMatchObject({ id: "1-0-mffp", payload: "hello" });
 });
 
-it("founders with a backup and without refuse each other, and neither serves", async () => {
+it("an initial member with a restored backup and one without reject each other, and neither serves", async () => {
   const dir = emptyFolder();
   writeFileSync(`${dir}/b`, GOLDEN);
   await said(`restore ${dir}/b --data-dir ${dir}/1`);
@@ -103,7 +103,7 @@ it("founders with a backup and without refuse each other, and neither serves", a
   await Promise.all(starts.map((start) => expect(start).rejects.toThrow("before it served")));
 });
 
-it("an open node audits backups, refuses web pages, and keeps its key for cookies from strangers", async () => {
+it("a node without users audits backups, refuses them to web pages, and requires authentication once they contain the cookie key", async () => {
   const dir = emptyFolder();
   const info = vi.fn();
   const node = await startNode(
@@ -122,7 +122,7 @@ it("an open node audits backups, refuses web pages, and keeps its key for cookie
   expect(lines.map(([{ outcome }]) => outcome)).toEqual(["forbidden", "login_required", "done"]);
 });
 
-it("a backup that fails leaves the earlier one, and no file of its own", async () => {
+it("a failed backup keeps the earlier file, and leaves no partial one", async () => {
   const [dir, out] = [emptyFolder(), emptyFolder()];
   const { url } = await nodeIn(dir);
   await publish(url, "payload");

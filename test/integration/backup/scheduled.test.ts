@@ -25,7 +25,7 @@ async function lastBackupAt({ url }: TestNode): Promise<number | null> {
   return atMs;
 }
 
-it("the timer's command keeps seven backups, and the newest is restored whole", async () => {
+it("the timer's command keeps seven backups, and the newest restores all data", async () => {
   const folder = join(testDirectory("backups"), "new");
   const node = await nodeIn(testDirectory("data"));
   const unit = readText("docs/recipes/jangada-backup.service");
@@ -121,7 +121,7 @@ it("rejects --keep without a directory, and --keep 0", async () => {
   expect(seen).toEqual([]);
 });
 
-it("keeps the time across a restart, unless it is in the future or damaged", async () => {
+it("keeps the time of the last backup across a restart, unless it is in the future or damaged", async () => {
   const dataDir = testDirectory("data");
   let node = await nodeIn(dataDir);
   await (await fetch(`${node.url}/backup`, { method: "POST" })).arrayBuffer();

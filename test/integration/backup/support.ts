@@ -1,4 +1,4 @@
-/** Nodes and commands within the test's process. */
+/** Helpers that run nodes and commands in the test's process. */
 import { onTestFinished } from "vitest";
 import type { ServeConfig } from "../../../src/config/config.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
@@ -18,11 +18,11 @@ export async function said(line: string, env: Record<string, string> = {}): Prom
   return (await jangada(line, env)).out;
 }
 
-/** Publishes to the topic `t` and gives the event id. */
+/** Publishes to the topic `t`, and returns the event id. */
 export const publish = (url: string, body: string, headers = {}): Promise<string> =>
   publishMessage(url, "t", body, "?retain=true", headers);
 
-/** The topic `t` as "id payload". */
+/** Returns the messages of the topic `t`, each as "id payload". */
 export async function history(url: string): Promise<string[]> {
   const page = await (await fetch(`${url}/topics/t/messages`)).json();
   return (page as { messages: { id: string; payload: string }[] }).messages.map(

@@ -1,4 +1,4 @@
-/** The container files against the program that they run: settings, ports and metrics are spelt as the node spells them. */
+/** Checks that the Dockerfile and the Compose files use the same settings, ports and names as the node. */
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import { loadConfig } from "../../../src/config/config.js";
@@ -20,7 +20,7 @@ const compose = parse(readText("docker-compose.cluster.yml"), { merge: true }) a
 const dockerfile = readText("Dockerfile");
 const balancer = readText("docker/haproxy.cfg");
 
-/** `NAME=value` of the image's ENV. */
+/** Returns the `JANGADA_` variables that the Dockerfile sets. */
 function imageEnvironment(): Record<string, string> {
   return Object.fromEntries(
     [...dockerfile.matchAll(/(JANGADA_\w+)=(\S+)/g)].map(([, name, value]) => [name, value]),
@@ -33,7 +33,7 @@ function configOf(service: string): ReturnType<typeof loadConfig> {
 }
 
 describe("docker-compose.cluster.yml", () => {
-  it.each(["1", "2", "3"])("gives node %s settings that it takes", (nodeId) => {
+  it.each(["1", "2", "3"])("gives node %s valid settings", (nodeId) => {
     expect(configOf(`node${nodeId}`)).toMatchObject({
       nodeId,
       singleNode: false,
@@ -47,24 +47,24 @@ describe("docker-compose.cluster.yml", () => {
     });
   });
 
-  it("publishes ports on loopback, unless it is told otherwise", () => {
+  it("publishes its ports on loopback by default", () => {
     const ports = Object.values(compose.services).flatMap((service) => service.ports ?? []);
     expect(ports).toHaveLength(4);
     for (const port of ports) expect(port).toMatch(/^\$\{BIND_ADDRESS:-127\.0\.0\.1\}:/);
   });
 
-  it("lets every image be another one, and uses no variable that the node would take for a setting", () => {
+  it("has a variable for every image, and none that the node would mistake for a setting", () => {
     for (const { image } of Object.values(compose.services)) expect(image).toMatch(/^\$\{[A-Z]+_IMAGE:-/);
     expect(readText("docker-compose.cluster.yml")).not.toMatch(/\$\{JANGADA_/);
   });
 
-  it("watches only when asked to", () => {
+  it("starts Prometheus and Grafana only with a profile", () => {
     const watching = Object.entries(compose.services).filter(([, { profiles }]) => profiles !== undefined);
     expect(watching.map(([name]) => name)).toEqual(["prometheus", "grafana"]);
   });
 });
 
-it("docker-compose.yml gives one node settings that it takes, and publishes its ports on loopback", () => {
+it("docker-compose.yml gives its node valid settings, and publishes its ports on loopback", () => {
   const node = (parse(readText("docker-compose.yml")) as typeof compose).services["jangada"];
   const environment = { ...imageEnvironment(), ...node?.environment };
   expect(loadConfig({ argv: [], environment, readFile: () => "" })).toMatchObject({
@@ -78,24 +78,29 @@ it.each([
   ["docker-compose.yml"],
   ["docker-compose.cluster.yml"],
   ["docker-compose.cluster.yml", "docker-compose.tls.yml"],
-])("one service builds the image, and its other users wait for it and never pull: case %#", (...files) => {
-  const users = files
-    .flatMap((file) =>
-      Object.entries((parse(readText(file), { merge: true, logLevel: "error" }) as typeof compose).services),
-    )
-    .filter(([, { image }]) => image?.includes("BROKER_IMAGE"));
-  const builders = users.filter(([, { build }]) => build !== undefined).map(([name]) => name);
-  expect(builders).toHaveLength(1);
-  for (const [, service] of users.filter(([name]) => !builders.includes(name)))
-    expect(service).toMatchObject({ pull_policy: "never", depends_on: { [builders.join()]: {} } });
-});
+])(
+  "one service builds the image, and the others that use it wait for the build and never pull it: case %#",
+  (...files) => {
+    const users = files
+      .flatMap((file) =>
+        Object.entries(
+          (parse(readText(file), { merge: true, logLevel: "error" }) as typeof compose).services,
+        ),
+      )
+      .filter(([, { image }]) => image?.includes("BROKER_IMAGE"));
+    const builders = users.filter(([, { build }]) => build !== undefined).map(([name]) => name);
+    expect(builders).toHaveLength(1);
+    for (const [, service] of users.filter(([name]) => !builders.includes(name)))
+      expect(service).toMatchObject({ pull_policy: "never", depends_on: { [builders.join()]: {} } });
+  },
+);
 
 describe("Dockerfile", () => {
   it("runs without root", () => {
     expect(dockerfile).toMatch(/^USER \$\{UID\}/m);
   });
 
-  it("copies only what .dockerignore lets through", () => {
+  it("copies exactly the paths that .dockerignore allows", () => {
     const letThrough = new Set(
       readText(".dockerignore")
         .split("\n")
@@ -110,7 +115,7 @@ describe("Dockerfile", () => {
 });
 
 describe("the load balancer", () => {
-  it("knows the three nodes by the ports they have", () => {
+  it("lists the three nodes with the right port in every backend", () => {
     const fallbacks = ["running_nodes", "starting_nodes"];
     for (const backend of ["mqtt_nodes", "http_nodes", "long_polls", "reads", "streams", ...fallbacks]) {
       const port = backend === "mqtt_nodes" ? 1883 : 8080;
@@ -122,7 +127,7 @@ describe("the load balancer", () => {
     }
   });
 
-  it("never answers a stream with a status of its own, which an EventSource does not survive", () => {
+  it("never responds to a stream with an error status, after which an EventSource would stop reconnecting", () => {
     const [, streams = ""] = balancer.split("\nbackend streams\n");
     for (const status of [502, 503, 504]) expect(streams).toContain(`errorfile ${status} /dev/null`);
     expect(streams).toContain("http-response deny if { status 503 }");
@@ -138,7 +143,7 @@ describe("monitoring", () => {
     expect(parse(readText("docker/prometheus.yml"))).toMatchObject({ rule_files: ["alerts.yml"] });
   });
 
-  it("is found where Grafana looks, and asks the source that it is given", () => {
+  it("mounts the dashboard where Grafana looks for it, and the dashboard uses the provisioned data source", () => {
     const provider = parse(readText("docker/grafana/provisioning/dashboards/jangada.yml")) as {
       providers: { options: { path: string } }[];
     };

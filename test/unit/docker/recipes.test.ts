@@ -1,11 +1,11 @@
-/** The recipes, and the container by itself, against the program that they run: what they set is what a node takes. */
+/** Checks that a node accepts the settings in the recipes for Kubernetes, `docker run` and systemd. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { loadConfig } from "../../../src/config/config.js";
 import { readText } from "../../tidy/source.js";
 
-/** As far as it is looked at; other kinds have other specs. */
+/** Only the fields of a StatefulSet that the tests read. */
 interface KubernetesObject {
   readonly kind: string;
   readonly spec: { readonly serviceName: string; readonly template: { readonly spec: PodSpec } };
@@ -31,23 +31,29 @@ describe("kubernetes.yaml", () => {
   const [container] = set.spec.template.spec.containers;
   const environment = Object.fromEntries(container!.env.map(({ name, value }) => [name, value]));
 
-  it.each([0, 1, 2])("makes pod %i a node that the others know", (ordinal) => {
-    const [shell, flag, line] = container!.command;
-    const asked = line.replace("exec node", "printf '%s '");
-    const HOSTNAME = `jangada-${ordinal}`;
-    const words = execFileSync(shell, [flag, asked], { env: { ...process.env, HOSTNAME }, encoding: "utf8" });
-    const [start = "", flags = ""] = words.trim().split(" serve ");
-    const argv = flags.split(" ");
-    expect(["node", ...start.split(" ")]).toEqual(ENTRY_POINT);
-    const config = loadConfig({
-      argv,
-      environment: { JANGADA_DATA_DIR: "/data", ...environment },
-      readFile: () => "",
-    });
-    expect(config).toMatchObject({ nodeId: String(ordinal + 1), peerHost: "0.0.0.0", singleNode: false });
-    const own = environment["JANGADA_INITIAL_CLUSTER"]?.split(",")[ordinal];
-    expect(own).toBe(`${ordinal + 1}=${HOSTNAME}.${set.spec.serviceName}:7000`);
-  });
+  it.each([0, 1, 2])(
+    "gives pod %i the node id and peer address that the initial cluster lists for it",
+    (ordinal) => {
+      const [shell, flag, line] = container!.command;
+      const asked = line.replace("exec node", "printf '%s '");
+      const HOSTNAME = `jangada-${ordinal}`;
+      const words = execFileSync(shell, [flag, asked], {
+        env: { ...process.env, HOSTNAME },
+        encoding: "utf8",
+      });
+      const [start = "", flags = ""] = words.trim().split(" serve ");
+      const argv = flags.split(" ");
+      expect(["node", ...start.split(" ")]).toEqual(ENTRY_POINT);
+      const config = loadConfig({
+        argv,
+        environment: { JANGADA_DATA_DIR: "/data", ...environment },
+        readFile: () => "",
+      });
+      expect(config).toMatchObject({ nodeId: String(ordinal + 1), peerHost: "0.0.0.0", singleNode: false });
+      const own = environment["JANGADA_INITIAL_CLUSTER"]?.split(",")[ordinal];
+      expect(own).toBe(`${ordinal + 1}=${HOSTNAME}.${set.spec.serviceName}:7000`);
+    },
+  );
 
   it("mounts what the node reads and writes", () => {
     const paths = container!.volumeMounts.map(({ mountPath }) => mountPath);
@@ -57,7 +63,7 @@ describe("kubernetes.yaml", () => {
 });
 
 describe("docker run", () => {
-  it("is given flags that the node takes, among those of the image", () => {
+  it("has flags that are valid together with the image's variables", () => {
     const command = /^ {4}docker run [\s\S]*?\n\n/m.exec(readText("docker/README.md"))?.[0] ?? "";
     const words = command.trim().replaceAll("\\\n", "").split(/ +/);
     const argv = words.slice(words.indexOf("serve") + 1);
@@ -72,13 +78,13 @@ describe("docker run", () => {
 describe("systemd", () => {
   const unit = readText("docs/recipes/jangada.service");
 
-  it("starts the node again after any end but a wrong setting, and reloads by SIGHUP", () => {
+  it("restarts the node after any exit except for an invalid setting, and reloads it with SIGHUP", () => {
     const reload = "ExecReload=/bin/sh -c 'kill -HUP $$MAINPID'";
     const lines = ["Restart=always", "RestartPreventExitStatus=2", reload];
     expect(unit.split("\n")).toEqual(expect.arrayContaining(lines));
   });
 
-  it("is given flags and variables that the node takes, and the file that the page shows", () => {
+  it("has flags and variables that are valid together with the manual's settings file", () => {
     const argv = /^ExecStart=jangada serve (.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
     const variables = [...unit.matchAll(/\b(JANGADA_\w+)=(\S+)/g)].map(([, name, value]) => [name, value]);
     const file = /```yaml\n([\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";

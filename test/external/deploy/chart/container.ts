@@ -26,7 +26,7 @@ export interface Mount {
 }
 
 export interface ContainerOptions {
-  /** The built checkout that stands for the image. */
+  /** The built checkout that replaces the image. */
   readonly checkout: string;
   readonly hostname: string;
   readonly networkNamespace: string;
@@ -39,7 +39,7 @@ export interface ContainerOptions {
 }
 
 export interface RunningContainer {
-  /** The command line that runs further words in the container. */
+  /** The prefix of a command line that runs a command in the container. */
   readonly exec: readonly string[];
   readonly exited: Promise<number>;
   hasExited(): boolean;

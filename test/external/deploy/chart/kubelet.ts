@@ -16,7 +16,7 @@ const CLIENT_PORTS = [1883, 8080, 8443, 8883];
 const HOSTS_BYTES = 4_096;
 
 export class Kubelet {
-  /** What a real kubelet would have killed a container for, and this one's own failures. */
+  /** The failures for which a real kubelet would have killed a container, and this mock's own errors. */
   readonly complaints: string[] = [];
   /** The pods that were scheduled and still exist, by name. */
   readonly pods = new Map<string, RunningPod>();

@@ -11,7 +11,7 @@ export class Network {
   #hosts = 0;
 
   async start(): Promise<void> {
-    // Without an address of its own, a bridge changes it whenever a pod comes or goes.
+    // Give the bridge a fixed MAC address. Otherwise it changes whenever a pod is added or removed.
     await ip(`link add ${this.#bridge} address 02:00:00:00:00:01 up type bridge mcast_snooping 0`);
   }
 

@@ -1,4 +1,4 @@
-/** Objects of Kubernetes, as far as the tests of the chart look at them. */
+/** Types for the fields of Kubernetes objects that the chart's tests use. */
 
 interface Metadata {
   readonly name: string;

@@ -125,7 +125,7 @@ it.each([{}, { members: 1, admin: { enabled: false } }, EVERYTHING])("passes hel
   expect(helm("lint --strict", values)).toContain("0 chart(s) failed");
 });
 
-it("offers each setting of a node, in values.schema.json, or is known not to", () => {
+it("lists every node setting in values.schema.json, except those that the chart controls", () => {
   const offered = Object.keys(
     JSON.parse(readText(`${CHART}/values.schema.json`)).properties.settings.properties,
   );
@@ -137,7 +137,7 @@ it("offers each setting of a node, in values.schema.json, or is known not to", (
 });
 
 describe("a member", () => {
-  it("founds a closed cluster with the others", () => {
+  it("starts a new cluster with the others, with authentication on", () => {
     const objects = render();
     const initialCluster = [0, 1, 2].map((pod) => ({
       id: `${pod + 1}`,
@@ -204,7 +204,7 @@ describe("a member", () => {
   });
 });
 
-it("gives members and edges the settings as they were written, and TLS", () => {
+it("passes the settings unchanged, and TLS, to members and edges", () => {
   const objects = render(EVERYTHING);
   const edges = find(objects, "Deployment");
   const edge = loadConfig({ argv: [], environment: environmentOf(edges), readFile: () => "" });
@@ -221,7 +221,7 @@ it("gives members and edges the settings as they were written, and TLS", () => {
   expect(JSON.stringify(edges)).not.toContain("jangada-admin");
 });
 
-it("renders the same each time with Secrets of the user's own", () => {
+it("renders the same objects each time if the user supplies the Secrets", () => {
   const values = { clusterSecret: { existingSecret: "ours" }, admin: { existingSecret: "ours" } };
   expect(render(values)).toEqual(render(values));
 });
@@ -230,7 +230,7 @@ it("needs no Role without the upgrade check", () => {
   expect(render({ upgradeCheck: false }).filter(({ kind }) => /Role|Job|Account/.test(kind))).toEqual([]);
 });
 
-it("leaves the ids to OpenShift", () => {
+it("omits user and group ids that are set to null, as OpenShift requires", () => {
   const objects = render({ podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null } });
   const keys = Object.keys(find(objects, "StatefulSet").spec.template.spec.securityContext);
   expect(keys).toEqual(["fsGroupChangePolicy", "runAsNonRoot", "seccompProfile"]);

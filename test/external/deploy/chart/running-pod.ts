@@ -53,7 +53,7 @@ export class RunningPod {
     this.ended = this.#run().catch(kubelet.complain);
   }
 
-  /** Brings the changes of ConfigMaps to the running pod. */
+  /** Updates the running pod's volumes after a ConfigMap has changed. */
   refresh(configMaps: ReadonlyMap<string, Readonly<Record<string, string>>>): void {
     for (const { name, configMap } of this.pod.spec.volumes) {
       const data = configMap && configMaps.get(configMap.name);
