@@ -22,6 +22,7 @@ import { Calls, FIRST_CALL_MAX } from "./calls.js";
 import { CatchUps } from "./catch-ups.js";
 import { ClusterVersions } from "./cluster-versions.js";
 import { CommitNotices } from "./commit-notices.js";
+import { DiskHealth } from "./disk-health.js";
 import { DiskPressure, type Space } from "./disk-pressure.js";
 import { type CoreStatus, RaftCore, type Timestamper } from "./engine/raft-core.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
@@ -34,6 +35,7 @@ import { type MemberReport, MemberReports } from "./member-reports.js";
 import { mustWaitForSnapshot, RaftMembership } from "./membership.js";
 import { Reads } from "./reads.js";
 import { type CrashPoint, ReadyLoop, type ReadyLoopOptions } from "./ready-loop.js";
+import { RelayedCalls } from "./relayed-calls.js";
 import { type Restart, restart, tagsInLog } from "./restart.js";
 import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.js";
 import { SnapshotReceiver } from "./snapshot-receiver.js";
@@ -135,6 +137,7 @@ export class RaftNode {
   readonly clusterVersions: ClusterVersions;
   readonly catchUps: CatchUps;
   readonly diskPressure: DiskPressure;
+  readonly diskHealth: DiskHealth;
   /** Called before a peer begins to read a snapshot. If it resolves to false, the peer is refused. */
   maySendSnapshot: (receiver: NodeId) => Promise<boolean> = async () => true;
   readonly #options: RaftNodeOptions;
@@ -142,6 +145,7 @@ export class RaftNode {
   readonly #core: RaftCore;
   readonly #knownPeers = new KnownPeers(() => this.#membership.roster);
   readonly calls: Calls;
+  readonly relayedCalls: RelayedCalls;
   readonly #reads: Reads;
   readonly #changes: MemberChanges;
   readonly #proposals: ForwardedProposals;
@@ -170,6 +174,8 @@ export class RaftNode {
     const isAlive = (member: NodeId): boolean => this.#isAlive(member);
     const send = (to: NodeId, frame: PeerFrame): void => transport.send(to, frame);
     this.calls = new Calls({ group, send, after, lastCall: Math.floor(options.random() * FIRST_CALL_MAX) });
+    this.relayedCalls = new RelayedCalls(this.calls, () => this.peers());
+    this.diskHealth = new DiskHealth(ticker, limits.tickMs);
     const shared = { id, calls: this.calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
     const electionMs = limits.electionTicks * limits.tickMs;
     this.#reads = new Reads({ ...shared, electionMs, readIndex: (context) => this.#core.readIndex(context) });
@@ -421,6 +427,7 @@ export class RaftNode {
     const { id, log, snapshots, machine, limits, onWarning, onSnapshot, crashPoint } = this.#options;
     return new SnapshotKeeper({
       log,
+      diskHealth: this.diskHealth,
       snapshots,
       machine,
       membership: this.#membership,
@@ -457,6 +464,7 @@ export class RaftNode {
       membership: this.#membership,
       keeper,
       diskPressure: this.diskPressure,
+      diskHealth: this.diskHealth,
       ...begun,
       syncTimingOf: this.#options.syncTimingOf,
       send: (message) => this.#notices.send(message),

@@ -12,6 +12,7 @@ import { asError, systemCode } from "../common/errors.js";
 import { asJob } from "../common/job-notes.js";
 import type { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.js";
+import type { DiskHealth } from "./disk-health.js";
 import type { CoreStatus } from "./engine/raft-core.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
@@ -20,6 +21,7 @@ import type { StateMachine } from "./state-machine.js";
 
 export interface SnapshotKeeperOptions {
   readonly log: LogStore;
+  readonly diskHealth?: Pick<DiskHealth, "begin" | "end">;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
   readonly membership: RaftMembership;
@@ -229,11 +231,17 @@ export class SnapshotKeeper {
    * Readys.
    */
   async compactWhenDue(): Promise<boolean> {
-    const { log, membership, snapshotLogBytes, crashPoint } = this.#options;
+    const { log, diskHealth, membership, snapshotLogBytes, crashPoint } = this.#options;
     const { index, isPartial } = this.#cutIndex();
     if (index < log.firstIndex()) return false;
     if (isPartial && this.#appendedBytes < this.#partialCutAtBytes) return false;
-    await log.compact({ index, term: log.term(index), confState: membership.asOf(index) });
+    // A compaction counts as a write, because nothing is appended until it has finished.
+    diskHealth?.begin();
+    try {
+      await log.compact({ index, term: log.term(index), confState: membership.asOf(index) });
+    } finally {
+      diskHealth?.end();
+    }
     membership.forgetBefore(index);
     this.#cuts = this.#cuts.filter((cut) => cut.index > index);
     this.#partialCutAtBytes = this.#appendedBytes + snapshotLogBytes / PARTIAL_CUTS;

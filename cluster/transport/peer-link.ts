@@ -50,6 +50,8 @@ const FAILURES_BEFORE_WARNING = 6;
  * separate connection for heartbeats keeps the normal rate, which is enough to detect a dead peer.
  */
 const IDLE_PINGS = 5;
+/** For how long a lost connection counts in `recentLosses`. */
+const LOSS_WINDOW_MS = 60_000;
 const PING = encodeLinkFrame(WireKind.Ping, new Uint8Array(0));
 
 export interface PeerLinkOptions {
@@ -117,12 +119,28 @@ export class PeerLink {
   #cancelRetry: (() => void) | null = null;
   #onClosed: (() => void) | null = null;
   #isClosed = false;
+  /** The times at which a working connection was recently lost. */
+  #lostAtMs: readonly number[] = [];
 
   /** Creates the link and starts connecting immediately. */
   constructor(options: PeerLinkOptions) {
     this.#options = options;
     this.#queue = new PeerSendQueue(LANE_BYTES_MAX[options.lane]);
     this.#dial();
+  }
+
+  get isUp(): boolean {
+    return this.#isUp;
+  }
+
+  /** How often a working connection was lost within the last minute. */
+  get recentLosses(): number {
+    return this.#recentLossTimes().length;
+  }
+
+  #recentLossTimes(): readonly number[] {
+    const sinceMs = this.#options.nowMs() - LOSS_WINDOW_MS;
+    return this.#lostAtMs.filter((atMs) => atMs > sinceMs);
   }
 
   /**
@@ -325,6 +343,7 @@ export class PeerLink {
     // incoming data. If data arrived more recently than that, assume that the peer closed it.
     const hasHungUp = wasUp && nowMs() - this.#heardMs < timings.silenceMs;
     this.#wasThere = wasUp;
+    if (wasUp) this.#lostAtMs = [...this.#recentLossTimes(), nowMs()];
     this.#isFullReported = false;
     if (this.#queue.clear() || wasUp) onUnreachable(hasHungUp);
     this.#cancelRetry = ticker.after(this.#retryDelayMs(), () => this.#dial());

@@ -100,6 +100,11 @@ export class PeerListener {
     }
   }
 
+  /** Returns whether the peer has a connection to this node for `lane`, on which it can send. */
+  isDialedBy(peer: NodeId, lane: Lane): boolean {
+    return this.#peers.has(keyOf(peer, lane));
+  }
+
   get hasConnections(): boolean {
     return this.#unauthenticated.size + this.#peers.size > 0;
   }
@@ -125,7 +130,7 @@ export class PeerListener {
       if (oldest !== undefined) this.#unauthenticated.delete(oldest);
     }
     const accepted: AcceptedConnection = new AcceptedConnection(socket, this.#options, {
-      onProven: (peer, lane) => this.#proven(accepted, `${peer} ${lane}`),
+      onProven: (peer, lane) => this.#proven(accepted, keyOf(peer, lane)),
       onClose: () => this.#gone(accepted),
     });
     this.#unauthenticated.add(accepted);
@@ -142,6 +147,10 @@ export class PeerListener {
     this.#unauthenticated.delete(accepted);
     for (const [key, other] of this.#peers) if (other === accepted) this.#peers.delete(key);
   }
+}
+
+function keyOf(peer: NodeId, lane: Lane): string {
+  return `${peer} ${lane}`;
 }
 
 interface AcceptedEvents {

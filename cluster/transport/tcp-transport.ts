@@ -208,10 +208,14 @@ export class TcpTransport implements Transport {
 
   peers(): readonly PeerView[] {
     const aliveSinceMs = this.#nowMs() - this.#timings.silenceMs;
-    return [...this.#peers].map(([id, { addresses }]) => ({
+    return [...this.#peers].map(([id, { addresses, links }]) => ({
       id,
       addresses,
       isAlive: (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) > aliveSinceMs,
+      link: {
+        isUp: LANES.every((lane) => links.get(lane)?.isUp && this.#listener.isDialedBy(id, lane)),
+        recentLosses: links.get("control")?.recentLosses ?? 0,
+      },
     }));
   }
 

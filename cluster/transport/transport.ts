@@ -59,6 +59,18 @@ export interface PeerView {
    * longer.
    */
   readonly isAlive: boolean;
+  /** The state of the connections to the peer. A transport without connections omits it. */
+  readonly link?: {
+    /** Whether each side has dialed the other. If a firewall blocks one direction, the peer is still alive. */
+    readonly isUp: boolean;
+    /** How often the connection was lost within the last minute. */
+    readonly recentLosses: number;
+  };
+}
+
+/** Returns whether frames can pass between this node and a peer in both directions. */
+export function isConnected({ isAlive, link }: PeerView): boolean {
+  return isAlive && link?.isUp !== false;
 }
 
 export interface Transport {

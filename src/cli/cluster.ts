@@ -41,7 +41,7 @@ export const cluster: CliCommand = verbCommand({
     transfer: { takes: ["[ID]"], run: transfer },
   },
   help: `Subcommands:
-  cluster status [--local]               show the members, the leader, the edges, and their lag
+  cluster status [--local]               show the members, edges, lag and fault tolerance
   cluster add ID HOST:PORT [--learner]   add a member with this id and peer address
   cluster remove ID                      remove a member; its id can never be used again
   cluster promote ID                     make a learner a voter
@@ -59,7 +59,9 @@ async function status(base: URL, _args: readonly string[], given: ClusterOptions
   const group = await clusterOf(base, isLocal);
   // Only the leader knows the other members' progress.
   const knowsAll = !isLocal || group.nodeId === group.leaderId;
-  await report(given, group, `${leaderLine(group)}\n${memberTable(group, knowsAll)}${edgeTable(group)}`);
+  const tables = `${memberTable(group, knowsAll)}${edgeTable(group)}`;
+  const tolerance = group.tolerance === undefined ? "" : `\n${textOf(group.tolerance.summary)}\n`;
+  await report(given, group, `${leaderLine(group)}\n${tables}${tolerance}`);
 }
 
 /**

@@ -126,9 +126,14 @@ export class Lifecycle {
     if (isCutOff) this.onCutOff(CUT_OFF);
   }
 
+  /** The time since startup began. */
+  get runningMs(): number {
+    return this.#clock.monotonicMs() - this.#startedMs;
+  }
+
   /** Describes what startup is waiting for and since when. The text appears in the log and in GET /readyz. */
   waiting(): string {
-    const seconds = Math.round((this.#clock.monotonicMs() - this.#startedMs) / 1_000);
+    const seconds = Math.round(this.runningMs / 1_000);
     const prefix = `waiting since ${this.#since} (${seconds} s) for`;
     if (this.#isPaused) return `${prefix} room on its disk`;
     // Members that reject this node look absent, so the usual advice about a lost quorum would mislead.

@@ -41,8 +41,8 @@ function parsed({ bytes }: LinkResponse): unknown {
 
 /**
  * Creates the transport over which a Raft member exchanges monitoring requests with other nodes. Other
- * members are contacted directly. An edge node, which takes no part in Raft, is reached through the one
- * member that it is connected to.
+ * members are contacted directly, unless the link is broken. An edge node, which takes no part in Raft, is
+ * reached through the one member that it is connected to.
  */
 export function memberLinks({ member: { raft, feeds, replica }, serving: { broker } }: Core): NodeLinks {
   const askOwn = (edge: string, name: string, question: unknown): Promise<LinkResponse> =>
@@ -50,19 +50,17 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
   raft.calls.handle(RELAY, (_from, { edge, name, question }) => askOwn(String(edge), String(name), question));
   const call = async (node: string, name: string, question: unknown): Promise<LinkResponse> => {
     if (feeds.has(node)) return askOwn(node, name, question);
+    if (!isEdge(node))
+      return raft.relayedCalls.call(node, name, { question }, { timeoutMs: TIMEOUT_MS, isBulk: true });
     const { nodeId, members } = broker.status();
-    const peers = members.flatMap(({ id, alive }) => (alive && id !== nodeId ? [id] : []));
-    if (!isEdge(node)) {
-      if (!peers.includes(node)) throw new Error(`node ${node} is down`);
-      return raft.calls.call(node, name, { question }, { timeoutMs: TIMEOUT_MS, isBulk: true });
-    }
+    const peers = members.map(({ id }) => id).filter((id) => id !== nodeId);
     // `node` is not a Raft member, so a member that is connected to it must relay the request. For a worker
     // process, that is its parent node. For a standalone edge node, it could be any member, so ask them all.
     // Those without a connection to it fail immediately.
     const relays = peers.filter((peer) => peer === (nodeOfWorker(node) ?? peer));
     const options = { timeoutMs: RELAY_TIMEOUT_MS, isBulk: true };
     return Promise.any(
-      relays.map((peer) => raft.calls.call(peer, RELAY, { edge: node, name, question }, options)),
+      relays.map((peer) => raft.relayedCalls.call(peer, RELAY, { edge: node, name, question }, options)),
     );
   };
   return {

@@ -1,7 +1,7 @@
 /**
  * Creates a Raft member's background tasks:
  * - For the cluster: maintaining the replicated clock, detecting failed nodes, upgrading the cluster version,
- *   and reporting progress in catching up with the leader.
+ *   reporting health and progress in catching up with the leader, and replacing a leader whose disk is slow.
  * - For storage: taking checkpoints, enforcing retention, erasing deleted data, and repairing damaged files.
  * - For topics: removing empty ones, and publishing recurring messages.
  */
@@ -23,6 +23,7 @@ import { NodeLiveness } from "../replica/node-liveness.js";
 import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
+import { MemberViews } from "../services/overview/members/member-views.js";
 import { SelfRepair } from "../services/repair/self-repair.js";
 import { createReplacementReport } from "../services/replacements.js";
 import { Eraser } from "../services/retention/eraser.js";
@@ -33,6 +34,7 @@ import { nextOccurrence } from "../services/schedules/cron.js";
 import { CronTimes } from "../services/schedules/cron-times.js";
 import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
 import type { MemberService } from "../services/service.js";
+import { SlowLeader } from "../services/slow-leader.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
@@ -62,6 +64,7 @@ export interface MemberMaintenance {
   readonly eraser: Eraser;
   readonly repair: SelfRepair;
   readonly schedules: ScheduleKeeper;
+  readonly memberViews: MemberViews;
   /**
    * The background tasks, such as retention, to start once the node has caught up with the Raft log. They are
    * started in this order.
@@ -139,6 +142,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     freeQuotaOf: (user) => group.diskQuotas.freeSpaceOf(user),
   });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
+  const { memberViews, slowLeader } = createHealth(ports, group);
   const services: readonly MemberService[] = [
     settings,
     retention,
@@ -147,6 +151,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     schedules,
     repair,
     eraser,
+    slowLeader,
     createReplacementReport({ ...ports, removed: () => raft.status().roster.removed }),
   ];
   return {
@@ -158,6 +163,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     eraser,
     repair,
     schedules,
+    memberViews,
     services,
     applied(): void {
       timekeeper.applied();
@@ -169,6 +175,29 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
       await Promise.all([liveness, timekeeper, catchUp, ...services].map((task) => task.stop()));
     },
   };
+}
+
+function createHealth(
+  { config: { nodeId }, limits, clock, logger, lifecycle }: MemberPorts,
+  { raft, edges }: MaintenanceParts,
+): { readonly memberViews: MemberViews; readonly slowLeader: SlowLeader } {
+  const memberViews: MemberViews = new MemberViews({
+    nodeId,
+    raft,
+    timeoutMs: Math.max(usualLimits.electionTimeoutMs, limits.raft.electionTicks * limits.raft.tickMs),
+    facts: () => {
+      // The phase changes before the node's servers and workers have started, and `edges.isStarting` after.
+      const isStarting = lifecycle.phase === "starting" || edges.isStarting;
+      return {
+        starting: isStarting ? { forMs: lifecycle.runningMs, waiting: lifecycle.waiting() } : null,
+        isCutOff: !isStarting && lifecycle.refusal() === "no_leader",
+        isStopping: lifecycle.phase === "leaving" || lifecycle.phase === "stopping",
+        handedOverMs: slowLeader.handedOverMs,
+      };
+    },
+  });
+  const slowLeader = new SlowLeader({ nodeId, raft, views: () => memberViews.gather(), clock, logger });
+  return { memberViews, slowLeader };
 }
 
 function hearsMajority(raft: RaftNode, self: string): boolean {

@@ -19,6 +19,7 @@ import { registerConsumerMetrics } from "../services/overview/consumer-metrics.j
 import type { History } from "../services/overview/history.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
 import { nodeLimitUsage, stateLimitUsage } from "../services/overview/limit-usage.js";
+import { cutOffProblem } from "../services/overview/members/diagnosis.js";
 import { Meters, STEP_MS } from "../services/overview/meters.js";
 import { NodeMetrics } from "../services/overview/node-metrics.js";
 import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../services/overview/node-query.js";
@@ -26,7 +27,7 @@ import { Overview, type OverviewSources } from "../services/overview/overview.js
 import { registerProblemMetrics } from "../services/overview/problem-metrics.js";
 import {
   certificateProblem,
-  cutOffProblem,
+  diskProblems,
   diskQuotaProblem,
   limitProblems,
   loginServiceProblems,
@@ -79,7 +80,7 @@ interface Front {
  * a member's state, so it reports on that copy, and lists no disks or background tasks.
  */
 export interface MonitoredSources
-  extends Pick<OverviewSources, "store" | "machine" | "disks" | "confirmBackup"> {
+  extends Pick<OverviewSources, "store" | "machine" | "disks" | "confirmBackup" | "memberViews"> {
   readonly links: NodeLinks;
   /**
    * The node's background tasks, such as retention, which report their status and problems to monitoring. The
@@ -239,6 +240,7 @@ export function memberSources(core: Core, lastBackup: LastBackup): MonitoredSour
     store: ports.storage.store,
     machine: () => member.replica.machine,
     disks: () => member.raft.diskPressure.disks(),
+    memberViews: () => member.maintenance.memberViews.gather(),
     links,
     services: [...member.maintenance.services, lastBackup],
     backlogBytes: () => ports.storage.store.held.sessions,
@@ -260,22 +262,22 @@ export function edgeSources(core: EdgeCore): MonitoredSources {
 function* ownProblems(
   { config, lifecycle }: FrontParts,
   serving: Serving,
-  { machine, services, links }: MonitoredSources,
+  { machine, services, disks }: MonitoredSources,
   front: Front,
   history: History,
 ): Iterable<OverviewProblem> {
   const { connectionsMax } = config;
   const nodeId = nodeOfProcess(config.nodeId);
   const [mqtt, http] = front.servers;
-  // Report that this node has lost contact with the cluster. Skip that if it knows no leader, because
-  // `GET /overview` already reports the missing leader, and would show the same problem twice.
+  // The diagnosis of the members reports this too, but it does not cover edges and workers. Without a leader,
+  // `no_leader` says the same.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   for (const service of services) yield* service.problems?.(history) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
   if (config.additionalClusterSecretFile !== null) yield secretRotationProblem(nodeId);
-  // Report low memory here only for edge nodes and worker processes. Raft members already send their memory
-  // usage to each other, and `GET /overview` reports their shortages from that data.
-  if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
+  // Members also send each other their disk and memory usage, but that does not cross a broken link.
+  yield* diskProblems(new Map([...disks()].filter(([member]) => member === nodeId)));
+  yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* limitProblems(config.nodeId, [
     ...stateLimitUsage(machine(), config.topicsMax),
     nodeLimitUsage("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),

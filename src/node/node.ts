@@ -181,6 +181,7 @@ function wireMember(
     durability: config.durability,
     disk: diskNotice(storage, member.raft.diskPressure, retention.maintenance.report()),
     damagedFiles: repair.damagedFiles,
+    isDiskHung: member.raft.diskHealth.condition().hungMs !== null,
   });
   const { gate, passwords } = front.wire({
     serving,

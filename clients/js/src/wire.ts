@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 67b1c9dfc6add447eb5d1f6a37043f7d6222b47b8872589737bc32a0775ed9f6
+ * Hash of the schemas and these types: a1e4c21e5a82b9174d4693a18ec4e4004a40a1a347eb901bdd9884c752ec5c92
  */
 export interface components {
     schemas: {
@@ -1103,6 +1103,7 @@ export interface components {
                 /** The affected topics that the caller may read. */
                 readonly topics: readonly string[];
             }[];
+            readonly tolerance?: components["schemas"]["Tolerance"];
             /** When the last good backup was completed, in milliseconds since 1970, or null if none is known. Omitted by older releases. */
             readonly lastBackupAt?: number | null;
             readonly now: components["schemas"]["OverviewPoint"];
@@ -1190,6 +1191,15 @@ export interface components {
                     readonly bytesIn: number;
                 };
             }[];
+        };
+        /** The cluster's fault tolerance, which older releases omit. It counts only voters that can store a write and are connected to each other. */
+        readonly Tolerance: {
+            /** How many more members may fail, whichever they are, without stopping writes. -1 if there is no quorum. */
+            readonly failures: number;
+            /** The ids of the members whose failure alone would stop writes. */
+            readonly needed: readonly string[];
+            /** The same in one sentence. */
+            readonly summary: string;
         };
         readonly OverviewPoint: {
             readonly at: number;
@@ -1562,6 +1572,7 @@ export interface components {
             readonly members: readonly components["schemas"]["Member"][];
             /** The edges of all members that responded, sorted by name. */
             readonly edges: readonly components["schemas"]["Edge"][];
+            readonly tolerance?: components["schemas"]["Tolerance"];
         };
         readonly Member: {
             readonly id: string;
@@ -1601,6 +1612,7 @@ export interface components {
             /** The version to which the cluster is about to rise, because all members allow it. Otherwise the current one. */
             readonly nextBehaviour: number;
             readonly voters: number;
+            readonly tolerance?: components["schemas"]["Tolerance"];
         };
         readonly NewMember: {
             /** The member's id. Ids are never reused. */
@@ -2055,6 +2067,7 @@ export type Acknowledgement = components['schemas']['Acknowledgement'];
 export type JobFailure = components['schemas']['JobFailure'];
 export type Acknowledged = components['schemas']['Acknowledged'];
 export type Overview = components['schemas']['Overview'];
+export type Tolerance = components['schemas']['Tolerance'];
 export type OverviewPoint = components['schemas']['OverviewPoint'];
 export type OverviewClient = components['schemas']['OverviewClient'];
 export type Status = components['schemas']['Status'];

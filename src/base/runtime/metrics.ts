@@ -87,6 +87,8 @@ export interface Metrics {
    * reset.
    */
   totals(name: string, help: string, label: string, read: () => Labelled): void;
+  /** Like `totals`, for a counter without labels. */
+  total(name: string, help: string, read: () => number): void;
   /**
    * Registers the Prometheus gauges for event loop delay, such as its mean and 99th percentile. `take` is
    * called once per scrape to supply their values.
@@ -311,7 +313,7 @@ function sumsOf(totals: Metrics["totals"], name: string, help: string): (protoco
 }
 
 /** Returns the methods that register metrics whose values come from a callback at each scrape. */
-function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "tally" | "totals"> {
+function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "tally" | "total" | "totals"> {
   return {
     gauge(name, help, read) {
       new Gauge({
@@ -346,6 +348,17 @@ function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "t
           const items = await read();
           this.reset();
           for (const labels of items) this.inc(labels);
+        },
+      });
+    },
+    total(name, help, read) {
+      new Counter({
+        name: `jangada_${name}_total`,
+        help,
+        registers,
+        collect() {
+          this.reset();
+          this.inc(read());
         },
       });
     },

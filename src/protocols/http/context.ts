@@ -61,6 +61,8 @@ export interface MemberFacts extends Pick<NodeFacts, "durability"> {
   readonly disk: DiskNotice | null;
   /** The number of corrupt files on the member. Older releases omit this field. */
   readonly damagedFiles?: number;
+  /** Whether a write to the member's log is overdue. Older releases omit this field. */
+  readonly isDiskHung?: boolean;
 }
 
 /**

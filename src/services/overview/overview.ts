@@ -14,14 +14,14 @@ import { clusterVersionProblems } from "./cluster-version.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, type LagTable, NO_LAG } from "./lags.js";
+import { catchUpProblems, type Diagnosis, diagnose } from "./members/diagnosis.js";
+import type { ViewsByMember } from "./members/member-views.js";
 import { type Metered, STEP_MS } from "./meters.js";
 import { missingFieldProblems } from "./missing-fields.js";
 import {
-  catchUpProblems,
   type DiskUse,
   diskProblems,
   floodProblems,
-  memberProblems,
   memoryProblems,
   SLOW,
   silenceProblems,
@@ -43,6 +43,8 @@ import { highest, TopN } from "./top-n.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
+  /** Asks all members for their views. Edges and workers lack it, and forward such requests to a member. */
+  readonly memberViews?: () => Promise<ViewsByMember>;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
   readonly memories: () => readonly MemoryUse[];
   /**
@@ -115,6 +117,7 @@ export class Overview {
       at: clock.nowMs(),
       behaviour: machine().clusterVersion,
       problems: survey.problems,
+      tolerance: survey.tolerance,
       lastBackupAt: sections.find((section) => section.lastBackupAt)?.lastBackupAt ?? null,
       now,
       history: { stepMs: STEP_MS, points: this.#history.since(sinceMs) },
@@ -140,6 +143,12 @@ export class Overview {
     return [...(await this.#sources.ownProblems(this.#history))];
   }
 
+  /** Returns the state of the members and of their quorum. It needs no leader. */
+  async diagnosis(): Promise<Diagnosis> {
+    const views = await this.#sources.memberViews?.();
+    return diagnose(this.#sources.status(), views);
+  }
+
   /** Queries every process, and returns the cluster's problems with the facts from which they follow. */
   async #survey(purpose: Purpose, mayRead: (name: string) => boolean, isAdmin: boolean) {
     const { clock, disks, machine, memories, reportAt } = this.#sources;
@@ -147,9 +156,10 @@ export class Overview {
     const fed = [...machine().nodes.up()].map(({ node }) => node).filter(isEdge);
     const edges = fed.filter((name) => nodeOfWorker(name) === null);
     const ask = async (process: string) => [process, await reportAt(process, purpose)] as const;
-    const [given, consumerLags] = await Promise.all([
+    const [given, consumerLags, diagnosis] = await Promise.all([
       Promise.all([...status.members.map(({ id }) => id), ...fed].map(ask)),
       purpose === "scrape" ? this.lags.ofConsumersForScrapes() : this.lags.ofAllConsumers(),
+      this.diagnosis(),
     ]);
     const byNode = reportsByNode(new Map(given));
     const reports = [...byNode.values()];
@@ -165,7 +175,7 @@ export class Overview {
     const sections = this.#sources.sections?.(mayRead) ?? [];
     const nowMs = machine().calendar.logTimeOf(clock.nowMs());
     const problems = [
-      ...memberProblems(status),
+      ...diagnosis.problems,
       ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
       ...diskProblems(disks()),
       ...memoryProblems(memories()),
@@ -184,6 +194,7 @@ export class Overview {
       .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical"));
     return {
       problems: visible,
+      tolerance: diagnosis.tolerance,
       status,
       edges,
       byNode,

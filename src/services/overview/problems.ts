@@ -12,7 +12,6 @@ import {
 } from "../../../common/format.js";
 import { ANONYMOUS } from "../../base/access/model.js";
 import { limits, type MemoryUse } from "../../base/limits/limits.js";
-import type { NodeStatus } from "../../replica/broker.js";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
 import type { ClientRow, Lag, NodeReport, OverviewProblem } from "./report.js";
 
@@ -87,26 +86,6 @@ export function problem(
 export const whole = (value: number): string => formatNumber(Math.round(value));
 const percent = (part: number): string => `${Math.floor(100 * part)}%`;
 
-export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<OverviewProblem> {
-  const voters = members.filter(({ role }) => role !== "learner");
-  const alive = voters.filter((voter) => voter.alive).length;
-  const spare = alive - Math.floor(voters.length / 2) - 1;
-  if (leaderId === "")
-    yield problem("no_leader", true, {
-      cause: `Node ${nodeId} knows no leader and refuses writes. It reaches ${alive} of ${voters.length} voters.`,
-      remedy:
-        "Start the missing nodes and check the network. If most are lost for good, see `jangada recover --help`.",
-    });
-  for (const { id: node, role } of members.filter((member) => !member.alive)) {
-    const isVital = role !== "learner" && spare <= 0;
-    yield problem("member_down", isVital, {
-      node,
-      cause: `Node ${node} does not respond.${isVital && spare === 0 ? " One more failure stops all writes." : ""}`,
-      remedy: `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`,
-    });
-  }
-}
-
 /**
  * Yields a warning for each edge node or worker process in `silent`, the processes that did not respond to
  * the overview query. A worker is skipped if its main process did not respond either.
@@ -127,24 +106,6 @@ export function* silenceProblems(silent: readonly string[]): Iterable<OverviewPr
         cause: `A worker of node ${node} does not respond, so its clients are left out here.`,
         remedy: "Read the node's log, and check that the machine has a core for each worker.",
       });
-  }
-}
-
-/**
- * Yields a warning for each member that is catching up with the Raft log. Only the leader reports these,
- * because only it knows the progress of all members.
- */
-export function* catchUpProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<OverviewProblem> {
-  for (const { id: node, catchUp } of nodeId === leaderId ? members : []) {
-    if (catchUp === undefined) continue;
-    const { by, bytesLeft, bytesTotal, secondsLeft } = catchUp;
-    const time = secondsLeft === null ? "" : `, about ${formatSpan(1_000 * secondsLeft)}`;
-    yield problem("member_returning", false, {
-      node,
-      cause: `Node ${node} catches up by ${by}: ${formatBytes(bytesLeft)} of ${formatBytes(bytesTotal)} left${time}.`,
-      remedy:
-        "Restart no other node until it is done. If it makes no progress, check its disk, CPU and network.",
-    });
   }
 }
 
@@ -369,18 +330,6 @@ export function* slowProblems(
       cause: `${whole(share.lag)} messages wait in ${share.name || "a shared subscription"}${trendOf(share)}. Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`,
       remedy: "Add subscribers to the shared subscription, or find out why they acknowledge slowly.",
     });
-}
-
-/**
- * Returns the warning that a node turns clients away because it cannot reach the leader or is far behind it
- * (see src/replica/contact-watch.ts).
- */
-export function cutOffProblem(node: string): OverviewProblem {
-  return problem("cut_off", true, {
-    node,
-    cause: `Node ${node} does not reach the leader, or is far behind it, and sends its clients away.`,
-    remedy: "Check the network from this node to the members, and whether its disk or its CPU is overloaded.",
-  });
 }
 
 /** Reports a node with `--additional-cluster-secret-file`, at which a replaced secret may still work. */

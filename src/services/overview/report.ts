@@ -2,6 +2,7 @@
  * The schemas of GET /overview. They validate responses from peers and document the route in /openapi.json.
  */
 import * as z from "zod";
+import { toleranceSchema } from "./members/tolerance.js";
 
 export const rates = z
   .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })
@@ -120,6 +121,7 @@ const overview = z.object({
   at: z.number(),
   behaviour: z.number().optional().describe("The current cluster version. Omitted by releases before 1.0."),
   problems: z.array(problem).describe("The current problems, most severe first."),
+  tolerance: toleranceSchema.optional(),
   lastBackupAt: z
     .number()
     .nullable()

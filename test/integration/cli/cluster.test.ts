@@ -65,7 +65,7 @@ describe("status", () => {
     const { code, stdout } = await run(["cluster", "status", "--url", lone.url]);
     expect(code).toBe(0);
     expect(stdout.toString()).toMatch(
-      /^node 1 answers: leader 1, term \d+, commit \d+, applied here \d+\nid +role +peer +alive +match +lag\n1 +leader +- +yes +\d+ +0\n$/,
+      /^node 1 answers: leader 1, term \d+, commit \d+, applied here \d+\nid +role +peer +alive +match +lag\n1 +leader +- +yes +\d+ +0\n\nNo member may fail: node 1 is the only voter\.\n$/,
     );
   });
 

@@ -8,31 +8,6 @@ import { removalProblems } from "../../../src/services/retention/problems.js";
 const told = (problems: Iterable<OverviewProblem>): string =>
   [...problems].map(({ severity, kind, node }) => `${severity} ${kind} ${node}`).join();
 
-function status(leaderId: string, alive: readonly boolean[]) {
-  const member = { role: "voter", peer: null, matchIndex: 0 } as const;
-  const members = alive.map((is, at) => ({ ...member, id: String(at + 1), alive: is }));
-  return { nodeId: "1", leaderId, term: 1, commitIndex: 1, appliedIndex: 1, members };
-}
-
-test.each([
-  ["1", [true, true, true], ""],
-  ["1", [true, false, true], "critical member_down 2"],
-  ["1", [true, false, true, true, true], "warning member_down 2"],
-  ["", [true, false], "critical no_leader null,critical member_down 2"],
-])("leader %j, alive %j", (leaderId, alive, expected) => {
-  expect(told(rules.memberProblems(status(leaderId, alive)))).toBe(expected);
-});
-
-it("a returning member is shown with its progress", () => {
-  const group = status("1", [true]);
-  const catchUp = { by: "log", bytesLeft: 1_024, bytesTotal: 4_096, secondsLeft: 90 } as const;
-  const [problem] = rules.catchUpProblems({
-    ...group,
-    members: group.members.map((it) => ({ ...it, catchUp })),
-  });
-  expect(problem?.cause).toContain("1 KiB of 4 KiB left, about 1.5 min");
-});
-
 test.each([
   [3_000, 200, 1, "warning flooding_client 2"],
   [400, 200, 0, ""],

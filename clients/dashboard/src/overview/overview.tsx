@@ -58,7 +58,7 @@ export function ClusterView({ report: { result, failure }, mayAct }: ClusterView
 }
 
 function Traffic({ report }: { readonly report: Report }): VNode {
-  const { at, now, nodes, edges = [], lastBackupAt } = report;
+  const { at, now, nodes, edges = [], lastBackupAt, tolerance } = report;
   const sum = (figure: "messagesOut" | "clients"): number =>
     [...nodes, ...edges].reduce((total, node) => total + (node.now?.[figure] ?? 0), 0);
   return (
@@ -79,6 +79,7 @@ function Traffic({ report }: { readonly report: Report }): VNode {
           />
         )}
       </dl>
+      {tolerance !== undefined && <p class="hint tolerance">{tolerance.summary}</p>}
     </section>
   );
 }

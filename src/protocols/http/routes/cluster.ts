@@ -6,6 +6,7 @@
 import * as z from "zod";
 import { splitPeer } from "../../../config/peer-address.js";
 import { retentionSettingsShape } from "../../../replica/cluster-control.js";
+import { toleranceSchema } from "../../../services/overview/members/tolerance.js";
 import { consistency } from "../consistency.js";
 import { timestamp } from "../message/envelope.js";
 import { countSchema, type Route, route, UNLIMITED } from "./route.js";
@@ -95,14 +96,16 @@ export const clusterRoutes: readonly Route[] = [
           appliedIndex: countSchema,
           members: z.array(memberSchema),
           edges: z.array(edgeSchema).describe("The edges of all members that responded, sorted by name."),
+          tolerance: toleranceSchema.optional(),
         })
         .meta({ id: "Cluster" }),
     },
     errors: ["no_leader"],
-    async handle({ query }, { cluster, ofMember }) {
-      const [status, fed] = await Promise.all([
+    async handle({ query }, { cluster, ofMember, monitoring }) {
+      const [status, fed, { tolerance }] = await Promise.all([
         cluster.status(query.consistency === "local"),
         ofMember().allEdges(),
+        monitoring.overview.diagnosis(),
       ]);
       const workersOf = (id: string): number => fed.filter((it) => it.isWorker && it.member === id).length;
       const edges = fed.filter(({ isWorker }) => !isWorker);
@@ -119,6 +122,7 @@ export const clusterRoutes: readonly Route[] = [
           lag,
           since,
         })),
+        tolerance,
       };
     },
   }),
@@ -129,7 +133,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "POST",
     path: "/cluster/check",
     tag: "cluster",
-    summary: "Shows the cluster's version and number of voters, for a check before an upgrade",
+    summary: "Shows the cluster's version, voters and fault tolerance, for a check before an upgrade",
     requires: "admin-or-node",
     body: z.strictObject({}).meta({ id: "ClusterCheck" }),
     response: {
@@ -142,16 +146,18 @@ export const clusterRoutes: readonly Route[] = [
             "The version to which the cluster is about to rise, because all members allow it. Otherwise the current one.",
           ),
           voters: countSchema,
+          tolerance: toleranceSchema.optional(),
         })
         .meta({ id: "CheckedCluster" }),
     },
     errors: ["no_leader"],
-    async handle(_call, { broker, cluster }) {
+    async handle(_call, { broker, cluster, monitoring }) {
       const { members } = await cluster.status(false);
       const voters = members.filter(({ role }) => role !== "learner").length;
       const common = await cluster.commonVersion();
       const behaviour = broker.state.clusterVersion;
-      return { behaviour, nextBehaviour: Math.max(behaviour, common ?? 0), voters };
+      const { tolerance } = await monitoring.overview.diagnosis();
+      return { behaviour, nextBehaviour: Math.max(behaviour, common ?? 0), voters, tolerance };
     },
   }),
 

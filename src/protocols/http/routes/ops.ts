@@ -7,6 +7,8 @@ import { mayName } from "../access/readable-topics.js";
 import { requestPermissionsOf } from "../context.js";
 import { countSchema, positive, type Route, route, UNLIMITED } from "./route.js";
 
+const DISK_HUNG = "this node's disk hangs, so it stores nothing new: check the disk, or use another node";
+
 const diskSchema = z.object({
   state: z.enum(["ok", "low", "full", "paused"]),
   freeBytes: countSchema,
@@ -105,6 +107,7 @@ export const operatorRoutes: readonly Route[] = [
       // (`isWorker === false`), which serves clients but stores no data. It would get the disk status of the
       // Raft member that it is connected to.
       const ofNode = context.member?.isWorker === false ? null : await context.monitoring.memberFacts();
+      if (ofNode?.isDiskHung) throw new JangadaError("not_ready", DISK_HUNG);
       const readiness = context.broker.readiness();
       const disk = ofNode?.disk ?? null;
       const damagedFiles = ofNode?.damagedFiles ?? 0;

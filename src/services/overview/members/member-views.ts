@@ -1,0 +1,117 @@
+/**
+ * Collects what each member knows about itself and its links. The cluster's diagnosis is computed from these
+ * views, so that it is the same at every node. A member responds even while it is still starting.
+ */
+import * as z from "zod";
+import { ClusterError } from "../../../../cluster/base/errors.js";
+import type { RaftNode } from "../../../../cluster/node.js";
+import { isConnected } from "../../../../cluster/transport/transport.js";
+
+const METHOD = "member-view";
+/** A member that lacks this much of the log could not acknowledge a write in time if the quorum needed it. */
+const FAR_BEHIND_BYTES = 64 * 1024 * 1024;
+
+const memberView = z.object({
+  /** The leader that the member knows, or "". */
+  leaderId: z.string(),
+  /** The members with which it can exchange messages. */
+  connected: z.array(z.string()),
+  /** How often it has lost its connection to each member within the last minute. */
+  losses: z.record(z.string(), z.number()),
+  disk: z.object({
+    hungMs: z.number().nullable(),
+    slowMs: z.number().nullable(),
+    typicalMs: z.number().nullable(),
+  }),
+  /** What its startup is waiting for, or `null` once it has started. */
+  starting: z.object({ forMs: z.number(), waiting: z.string() }).nullable(),
+  /** Whether it refuses writes because it has no contact with a leader, or is far behind it. */
+  isCutOff: z.boolean(),
+  /** False while it withholds its vote, has no disk space for log entries, or is shutting down. */
+  mayReplicate: z.boolean(),
+  /** The members that need a snapshot or much of the log. Only the leader knows them. */
+  farBehind: z.array(z.string()),
+  /** How long ago it gave up leadership because of its slow disk, or `null` if it has not since it started. */
+  handedOverMs: z.number().nullable(),
+});
+
+export type MemberView = z.infer<typeof memberView>;
+
+/** The view of each member that responded. It is `null` for a member whose release is too old to give one. */
+export type ViewsByMember = ReadonlyMap<string, MemberView | null>;
+
+export interface MemberViewsOptions {
+  readonly nodeId: string;
+  readonly raft: RaftNode;
+  readonly timeoutMs: number;
+  /** Returns the parts of this member's view that Raft does not know. */
+  readonly facts: () => Pick<MemberView, "starting" | "isCutOff" | "handedOverMs"> & {
+    readonly isStopping: boolean;
+  };
+}
+
+export class MemberViews {
+  readonly #options: MemberViewsOptions;
+
+  constructor(options: MemberViewsOptions) {
+    this.#options = options;
+    options.raft.calls.handle(METHOD, async () => ({ params: this.#own() }));
+  }
+
+  /** Asks all members for their views. A member that is down causes no delay once its connections are lost. */
+  async gather(): Promise<ViewsByMember> {
+    const { nodeId, raft, timeoutMs } = this.#options;
+    const views = new Map<string, MemberView | null>([[nodeId, this.#own()]]);
+    const ask = async (member: string): Promise<void> => {
+      try {
+        const { params } = await raft.relayedCalls.call(member, METHOD, {}, { timeoutMs, isBulk: false });
+        views.set(member, memberView.safeParse(params).data ?? null);
+      } catch (error) {
+        if (error instanceof ClusterError && error.code === "call_failed") views.set(member, null);
+      }
+    };
+    const { voters, learners } = raft.status();
+    await Promise.all([...voters, ...learners].filter((member) => member !== nodeId).map(ask));
+    return views;
+  }
+
+  #own(): MemberView {
+    const { raft, facts } = this.#options;
+    const { isStopping, ...others } = facts();
+    const peers = raft.peers();
+    const isFarBehind = (member: string): boolean => {
+      const catchUp = raft.catchUps.of(member);
+      return catchUp !== undefined && (catchUp.by === "snapshot" || catchUp.bytesLeft >= FAR_BEHIND_BYTES);
+    };
+    return {
+      ...others,
+      leaderId: raft.status().leaderId,
+      connected: peers.filter(isConnected).map(({ id }) => id),
+      losses: Object.fromEntries(peers.map(({ id, link }) => [id, link?.recentLosses ?? 0])),
+      disk: raft.diskHealth.condition(),
+      mayReplicate: !raft.isAbstaining && !raft.diskPressure.isPaused && !isStopping,
+      farBehind: peers.map(({ id }) => id).filter(isFarBehind),
+    };
+  }
+}
+
+/** Returns whether two members both responded, and neither reports that it lacks a connection to the other. */
+export function areLinked(views: ViewsByMember, one: string, other: string): boolean {
+  const reaches = (from: string, to: string): boolean =>
+    views.has(from) && (views.get(from)?.connected.includes(to) ?? true);
+  return reaches(one, other) && reaches(other, one);
+}
+
+/** Returns whether a member could store and acknowledge a write now, provided that the leader reaches it. */
+export function canAcknowledge(views: ViewsByMember, member: string): boolean {
+  const view = views.get(member);
+  if (view === undefined || [...views.values()].some((it) => it?.farBehind.includes(member))) return false;
+  return view === null || (view.mayReplicate && view.disk.hungMs === null && !isStuckStarting(view));
+}
+
+/** A startup that takes longer than this is reported, and the member no longer counts towards the quorum. */
+const STARTUP_MS_MAX = 30_000;
+
+export function isStuckStarting({ starting }: MemberView): boolean {
+  return starting !== null && starting.forMs >= STARTUP_MS_MAX;
+}

@@ -1,0 +1,74 @@
+/** How log writes are classified as slow or hung. */
+import { beforeEach, expect, it } from "vitest";
+import { DiskHealth } from "../../../cluster/disk-health.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+let clock: ManualClock;
+let health: DiskHealth;
+/** Time that has passed without any timer firing, as when the event loop is blocked. */
+let blockedMs: number;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  blockedMs = 0;
+  const monotonicMs = () => clock.monotonicMs() + blockedMs;
+  health = new DiskHealth({ every: (ms, task) => clock.every(ms, task), monotonicMs }, 50);
+});
+
+function write(count: number, ms: number): void {
+  for (let nth = 0; nth < count; nth += 1) {
+    health.begin();
+    clock.advance(ms);
+    health.end();
+  }
+}
+
+it("a write that is pending for ten seconds is hung until it completes", () => {
+  health.begin();
+  clock.advance(9_900);
+  expect(health.condition().hungMs).toBeNull();
+  clock.advance(100);
+  expect(health.condition().hungMs).toBe(10_000);
+  health.end();
+  expect(health.condition()).toMatchObject({ hungMs: null, slowMs: null });
+});
+
+it("three slow writes make the disk slow for 30 seconds", () => {
+  write(2, 600);
+  expect(health.condition().slowMs).toBeNull();
+  write(1, 300);
+  expect(health.condition().slowMs).toBe(500);
+  clock.advance(30_000);
+  expect(health.condition().slowMs).toBeNull();
+});
+
+it("fewer than one slow write in a hundred do not make the disk slow", () => {
+  write(3, 200);
+  write(290, 2);
+  expect(health.condition().slowMs).toBe(200);
+  write(10, 2);
+  expect(health.condition().slowMs).toBeNull();
+});
+
+it("a blocked event loop makes the disk neither slow nor hung", () => {
+  for (let nth = 0; nth < 20; nth += 1) {
+    health.begin();
+    blockedMs += 20_000;
+    clock.advance(100);
+    expect(health.condition().hungMs).toBeNull();
+    health.end();
+  }
+  expect(health.condition().slowMs).toBeNull();
+  expect(health.slowForMs).toBe(0);
+});
+
+it("the slow period lasts while most of the latest writes are slow, and idle time does not extend it", () => {
+  write(9, 2);
+  write(5, 500);
+  expect(health.slowForMs).toBe(0);
+  write(20, 500);
+  clock.advance(60_000);
+  expect([health.slowForMs, health.condition().typicalMs]).toEqual([10_000, 500]);
+  write(5, 2);
+  expect([health.slowForMs, health.condition().typicalMs]).toEqual([0, 2]);
+});
