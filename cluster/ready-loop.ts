@@ -22,7 +22,6 @@ import {
   type PeerMessage,
   type RaftEntry,
 } from "./base/types.js";
-import type { DiskHealth } from "./disk-health.js";
 import type { DiskPressure } from "./disk-pressure.js";
 import type { CoreReady, RaftCore } from "./engine/raft-core.js";
 import { changeOf } from "./log/change-data.js";
@@ -56,7 +55,6 @@ export interface ReadyLoopOptions {
   readonly membership: RaftMembership;
   readonly keeper: SnapshotKeeper;
   readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
-  readonly diskHealth: Pick<DiskHealth, "begin" | "end">;
   readonly hardState: HardState;
   /**
    * The log index after which committed entries are replayed at startup. The cluster membership was loaded as
@@ -211,8 +209,8 @@ export class ReadyLoop {
         if (this.#offers.length === 0) this.#settle();
         if (isDue) {
           keeper.takeWhenDue();
-          if (keeper.hasCutAhead) await this.#compact();
-        } else if (keeper.hasUrgentCut) await this.#compact();
+          if (keeper.hasCutAhead) await keeper.compactWhenDue();
+        } else if (keeper.hasUrgentCut) await keeper.compactWhenDue();
         else await this.#sleep();
       }
     } finally {
@@ -256,17 +254,6 @@ export class ReadyLoop {
   stop(): void {
     this.#isStopping = true;
     this.kick();
-  }
-
-  /** Compacts the log. It counts as a write, because the loop appends nothing until it has finished. */
-  async #compact(): Promise<void> {
-    const { keeper, diskHealth } = this.#options;
-    diskHealth.begin();
-    try {
-      await keeper.compactWhenDue();
-    } finally {
-      diskHealth.end();
-    }
   }
 
   #settle(): void {
@@ -451,7 +438,7 @@ export class ReadyLoop {
     const mustPersist = ready.hardState !== null && this.#mustPersist(ready.hardState);
     if (ready.hardState !== null) this.#hardState = ready.hardState;
     if (ready.entries.length === 0 && ready.snapshot === null && !mustPersist) return;
-    const { monotonicMs, onAppended, log, keeper, diskHealth, syncTimingOf } = this.#options;
+    const { monotonicMs, onAppended, log, keeper, syncTimingOf } = this.#options;
     const begunMs = monotonicMs();
     // Take the metadata of a received snapshot from the snapshot store. The copy in the Raft Ready lacks the
     // members' addresses.
@@ -460,12 +447,7 @@ export class ReadyLoop {
     // A deferred append leaves out the commit index, which would add a tenth to the size of a small one.
     const { entries } = ready;
     const batch = timing === "deferred" ? { entries } : { entries, hardState: this.#hardState };
-    diskHealth.begin();
-    try {
-      await log.append(snapshot === null ? batch : { ...batch, snapshot }, timing);
-    } finally {
-      diskHealth.end();
-    }
+    await log.append(snapshot === null ? batch : { ...batch, snapshot }, timing);
     let bytes = 0;
     for (const { data } of ready.entries) bytes += data.byteLength;
     this.#noteAppended(ready.entries);

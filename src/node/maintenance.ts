@@ -23,6 +23,7 @@ import { NodeLiveness } from "../replica/node-liveness.js";
 import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
+import { LostEdges } from "../services/overview/lost-edges.js";
 import { MemberViews } from "../services/overview/members/member-views.js";
 import { SelfRepair } from "../services/repair/self-repair.js";
 import { createReplacementReport } from "../services/replacements.js";
@@ -86,6 +87,11 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     appliedMs: () => replica.machine.timeMs,
     poll: (onLogTime) => raft.clocks.poll(onLogTime),
   });
+  const lostEdges = new LostEdges({
+    nodes: () => replica.machine.nodes,
+    goneAfterMs: limits.edgeGoneAfterMs,
+    clock: ports.clock,
+  });
   const liveness = new NodeLiveness({
     ...shared,
     nodeId: config.nodeId,
@@ -95,6 +101,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     hearsMajority: () => hearsMajority(raft, config.nodeId),
     edgeGoneAfterMs: limits.edgeGoneAfterMs,
     goneAfterMs: limits.nodeGoneAfterMs,
+    onDeclaredDown: (node) => lostEdges.declaredDown(node),
   });
   const versionUpgrader = createClusterVersionUpgrader(ports, group);
   const topics = new EmptyTopicRemover({
@@ -152,6 +159,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     repair,
     eraser,
     slowLeader,
+    lostEdges,
     createReplacementReport({ ...ports, removed: () => raft.status().roster.removed }),
   ];
   return {

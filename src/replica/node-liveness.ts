@@ -48,6 +48,8 @@ export interface NodeLivenessOptions {
    * member.
    */
   readonly edgeGoneAfterMs?: number;
+  /** Called when this node has declared another one down. */
+  readonly onDeclaredDown?: (node: string) => void;
   /** A clock whose `nowMs` must return the cluster-wide time that is recorded in Raft log entries. */
   readonly clock: Clock;
   readonly logger: Logger;
@@ -197,11 +199,12 @@ export class NodeLiveness {
   #end(node: string, incarnation: number): void {
     if (this.#ending.has(node)) return;
     this.#ending.add(node);
-    const { submit, logger } = this.#options;
+    const { submit, logger, onDeclaredDown } = this.#options;
     submit({ kind: "node-down", node, incarnation }, ({ kind }) => {
       this.#ending.delete(node);
-      if (kind !== "failed")
-        logger.info({ node }, "a node does not answer, so the cluster treats its clients as disconnected");
+      if (kind === "failed") return;
+      logger.info({ node }, "a node does not answer, so the cluster treats its clients as disconnected");
+      onDeclaredDown?.(node);
     });
   }
 

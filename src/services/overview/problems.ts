@@ -97,8 +97,7 @@ export function* silenceProblems(silent: readonly string[]): Iterable<OverviewPr
       yield problem("edge_silent", false, {
         node: name,
         cause: `Edge ${name} does not respond, so its clients are left out here.`,
-        remedy:
-          "Read its log, and check its CPU and its network. If it has died, the cluster forgets it within seconds.",
+        remedy: "Read its log, and check its CPU and its network.",
       });
     else if (!silent.includes(node))
       yield problem("worker_silent", false, {

@@ -1,0 +1,66 @@
+/** For how long an edge that has died is reported. */
+import { beforeEach, expect, it } from "vitest";
+import { LostEdges } from "../../../src/services/overview/lost-edges.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+let clock: ManualClock;
+let up: string[];
+let edges: LostEdges;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  up = ["1", "edge-a", "edge-b", "worker-1-1-x"];
+  const nodes = () => ({ edgeCount: up.length - 1, up: () => up.map((node) => ({ node })) });
+  edges = new LostEdges({ nodes, goneAfterMs: 5_000, clock });
+  edges.start();
+});
+
+function connect(name: string): void {
+  up.push(name);
+  edges.applied();
+}
+
+function lose(name: string): void {
+  up = up.filter((other) => other !== name);
+  edges.applied();
+  edges.declaredDown(name);
+}
+
+const listed = () => edges.problems().map(({ node }) => node);
+
+it("a dead edge is listed for an hour", () => {
+  lose("edge-a");
+  clock.advance(3_599_000);
+  expect(listed()).toEqual(["edge-a"]);
+  clock.advance(1_000);
+  expect(listed()).toEqual([]);
+});
+
+it("each edge that connects replaces one dead edge", () => {
+  lose("edge-a");
+  lose("edge-b");
+  connect("edge-c");
+  expect([listed(), listed()]).toEqual([["edge-b"], ["edge-b"]]);
+  connect("edge-b");
+  expect(listed()).toEqual([]);
+});
+
+it("an edge that was restarted before its death was noticed is not listed", () => {
+  connect("edge-c");
+  clock.advance(6_000);
+  lose("edge-a");
+  expect(listed()).toEqual([]);
+});
+
+it("an edge that connected long before is no replacement", () => {
+  connect("edge-c");
+  clock.advance(60_000);
+  lose("edge-a");
+  expect(listed()).toEqual(["edge-a"]);
+});
+
+it("members and workers are not listed", () => {
+  lose("1");
+  lose("worker-1-1-x");
+  expect(listed()).toEqual([]);
+});
