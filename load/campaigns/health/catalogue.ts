@@ -34,7 +34,7 @@ const SLOW_LASTS_MS = 120_000;
 const EDGE_LASTS_MS = 20_000;
 const HOUR_MS = 3_600_000;
 const NDJSON = { "content-type": "application/x-ndjson" };
-const LINK_KINDS = ["link_broken", "member_down"];
+const LINK_KINDS = ["link_unstable", "link_broken", "member_down"];
 
 async function withSite<Bed extends Testbed>(
   directory: string,
@@ -141,7 +141,7 @@ function wrongClock(role: Role, offsetMs: number): Scenario {
     const inject: Inject<Testbed> = async ({ all, [role]: { id } }) => {
       clocks.set(offsetMs, id);
       return {
-        groups: [{ at: all, kinds: ["clock"], about: [id], failures: 1 }],
+        groups: [{ at: all, kinds: ["clock_offset"], about: [id], failures: 1 }],
         repair: () => clocks.set(0),
       };
     };
@@ -266,7 +266,7 @@ export const CATALOGUE = {
       stop();
       for (const socket of sockets) socket.destroy();
     };
-    const kinds = ["ceiling"];
+    const kinds = ["descriptors_low", "ceiling"];
     return { groups: [{ at: without(roles, follower), kinds, about: [follower.id] }], repair };
   }),
   "little-memory": on(

@@ -4,8 +4,9 @@ import { openSse } from "../../lib/sse-stream.js";
 import { delay } from "../../lib/support.js";
 import { messageOf, until } from "../harness/campaign.js";
 import { stopCleanly } from "../harness/node-ends.js";
+import { watchAlerts } from "./alerts.js";
 import { diagnosisAt, problemsOf } from "./diagnosis.js";
-import { alertsOf, Outcome, waitUntilHealthy } from "./scenario.js";
+import { Outcome, waitUntilHealthy } from "./scenario.js";
 import type { Site } from "./site.js";
 
 const POLL_MS = 2_000;
@@ -17,12 +18,12 @@ export async function runHealthy(site: Site, durationMs: number): Promise<Outcom
   const listed = new Set<string>();
   let isRestarting = false;
   try {
-    const prometheus = await site.prometheus();
-    await until("Prometheus responds", async () => (await alertsOf(prometheus, site)) !== null);
+    const readAlerts = await watchAlerts(site);
+    await until("Prometheus responds", async () => (await readAlerts()) !== null);
     await waitUntilHealthy(site);
     let polls = 0;
     site.every(POLL_MS, async () => {
-      for (const name of (await alertsOf(prometheus, site)) ?? []) {
+      for (const name of (await readAlerts()) ?? []) {
         if (!fired.has(name)) outcome.report("wrong_answer", `${name} fires`);
         fired.add(name);
       }
@@ -52,7 +53,7 @@ export async function runHealthy(site: Site, durationMs: number): Promise<Outcom
     await waitUntilHealthy(site);
     isRestarting = false;
     await loadHalf();
-    if ((await alertsOf(prometheus, site)) === null) throw new Error("Prometheus has stopped responding");
+    if ((await readAlerts()) === null) throw new Error("Prometheus has stopped responding");
   } catch (error) {
     outcome.report("stuck", messageOf(error));
   }

@@ -4,8 +4,8 @@ import { execFile } from "node:child_process";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { builtFile } from "../../lib/paths.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import type { Prometheus } from "../full-disk/prometheus.js";
 import { Campaign, messageOf, until } from "../harness/campaign.js";
+import { watchAlerts } from "./alerts.js";
 import {
   complaintsAbout,
   type Diagnosis,
@@ -140,12 +140,6 @@ async function checkTools(outcome: Outcome, node: ClusterNode, when: string): Pr
   return exitCode;
 }
 
-/** The names of the alerts that fire, or null while Prometheus does not respond. */
-export async function alertsOf(prometheus: Prometheus, site: Site): Promise<readonly string[] | null> {
-  const each = await Promise.all(site.cluster.nodes.map((node) => prometheus.firing(node)));
-  return each.includes(null) ? null : each.flatMap((names) => names ?? []);
-}
-
 /** Three members tolerate one failure, and a single node none. */
 function healthy({ cluster: { nodes } }: Site): Group[] {
   return [{ at: nodes, kinds: [], failures: Math.floor((nodes.length - 1) / 2) }];
@@ -176,11 +170,11 @@ export async function runScenario(
   const { cluster } = site;
   const { alert } = rules;
   try {
-    const prometheus = alert === undefined ? null : await site.prometheus();
+    const readAlerts = alert === undefined ? null : await watchAlerts(site);
     /** Resolves with whether the alert came to that state in time. It is true for a scenario without an alert. */
     const alertBecomes = async (isFiring: boolean): Promise<boolean> => {
-      if (prometheus === null || alert === undefined) return true;
-      const isSo = async () => (await alertsOf(prometheus, site))?.includes(alert) === isFiring;
+      if (readAlerts === null || alert === undefined) return true;
+      const isSo = async () => (await readAlerts())?.includes(alert) === isFiring;
       if (await waitUntil(isSo, ALERT_WITHIN_MS, POLL_MS)) return true;
       outcome.report("late", `${alert} ${isFiring ? "does not fire" : "fires without the fault"}`);
       return false;

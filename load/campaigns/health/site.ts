@@ -4,8 +4,6 @@ import type { Child } from "../../lib/children.js";
 import { Cluster, type ClusterOptions } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce } from "../../lib/http-client.js";
-import { findProgram } from "../../lib/paths.js";
-import { type Prometheus, startPrometheus } from "../full-disk/prometheus.js";
 import { countInLogs } from "../harness/edges.js";
 
 export const LOAD_PATH = "/topics/load/messages";
@@ -54,15 +52,6 @@ export class Site {
     const child = await node.spawn();
     this.atClose(() => child.stop("SIGKILL"));
     return child;
-  }
-
-  /** Starts a Prometheus that scrapes the members and evaluates the shipped rules. */
-  async prometheus(): Promise<Prometheus> {
-    const program = findProgram("prometheus");
-    if (program === null) throw new Error("not installed: prometheus");
-    const prometheus = await startPrometheus(program, this.directory, this.cluster.nodes);
-    this.atClose(() => prometheus.stop());
-    return prometheus;
   }
 
   atClose(cleanUp: () => unknown): void {

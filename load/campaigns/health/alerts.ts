@@ -1,0 +1,41 @@
+/** A real Prometheus with the shipped rules. It lists all alerts, including those of a whole cluster, which have no instance. */
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Child } from "../../lib/children.js";
+import { findProgram, repositoryRoot } from "../../lib/paths.js";
+import { freePort } from "../../lib/support.js";
+import { get } from "./diagnosis.js";
+import type { Site } from "./site.js";
+
+/** Resolves with the names of the alerts that fire, or with null unless Prometheus responds and has scraped every member. */
+export type ReadAlerts = () => Promise<readonly string[] | null>;
+
+export async function watchAlerts(site: Site): Promise<ReadAlerts> {
+  const program = findProgram("prometheus");
+  if (program === null) throw new Error("not installed: prometheus");
+  const targets = site.cluster.nodes.map(({ http }) => `${http.host}:${http.port}`);
+  const config = {
+    global: { scrape_interval: "5s", evaluation_interval: "5s" },
+    rule_files: [join(repositoryRoot(), "docker", "alerts.yml")],
+    scrape_configs: [{ job_name: "jangada", static_configs: [{ targets }] }],
+  };
+  const file = join(site.directory, "prometheus.yml");
+  writeFileSync(file, JSON.stringify(config));
+  const address = { host: "127.0.0.1", port: await freePort() };
+  const child = await Child.start(program, [
+    `--config.file=${file}`,
+    `--storage.tsdb.path=${join(site.directory, "prometheus")}`,
+    `--web.listen-address=${address.host}:${address.port}`,
+  ]);
+  site.atClose(() => child.stop("SIGKILL"));
+  const query = async (expression: string): Promise<{ metric: { alertname: string } }[] | null> => {
+    const { status, body } = await get(address, `/api/v1/query?query=${encodeURIComponent(expression)}`);
+    return status === 200 ? JSON.parse(body).data.result : null;
+  };
+  return async () => {
+    // Without this, a Prometheus that reaches no node would pass for one that has nothing to report.
+    if ((await query("max_over_time(up[1h]) == 1"))?.length !== targets.length) return null;
+    return (await query('ALERTS{alertstate="firing"}'))?.map(({ metric }) => metric.alertname) ?? null;
+  };
+}
