@@ -22,6 +22,7 @@ import {
   type PeerMessage,
   type RaftEntry,
 } from "./base/types.js";
+import type { DiskHealth } from "./disk-health.js";
 import type { DiskPressure } from "./disk-pressure.js";
 import type { CoreReady, RaftCore } from "./engine/raft-core.js";
 import { changeOf } from "./log/change-data.js";
@@ -55,6 +56,7 @@ export interface ReadyLoopOptions {
   readonly membership: RaftMembership;
   readonly keeper: SnapshotKeeper;
   readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
+  readonly diskHealth: Pick<DiskHealth, "begin" | "end">;
   readonly hardState: HardState;
   /**
    * The log index after which committed entries are replayed at startup. The cluster membership was loaded as
@@ -438,7 +440,7 @@ export class ReadyLoop {
     const mustPersist = ready.hardState !== null && this.#mustPersist(ready.hardState);
     if (ready.hardState !== null) this.#hardState = ready.hardState;
     if (ready.entries.length === 0 && ready.snapshot === null && !mustPersist) return;
-    const { monotonicMs, onAppended, log, keeper, syncTimingOf } = this.#options;
+    const { monotonicMs, onAppended, log, keeper, diskHealth, syncTimingOf } = this.#options;
     const begunMs = monotonicMs();
     // Take the metadata of a received snapshot from the snapshot store. The copy in the Raft Ready lacks the
     // members' addresses.
@@ -447,7 +449,12 @@ export class ReadyLoop {
     // A deferred append leaves out the commit index, which would add a tenth to the size of a small one.
     const { entries } = ready;
     const batch = timing === "deferred" ? { entries } : { entries, hardState: this.#hardState };
-    await log.append(snapshot === null ? batch : { ...batch, snapshot }, timing);
+    diskHealth.begin();
+    try {
+      await log.append(snapshot === null ? batch : { ...batch, snapshot }, timing);
+    } finally {
+      diskHealth.end();
+    }
     let bytes = 0;
     for (const { data } of ready.entries) bytes += data.byteLength;
     this.#noteAppended(ready.entries);
