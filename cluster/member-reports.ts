@@ -25,7 +25,7 @@ export interface MemberReportsOptions {
   readonly catchUps: Pick<CatchUps, "of">;
 }
 
-const METHOD = "member-reports";
+export const MEMBER_REPORTS_METHOD = "member-reports";
 const TIMEOUT_MS = 1_000;
 
 export class MemberReports {
@@ -33,7 +33,7 @@ export class MemberReports {
 
   constructor(options: MemberReportsOptions) {
     this.#options = options;
-    options.calls.handle(METHOD, async () => ({ params: this.#own() }));
+    options.calls.handle(MEMBER_REPORTS_METHOD, async () => ({ params: this.#own() }));
   }
 
   /**
@@ -47,7 +47,7 @@ export class MemberReports {
     const params =
       role === "leader"
         ? this.#own()
-        : (await calls.call(leaderId, METHOD, {}, { timeoutMs: TIMEOUT_MS })).params;
+        : (await calls.call(leaderId, MEMBER_REPORTS_METHOD, {}, { timeoutMs: TIMEOUT_MS })).params;
     const reports = new Map<NodeId, MemberReport>();
     for (const [id, report] of Object.entries(params)) {
       const { matchIndex, alive, catchUp } = objectFields(report);

@@ -22,6 +22,7 @@ import { Calls, FIRST_CALL_MAX } from "./calls.js";
 import { CatchUps } from "./catch-ups.js";
 import { ClusterVersions } from "./cluster-versions.js";
 import { CommitNotices } from "./commit-notices.js";
+import { type CopyFlag, CopyGuard } from "./copy-guard.js";
 import { DiskHealth } from "./disk-health.js";
 import { DiskPressure, type Space } from "./disk-pressure.js";
 import { type CoreStatus, RaftCore, type Timestamper } from "./engine/raft-core.js";
@@ -72,6 +73,7 @@ export interface RaftNodeOptions {
    * from that state.
    */
   readonly isRestored?: boolean;
+  readonly copyFlag?: CopyFlag;
   readonly space?: Space | undefined;
   /**
    * Returns the oldest log index that an edge node has yet to receive from this node, or `null` if no entries
@@ -138,6 +140,7 @@ export class RaftNode {
   readonly catchUps: CatchUps;
   readonly diskPressure: DiskPressure;
   readonly diskHealth: DiskHealth;
+  readonly copyGuard: CopyGuard;
   /** Called before a peer begins to read a snapshot. If it resolves to false, the peer is refused. */
   maySendSnapshot: (receiver: NodeId) => Promise<boolean> = async () => true;
   readonly #options: RaftNodeOptions;
@@ -228,6 +231,14 @@ export class RaftNode {
       onReady: (offer) => this.#loop?.offer(offer),
     });
     this.diskPressure = this.#createDiskPressure();
+    this.copyGuard = new CopyGuard({
+      ...options,
+      calls: this.calls,
+      core: this.#core,
+      membership: this.#membership,
+      peers: () => this.peers(),
+      onFailed: (error) => this.#fail(error),
+    });
     transport.onFrame((from, frame) => this.#receive(from, frame));
     transport.onUnreachable((member, hasHungUp) => {
       this.#core.reportUnreachable(member, hasHungUp);
@@ -267,6 +278,7 @@ export class RaftNode {
     this.#reads.applied(core.applied);
     this.#assertBelongs();
     if (this.#isStopping) return;
+    this.copyGuard.start();
     core.open();
     this.#dialPeers();
     if (this.#membership.isOnlyVoter(id)) core.campaign();
@@ -285,7 +297,7 @@ export class RaftNode {
 
   /** Whether this member does not help to form a quorum, because its data directory may be outdated. */
   get isAbstaining(): boolean {
-    return false;
+    return this.copyGuard.isAbstaining;
   }
 
   get isLeader(): boolean {
@@ -405,6 +417,7 @@ export class RaftNode {
       onBroken: (error) => this.#fail(error),
       onInput: () => this.#loop?.kick(),
       isHeld: () => this.#loop?.isHeld === true,
+      isAbstaining: () => this.isAbstaining,
       ...limits,
     });
   }
@@ -501,7 +514,8 @@ export class RaftNode {
     if (frame.group !== this.#options.group || !this.#core.isOpen) return;
     switch (frame.kind) {
       case "raft":
-        if (this.diskPressure.admits(frame.message)) this.#step(frame.message);
+        if (this.copyGuard.admits(frame.message) && this.diskPressure.admits(frame.message))
+          this.#step(frame.message);
         return;
       case "proposal":
         this.#notices.proposed(from);
@@ -560,6 +574,7 @@ export class RaftNode {
 
   #runMaintenance(): void {
     if (this.#isStopping) return;
+    this.copyGuard.runMaintenance();
     this.#changes.runMaintenance();
     const { progress, commit, isTransferring } = this.#core.status();
     if (this.#core.mustHandOver && !isTransferring) void this.handOver();

@@ -32,7 +32,7 @@ export interface ReadsOptions {
 const ATTEMPT_MS = 500;
 const TIMEOUT_MS = 5_000;
 const PAUSE_MS = 20;
-const METHOD = "read-index";
+export const READ_INDEX_METHOD = "read-index";
 
 /**
  * Returns the total timeout of a linearizable read. It is at least five election timeouts, so that a read
@@ -59,7 +59,7 @@ export class Reads {
 
   constructor(options: ReadsOptions) {
     this.#options = options;
-    options.calls.handle(METHOD, async () => {
+    options.calls.handle(READ_INDEX_METHOD, async () => {
       if (options.status().role !== "leader") throw noLeader();
       return { params: { index: await this.#confirm(readTimeoutMs(options)) } };
     });
@@ -155,7 +155,7 @@ export class Reads {
     const { role, leaderId } = this.#options.status();
     if (role === "leader") return this.#confirm(timeoutMs);
     if (leaderId === "") throw noLeader();
-    const { index } = (await this.#options.calls.call(leaderId, METHOD, {}, { timeoutMs })).params;
+    const { index } = (await this.#options.calls.call(leaderId, READ_INDEX_METHOD, {}, { timeoutMs })).params;
     if (isCount(index)) return index;
     throw noLeader();
   }

@@ -12,6 +12,7 @@ export type ClusterErrorCode =
   | "log_compacted"
   | "log_unavailable"
   | "log_corrupt"
+  | "log_diverged"
   | "log_version"
   | "snapshot_corrupt"
   | "directory_locked"
@@ -27,6 +28,7 @@ export type ClusterErrorCode =
   | "member_unknown"
   | "member_removed"
   | "member_wiped"
+  | "member_outdated"
   | "shutdown";
 
 /**

@@ -140,7 +140,9 @@ export interface MembershipChange {
 export const PEER_MESSAGE_KINDS: ReadonlySet<number> = new Set([3, 4, 5, 6, 7, 8, 9, 14, 17, 18]);
 export const MSG_APPEND = 3;
 export const MSG_APPEND_RESPONSE = 4;
+export const MSG_VOTE = 5;
 export const MSG_HEARTBEAT = 8;
+export const MSG_PRE_VOTE = 17;
 
 /**
  * A Raft protocol message between two peers. `kind` is etcd's MessageType, and one of `PEER_MESSAGE_KINDS`.

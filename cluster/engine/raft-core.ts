@@ -53,6 +53,8 @@ import { changeOf } from "../log/change-data.js";
 import type { LogStore } from "../log/log-store.js";
 import type { Transport } from "../transport/transport.js";
 import { ElectionClock } from "./election-clock.js";
+import { checkLeaderMessage } from "./lost-entries.js";
+import { Abstention } from "./patches/abstention.js";
 import { ApplyPause } from "./patches/apply-pause.js";
 import { patchCampaignCheck } from "./patches/campaign-check.js";
 import { patchCommitResponses } from "./patches/commit-responses.js";
@@ -109,6 +111,8 @@ export interface CoreOptions extends EngineOptions {
   readonly onInput: () => void;
   /** Returns whether applying committed entries is suspended, in which case Readys omit them. */
   readonly isHeld?: () => boolean;
+  /** Returns whether this member must not start an election. */
+  readonly isAbstaining?: () => boolean;
 }
 
 /**
@@ -177,6 +181,7 @@ export class RaftCore {
   #logSender: LogSender | null = null;
   #ownRemoval: OwnRemoval | null = null;
   #applyPause: ApplyPause | null = null;
+  #abstention: Abstention | null = null;
   #loadedHardState = EMPTY_HARD_STATE;
   #followedTerm = 0;
   #wasOpened = false;
@@ -206,6 +211,7 @@ export class RaftCore {
     patchCampaignCheck(this.#engine, this.#options.log);
     this.#ownRemoval = new OwnRemoval(this.#engine, this.#options.log);
     this.#applyPause = new ApplyPause(this.#engine, this.#options.isHeld ?? (() => false));
+    this.#abstention = new Abstention(this.#engine, this.#options.isAbstaining ?? (() => false));
   }
 
   open(): void {
@@ -279,6 +285,14 @@ export class RaftCore {
     return this.#engine.raft.raftLog.lastIndex();
   }
 
+  get lastTerm(): Term {
+    return this.#engine.raft.raftLog.lastTerm();
+  }
+
+  get term(): Term {
+    return this.#engine.raft.term;
+  }
+
   get applied(): LogIndex {
     return this.#engine.raft.raftLog.applied;
   }
@@ -345,8 +359,17 @@ export class RaftCore {
   receive(message: PeerMessage): void {
     this.#input((engine) => {
       commitFromPreVote(engine, message);
-      this.step(message);
+      const checked = checkLeaderMessage(engine, message);
+      if (checked !== null) this.step(checked);
     });
+  }
+
+  giveUpVoteIn(term: Term): void {
+    this.#input(() => this.#abstention?.giveUpVoteIn(term));
+  }
+
+  hasSavedVoteIn(term: Term): boolean {
+    return this.#abstention?.hasSavedVoteIn(term) === true;
   }
 
   /**
@@ -500,6 +523,7 @@ export class RaftCore {
     const { committedEntries } = ready;
     const appliedCount = committedEntries.findLastIndex(({ index }) => index <= applied) + 1;
     if (appliedCount < committedEntries.length) this.#applyPause?.keep(committedEntries.splice(appliedCount));
+    this.#abstention?.saved(ready);
     this.#engine.advance(ready);
   }
 

@@ -2,12 +2,14 @@
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { ClusterError } from "../../cluster/base/errors.js";
 import { DEFAULT_TIMINGS, timingsFor } from "../../cluster/transport/timings.js";
 import { writeAtomically } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemClock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { ServeConfig } from "../config/config.js";
-import { type DataDirectory, NAMES } from "../replica/data-directory.js";
+import { type DataDirectory, NAMES, setDataAside } from "../replica/data-directory.js";
 import { EmptyNode } from "./empty-node.js";
 import { systemNetwork } from "./peers.js";
 import type { NodeParts } from "./ports.js";
@@ -51,6 +53,28 @@ export async function awaitIdentity({
       "this member has lost its data, and replaces itself under a new id",
     );
   return { ...directory, nodeId, ticket };
+}
+
+/**
+ * Starts a member with `start`. With `--auto-replace`, a member whose directory turns out to be outdated sets
+ * its data aside, and starts again with an empty directory.
+ */
+export async function replacingIfOutdated<Node>(
+  { autoReplace, dataDir }: ServeConfig,
+  logger: Logger,
+  start: () => Promise<Node>,
+): Promise<Node> {
+  try {
+    return await start();
+  } catch (error) {
+    if (!autoReplace || !(error instanceof ClusterError) || error.code !== "member_outdated") throw error;
+  }
+  const folder = await setDataAside(dataDir, systemClock.nowMs());
+  logger.warn(
+    { code: "member_outdated", folder },
+    "the data directory is outdated, so this member has moved its data into a subfolder and replaces itself; delete that folder to free its disk space",
+  );
+  return await start();
 }
 
 /** Returns the configuration for running as `nodeId`, which differs from `--node-id` after a replacement. */

@@ -112,8 +112,8 @@ async function dryRunStartup(
   const config = withNodeId(front.parts.config, opened.nodeId);
   try {
     // Drop the warnings about the file system. `serve --check` has opened a temporary copy of the data
-    // directory, so they say nothing about the real one.
-    const directory = { ...opened, warnings: [] };
+    // directory, so they say nothing about the real one. Nor does the finding that it is a copy.
+    const directory = { ...opened, warnings: [], isCopy: false };
     const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
     const parts = { ...front.parts, config, logger: attempt.logger, directory, lifecycle };
     const storage = await createStorage(parts, GROUP, ownBounds(config), shadow);

@@ -21,7 +21,7 @@ export type StartupProgress = Readonly<
 >;
 
 export interface StartupObserver {
-  /** Called once, early in startup, with a live view of its progress. */
+  /** Called early in startup with a live view of its progress, and again if startup begins anew. */
   readonly onStarting?: (progress: StartupProgress) => void;
 }
 

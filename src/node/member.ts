@@ -9,7 +9,7 @@ import { ConfigError } from "../base/errors.js";
 import { markLacksCapacity, withLeaderTime } from "../commands/patch-header.js";
 import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.js";
 import type { DiskStatus } from "../replica/admission/check.js";
-import { handleCopiedDirectory } from "../replica/copied-directory.js";
+import { awaitedByCopy, handleCopiedDirectory } from "../replica/copied-directory.js";
 import { GROUP } from "../replica/data-directory.js";
 import type { DiskFreeSpace } from "../replica/disk-quotas.js";
 import { DueMessageGate } from "../replica/due-message-gate.js";
@@ -270,6 +270,7 @@ export class LocalMember {
       id: config.nodeId,
       tag: directory.tag,
       isRestored: directory.restoredFrom !== "",
+      copyFlag: { isSet: directory.isCopy, save: (isCopy) => directory.keepIsCopy(isCopy) },
       log: storage.log,
       snapshots: storage.snapshots,
       space,
@@ -361,7 +362,11 @@ export class LocalMember {
     const { logger, lifecycle, directory, clock } = this.#ports;
     const { raft, maintenance } = this;
     lifecycle.awaited = () =>
-      maintenance.catchUp.addTo(awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet));
+      maintenance.catchUp.addTo(
+        raft.isAbstaining
+          ? awaitedByCopy(raft.copyGuard.awaitedVoters, raft.peers())
+          : awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet),
+      );
     lifecycle.lacksPeers = () =>
       raft.peers().length > 0 && (raft.status().leaderId === "" || raft.changes.unmet.length > 0);
     const notice = (level: "info" | "warn"): void => {
@@ -394,6 +399,7 @@ export class LocalMember {
     const { timekeeper, liveness } = this.maintenance;
     const isStarting = (): boolean => lifecycle.phase === "starting";
     const mayWrite = (): boolean => isStarting() && !raft.diskPressure.isPaused;
+    const isOnlyVoter = raft.status().voters.join() === this.#ports.config.nodeId;
     while (replica.machine.streamTag === "" && isStarting()) {
       // Submit the command that initializes a new cluster, once all initial members have connected. Always
       // sleep before retrying: with a full disk the command fails immediately, and this loop would otherwise
@@ -405,6 +411,8 @@ export class LocalMember {
       await sleep(clock, START_POLL_MS);
     }
     await this.#caughtUp();
+    // An operator who moves the members in turn stops the next one when this one is ready.
+    while (raft.isAbstaining && mayWrite()) await sleep(clock, START_POLL_MS);
     const { head } = replica.machine;
     await timekeeper.start(mayWrite);
     this.#tagRenewal.start();
@@ -414,7 +422,7 @@ export class LocalMember {
       await this.#submitGenesis({ renews: streamTag, ...end });
       if (replica.machine.streamTag === streamTag) await sleep(clock, START_POLL_MS);
     };
-    await handleCopiedDirectory({ directory, raft, replica, logger, renew, isStarting });
+    await handleCopiedDirectory({ directory, isOnlyVoter, replica, logger, renew, isStarting });
     const refusal = await liveness.announce("");
     if (refusal !== null)
       logger.warn(

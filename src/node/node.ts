@@ -23,7 +23,7 @@ import { isCertified } from "../services/security/certificate-files.js";
 import { LocalSecretFile } from "../services/security/local-secret.js";
 import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
-import { awaitIdentity, withNodeId } from "./auto-replace.js";
+import { awaitIdentity, replacingIfOutdated, withNodeId } from "./auto-replace.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";
 import { Front, keptAlive, type NodeStartOptions, once, openTls, type RunningNode } from "./front.js";
@@ -62,6 +62,10 @@ const FIRST_UPGRADE_POLL_MS = 2;
  */
 export async function startNode(given: ServeConfig, options: StartOptions): Promise<RunningNode> {
   if (given.edgeOf.length > 0) return startEdge(given, options);
+  return await replacingIfOutdated(given, options.logger, () => startMember(given, options));
+}
+
+async function startMember(given: ServeConfig, options: StartOptions): Promise<RunningNode> {
   const config = { ...given, workers: workerCount(given) };
   let workers: Workers | null = null;
   const tls = await openTls(config, options);

@@ -81,7 +81,7 @@ export interface MemberPorts extends PeerPorts {
   readonly directory: PeerPorts["directory"] &
     Pick<
       DataDirectory,
-      "isCopy" | "keepHasRun" | "keepSettled" | "retentionNote" | "keepRetentionNote" | "inheritedRetention"
+      "isCopy" | "keepHasRun" | "keepIsCopy" | "retentionNote" | "keepRetentionNote" | "inheritedRetention"
     >;
   readonly storage: Storage;
   /** The highest cluster version that this build supports. */

@@ -3,16 +3,18 @@
  *
  * - A single node would give new messages the same event ids as the missing ones. To prevent that, it changes
  *   the random suffix in which all its new ids end.
- * - A member of a larger cluster cannot repair the loss, and warns the operator.
+ * - A member of a larger cluster abstains until the others show that it is safe (cluster/copy-guard.ts).
  */
-import type { RaftNode } from "../../cluster/node.js";
+import type { NodeId } from "../../cluster/base/types.js";
+import type { PeerView } from "../../cluster/transport/transport.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { DataDirectory } from "./data-directory.js";
 import type { Replica } from "./replica.js";
 
 export interface CopiedDirectoryParts {
-  readonly directory: Pick<DataDirectory, "isCopy" | "keepSettled">;
-  readonly raft: Pick<RaftNode, "status">;
+  readonly directory: Pick<DataDirectory, "isCopy" | "keepIsCopy">;
+  /** Whether this node is the only voter of its cluster. */
+  readonly isOnlyVoter: boolean;
   readonly replica: Pick<Replica, "machine">;
   readonly logger: Logger;
   /**
@@ -27,27 +29,39 @@ export interface CopiedDirectoryParts {
  * Handles startup from a copy of a data directory. Call this after the log is applied and before any client
  * is served.
  *
- * The original may have stored more messages since the copy was made. A single node would reuse their ids, so
- * it changes the random suffix of its new message ids. A member of a larger cluster only logs a warning.
+ * The original may have stored more messages since the copy was made. A sole voter would reuse their ids, so
+ * it changes the random suffix of its new message ids. Any other member gets those messages from its peers.
  */
 export async function handleCopiedDirectory(parts: CopiedDirectoryParts): Promise<void> {
-  const { directory, raft, replica, logger, renew, isStarting } = parts;
-  if (!directory.isCopy) return;
-  if (Object.keys(raft.status().roster.members).length > 1) {
-    logger.warn(
-      {},
-      "the data directory was copied: if this member has run since the copy was made, remove it from the cluster and join again with an empty directory",
-    );
-  } else {
-    const { streamTag } = replica.machine;
-    while (replica.machine.streamTag === streamTag) {
-      if (!isStarting()) return;
-      await renew(streamTag);
-    }
-    logger.info(
-      {},
-      "the data directory was copied: new messages get event ids with a new tag, so that no id is used twice",
-    );
+  const { directory, isOnlyVoter, replica, logger, renew, isStarting } = parts;
+  if (!directory.isCopy || !isOnlyVoter) return;
+  const { streamTag } = replica.machine;
+  while (replica.machine.streamTag === streamTag) {
+    if (!isStarting()) return;
+    await renew(streamTag);
   }
-  await directory.keepSettled();
+  logger.info(
+    {},
+    "the data directory was copied: new messages get event ids with a new tag, so that no id is used twice",
+  );
+  await directory.keepIsCopy(false);
+}
+
+/**
+ * Describes what an abstaining member is waiting for, and completes the sentence "waiting for ...".
+ * `awaitedVoters` is `null` if the member only has to catch up.
+ */
+export function awaitedByCopy(awaitedVoters: readonly NodeId[] | null, peers: readonly PeerView[]): string {
+  const reason = "this node's data directory is a copy, which may lack acknowledged messages";
+  const remedy = "if they are lost for good, see jangada recover in docs/backup.md";
+  if (awaitedVoters === null)
+    return `a leader to bring this node up to date: ${reason}. The members with the newest data must be running; ${remedy}`;
+  const names = awaitedVoters.map((id) => {
+    const addresses = peers.find((peer) => peer.id === id)?.addresses ?? [];
+    return addresses.length === 0 ? `node ${id}` : `node ${id} at ${addresses.join(" or ")}`;
+  });
+  return (
+    `${names.join(", ") || "the other members"}: ${reason}. ` +
+    `It does not vote until it has heard from all other voters, or from a leader that has a majority without it. Start the missing members; ${remedy}`
+  );
 }

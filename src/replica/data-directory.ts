@@ -46,6 +46,8 @@ export const NAMES = {
    * be replaced (empty-node.ts).
    */
   disputed: "disputed",
+  /** The folder into which outdated data is moved. It gets its final name when the move is complete. */
+  settingAside: "outdated.tmp",
   log: "log",
   snapshots: "snapshots",
   /** The file that identifies the backup from which the data was restored. */
@@ -88,7 +90,7 @@ export interface DataDirectory {
   readonly restoredFrom: string;
   /**
    * Whether the data directory is a copy. A copy lacks any writes that the node acknowledged after it was
-   * made. The flag is stored on disk, and stays set until `keepSettled` is called.
+   * made. The flag is stored on disk, and stays set until `keepIsCopy` clears it.
    */
   readonly isCopy: boolean;
   /** One warning for each feature that the directory's file system lacks. */
@@ -104,11 +106,8 @@ export interface DataDirectory {
   keepTicket(ticket: JoinTicket, nodeId?: string): Promise<void>;
   /** Records that Raft has started its log in this directory, and resolves once that is on disk. */
   keepHasRun(): Promise<void>;
-  /**
-   * Clears the stored `isCopy` flag after a copied directory has been handled, and resolves once that is on
-   * disk.
-   */
-  keepSettled(): Promise<void>;
+  /** Stores the `isCopy` flag for the next startup, and resolves once it is on disk. */
+  keepIsCopy(isCopy: boolean): Promise<void>;
   unlock(): Promise<void>;
 }
 
@@ -130,21 +129,19 @@ export async function openDataDirectory(
   const groupDir = join(root, NAMES.groups, String(group));
   assertNotWindows();
   assertFinished(root);
-  try {
-    // Sync the new directories to disk. Otherwise a power cut could lose a directory with all its files, even
-    // if the files themselves were synced.
-    await nodeDisk.makeDirectory(groupDir);
-    await nodeDisk.syncDirectory(dirname(groupDir));
-  } catch (error) {
-    throw unusableDirectoryError(root, error);
-  }
+  await makeGroupDirectory(root, groupDir);
   await spendReserveIfRunOut(root);
   const lock = await lockDirectory(root);
   const path = join(root, NAMES.identity);
-  const hasLog = (await readdir(join(groupDir, NAMES.log)).catch(() => [])).length > 0;
+  let hasLog: boolean;
   let identity: NodeIdentity;
   let warnings: readonly string[];
   try {
+    if (existsSync(join(root, NAMES.settingAside))) {
+      await moveAside(root, nowMs);
+      await makeGroupDirectory(root, groupDir);
+    }
+    hasLog = (await readdir(join(groupDir, NAMES.log)).catch(() => [])).length > 0;
     await removeLeftoversIfRunOut(root, join(groupDir, "log"));
     warnings = await fileSystemWarnings(root).catch((error: NodeJS.ErrnoException) => {
       throw error instanceof FatalError ? error : unwritable(root, error);
@@ -155,9 +152,13 @@ export async function openDataDirectory(
     await lock.release();
     throw error;
   }
-  const amend = async (news: Partial<NodeIdentity>): Promise<void> => {
+  // Writes run one at a time, because they use the same temporary file.
+  let lastWrite = Promise.resolve();
+  const amend = (news: Partial<NodeIdentity>): Promise<void> => {
     identity = { ...identity, ...news };
-    await saveIdentity(path, identity);
+    const write = lastWrite.then(() => saveIdentity(path, identity));
+    lastWrite = write.catch(() => undefined);
+    return write;
   };
   return {
     root,
@@ -181,9 +182,49 @@ export async function openDataDirectory(
     keepHasRun: async () => {
       if (!identity.hasRun) await amend({ hasRun: true });
     },
-    keepSettled: () => amend({ isCopy: false }),
-    unlock: () => lock.release(),
+    keepIsCopy: (isCopy) => amend({ isCopy }),
+    unlock: () => lastWrite.then(() => lock.release()),
   };
+}
+
+async function makeGroupDirectory(root: string, groupDir: string): Promise<void> {
+  try {
+    // Sync the new directories to disk. Otherwise a power cut could lose a directory with all its files, even
+    // if the files themselves were synced.
+    await nodeDisk.makeDirectory(groupDir);
+    await nodeDisk.syncDirectory(dirname(groupDir));
+  } catch (error) {
+    throw unusableDirectoryError(root, error);
+  }
+}
+
+/**
+ * Moves a stopped member's data into a new subfolder, so that it next starts like a member that has lost its
+ * disk. Returns the subfolder's path. If a crash interrupts the move, `openDataDirectory` finishes it.
+ */
+export async function setDataAside(dataDir: string, nowMs: number): Promise<string> {
+  const root = resolve(dataDir);
+  const lock = await lockDirectory(root);
+  return await moveAside(root, nowMs).finally(() => lock.release());
+}
+
+async function moveAside(root: string, nowMs: number): Promise<string> {
+  const staging = join(root, NAMES.settingAside);
+  const target = join(root, `outdated-${nowMs}`);
+  try {
+    await nodeDisk.makeDirectory(staging);
+    // The marker keeps the emptied node from bootstrapping a new cluster.
+    await writeAtomically(nodeDisk, root, NAMES.disputed, Buffer.from("outdated\n"));
+    for (const name of [NAMES.groups, NAMES.identity])
+      if (!existsSync(join(staging, name))) await rename(join(root, name), join(staging, name));
+    await nodeDisk.syncDirectory(staging);
+    await nodeDisk.syncDirectory(root);
+    await rename(staging, target);
+    await nodeDisk.syncDirectory(root);
+  } catch (error) {
+    throw unwritable(staging, error as NodeJS.ErrnoException);
+  }
+  return target;
 }
 
 export function unusableDirectoryError(root: string, cause: unknown): FatalError {

@@ -35,8 +35,8 @@ export interface NodeIdentity {
    */
   readonly place: string;
   /**
-   * Whether the data directory was copied from elsewhere, and so may be out of date. It stays set until
-   * startup has dealt with that in `handleCopiedDirectory`.
+   * Whether the data directory was copied or reverted, and so may be out of date. It stays set until startup
+   * has dealt with that (copied-directory.ts).
    */
   readonly isCopy: boolean;
 }

@@ -417,7 +417,7 @@ export class SimNode {
         this.#ticket = ticket;
       },
       keepHasRun: async () => undefined,
-      keepSettled: async () => undefined,
+      keepIsCopy: async () => undefined,
       retentionNote: this.#retentionNote,
       keepRetentionNote: async (text) => {
         this.#retentionNote = text;

@@ -71,6 +71,7 @@ export class SystemdNotifier {
     const peerWaitMs = Math.max(PEER_WAIT_MS_MIN, PEER_WAIT_ELECTIONS * electionTimeoutMs);
     let waitedMs = 0;
     let isStarted = false;
+    this.#cancel();
     this.#cancel = clock.every(POLL_MS, () => {
       if (progress.phase === "stopping") return this.#cancel();
       waitedMs = progress.phase === "starting" && progress.lacksPeers() ? waitedMs + POLL_MS : 0;

@@ -1,107 +1,16 @@
 /** Members with `--auto-replace`, TLS and a cluster secret lose their directories, and restart with the same flags. */
-import { renameSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { expect, onTestFinished, test, vi } from "vitest";
-import { freePort } from "../../../load/lib/support.js";
+import { renameSync, writeFileSync } from "node:fs";
+import { expect, test, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
 import { dryRunNode } from "../../../src/node/check.js";
-import type { StartupProgress } from "../../../src/node/lifecycle.js";
-import { type RunningNode, startNode } from "../../../src/node/node.js";
-import type { NodeStatus } from "../../../src/replica/broker.js";
-import { testDirectory } from "../../support/cleanup.js";
+import { startNode } from "../../../src/node/node.js";
 import { publishMessage } from "../../support/http-calls.js";
 import { run } from "../cli/in-process.js";
 import { overviewAt } from "../retention/support.js";
-import { middle, server } from "../tls/certificates.js";
-import { type Line, loggerInto } from "../tls/support.js";
+
+import { type Machine, machine, WAIT } from "./machine.js";
 
 vi.setConfig({ testTimeout: 120_000 });
-const WAIT = { timeout: 30_000 };
-
-class Machine {
-  readonly lines: Line[] = [];
-  readonly url: string;
-  readonly peer: string;
-  readonly dataDir: string;
-  readonly flags: Record<string, string | number>;
-  autoReplace = true;
-  progress: StartupProgress | undefined;
-  /** Stops the node, even if it is still starting. */
-  stop = async (): Promise<void> => undefined;
-
-  constructor(id: number, port: number) {
-    const root = testDirectory("auto-replace");
-    writeFileSync(join(root, "secret"), "0123456789abcdef".repeat(4), { mode: 0o600 });
-    writeFileSync(join(root, "server.pem"), middle.cert + server.key + server.cert, { mode: 0o600 });
-    this.url = `http://127.0.0.1:${port}`;
-    this.peer = `127.0.0.1:${port + 1}`;
-    this.dataDir = join(root, "data");
-    this.flags = {
-      "node-id": id,
-      "data-dir": this.dataDir,
-      "cluster-secret-file": join(root, "secret"),
-      "tls-cert": join(root, "server.pem"),
-      "http-port": port,
-      "peer-port": port + 1,
-      "https-port": 0,
-      "mqtt-port": 0,
-      "mqtts-port": 0,
-    };
-    onTestFinished(() => this.stop());
-  }
-
-  config(): ServeConfig {
-    const argv = Object.entries(this.flags).map(([name, value]) => `--${name}=${value}`);
-    return loadConfig({
-      argv,
-      environment: { JANGADA_AUTO_REPLACE: String(this.autoReplace) },
-      readFile: () => "",
-    }) as ServeConfig;
-  }
-
-  start(): Promise<RunningNode> {
-    const stopAsked = new Promise<void>((resolve) => {
-      this.stop = async () => {
-        resolve();
-        await (await started)?.stop();
-      };
-    });
-    const onStarting = (progress: StartupProgress): void => {
-      this.progress = progress;
-    };
-    const starting = startNode(this.config(), { logger: loggerInto(this.lines), stopAsked, onStarting });
-    const started = starting.catch(() => undefined);
-    return starting;
-  }
-
-  async wipe(): Promise<void> {
-    await this.stop();
-    rmSync(this.dataDir, { recursive: true });
-  }
-
-  async get(path: string): Promise<string> {
-    return (await fetch(this.url + path, { headers: { connection: "close" } })).text();
-  }
-
-  /** Waits until exactly these nodes are members, and all of them vote. */
-  async expectVoters(...ids: number[]): Promise<void> {
-    const members = async (): Promise<unknown[]> => {
-      const status: NodeStatus = JSON.parse(await this.get("/cluster?consistency=local"));
-      return status.members.map(({ id, role }) => (role === "learner" ? role : Number(id)));
-    };
-    await expect.poll(members, WAIT).toEqual(ids);
-  }
-
-  async expectError(text: string): Promise<void> {
-    const line = expect.objectContaining({ code: "member_wiped", msg: expect.stringContaining(text) });
-    await expect.poll(() => this.lines, WAIT).toContainEqual(line);
-  }
-}
-
-async function machine(id: number): Promise<Machine> {
-  return new Machine(id, await freePort(2));
-}
 
 async function threeFounders(): Promise<readonly [Machine, Machine, Machine]> {
   const all = [await machine(1), await machine(2), await machine(3)] as const;

@@ -235,7 +235,7 @@ const FOUNDER = {
     retentionNote: "",
     keepTicket: nothing,
     keepHasRun: nothing,
-    keepSettled: nothing,
+    keepIsCopy: nothing,
     keepRetentionNote: nothing,
   },
   join: unused,

@@ -1,6 +1,6 @@
 /** The Ready loop over memory twins: one voter, three voters, restarts, snapshots, and the order of disk and apply. */
 import { afterEach, describe, expect, test } from "vitest";
-import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
+import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../cluster/base/types.js";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
 import type { CrashPoint } from "../../../cluster/ready-loop.js";
 import { CountingMachine } from "../../support/counting-machine.js";
@@ -177,16 +177,16 @@ describe("a group of three over the memory transport", () => {
     const { members, network } = await three();
     const follower = members.find((each) => !leads(each))!;
     const { term, leaderId } = follower.node.status();
-    const heartbeat = 8;
+    const index = follower.log.lastIndex();
     const lie: PeerMessage = {
-      kind: heartbeat,
+      kind: MSG_APPEND,
       to: String(members.indexOf(follower) + 1),
       from: leaderId,
       term,
-      logTerm: 0,
-      index: 0,
-      entries: [],
-      commit: 1_000,
+      logTerm: follower.log.term(index),
+      index,
+      entries: [{ index: 1, term: 7, kind: EntryKind.Command, data: command("x") }],
+      commit: 0,
       snapshot: null,
       reject: false,
       rejectHint: 0,
@@ -198,7 +198,7 @@ describe("a group of three over the memory transport", () => {
     liar.send(lie.to, { kind: "raft", group: 0, message: lie });
     await until(() => follower.failures.length > 0, "the follower stops");
     expect(follower.failures.map(({ message }) => message)).toEqual([
-      expect.stringContaining("out of range"),
+      expect.stringContaining("conflict with committed entry"),
     ]);
   });
 

@@ -45,7 +45,7 @@ function sideOf(
     warnings: [],
     keepTicket: async (given) => void kept.push(given),
     keepHasRun: async () => undefined,
-    keepSettled: async () => undefined,
+    keepIsCopy: async () => undefined,
     unlock: async () => undefined,
   };
   const settings = { ...defaultConfig(), ...config };

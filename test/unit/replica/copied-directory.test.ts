@@ -1,54 +1,44 @@
-/** What a node does that was started on a copy of its directory. */
-import { describe, expect, it } from "vitest";
-import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
-import { handleCopiedDirectory } from "../../../src/replica/copied-directory.js";
+import { expect, test } from "vitest";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { awaitedByCopy, handleCopiedDirectory } from "../../../src/replica/copied-directory.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 
-interface Told {
-  readonly settled: boolean;
-  readonly renewed: readonly string[];
-  readonly warned: readonly string[];
-}
-
-/** `refusals`: so often the disk has no room for the new tag. */
-async function started(members: readonly string[], isCopy = true, refusals = 0): Promise<Told> {
-  const told = { settled: false, renewed: [] as string[], warned: [] as string[] };
+/** `failures` is the number of attempts to renew the tag that fail, as on a full disk. */
+async function start({ isCopy = true, isOnlyVoter = true, failures = 0 }) {
+  const saved: boolean[] = [];
+  const renewed: string[] = [];
   const machine = { streamTag: "old1" };
-  const logger: Logger = { ...silentLogger, warn: (_facts, text) => void told.warned.push(text) };
   await handleCopiedDirectory({
-    directory: {
-      isCopy,
-      keepSettled: async () => {
-        told.settled = true;
-      },
-    },
-    raft: {
-      status: () => ({ roster: { members: Object.fromEntries(members.map((id) => [id, {}])) } }) as never,
-    },
+    directory: { isCopy, keepIsCopy: async (value) => void saved.push(value) },
+    isOnlyVoter,
     replica: { machine: machine as Machine },
-    logger,
+    logger: silentLogger,
     renew: async (tag) => {
-      told.renewed.push(tag);
-      if (told.renewed.length > refusals) machine.streamTag = "new1";
+      renewed.push(tag);
+      if (renewed.length > failures) machine.streamTag = "new1";
     },
     isStarting: () => true,
   });
-  return told;
+  return { saved, renewed };
 }
 
-describe("a node that starts", () => {
-  it("on its own directory changes nothing", async () => {
-    expect(await started(["1"], false)).toEqual({ settled: false, renewed: [], warned: [] });
-  });
+test("a node on its original directory changes nothing", async () => {
+  expect(await start({ isCopy: false })).toEqual({ saved: [], renewed: [] });
+});
 
-  it("alone on a copy renews the stream's tag, as soon as there is room", async () => {
-    expect(await started(["1"])).toEqual({ settled: true, renewed: ["old1"], warned: [] });
-    expect(await started(["1"], true, 2)).toMatchObject({ settled: true, renewed: ["old1", "old1", "old1"] });
-  });
+test("a sole voter on a copy renews the tag of its event ids, and retries until that succeeds", async () => {
+  expect(await start({})).toEqual({ saved: [false], renewed: ["old1"] });
+  expect(await start({ failures: 2 })).toEqual({ saved: [false], renewed: ["old1", "old1", "old1"] });
+});
 
-  it("as a member on a copy says what to do", async () => {
-    const { settled, renewed, warned } = await started(["1", "2", "3"]);
-    expect([settled, renewed]).toEqual([true, []]);
-    expect(warned).toEqual([expect.stringContaining("remove it from the cluster and join again")]);
-  });
+test("any other member on a copy keeps the tag, and leaves the flag to Raft", async () => {
+  expect(await start({ isOnlyVoter: false })).toEqual({ saved: [], renewed: [] });
+});
+
+test("a waiting copy names the missing voters, the reason and the way out", () => {
+  const peers = [{ id: "1", addresses: ["a:7001"], isAlive: false }];
+  expect(awaitedByCopy(["1", "4"], peers)).toMatch(
+    /^node 1 at a:7001, node 4: .* is a copy.*jangada recover/,
+  );
+  expect(awaitedByCopy(null, peers)).toMatch(/^a leader to bring .* is a copy.*jangada recover/);
 });

@@ -80,7 +80,7 @@ describe("a data directory", () => {
     expect((await opened(copy)).isCopy).toBe(true);
     const again = await opened(copy);
     expect(again.isCopy).toBe(true);
-    await again.keepSettled();
+    await again.keepIsCopy(false);
     expect([(await opened(copy)).isCopy, (await opened(original)).isCopy]).toEqual([false, false]);
     await rename(copy, join(root, "moved"));
     expect((await opened(join(root, "moved"))).isCopy).toBe(false);

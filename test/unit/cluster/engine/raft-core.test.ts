@@ -1,6 +1,6 @@
 /** Proposals and other inputs, over the real engine. */
 import { beforeEach, expect, test, vi } from "vitest";
-import { EMPTY_CONF_STATE, EntryKind, type PeerMessage } from "../../../../cluster/base/types.js";
+import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../../cluster/base/types.js";
 import { RaftCore } from "../../../../cluster/engine/raft-core.js";
 import { emptyLogImage, MemoryLog } from "../../../support/memory-log.js";
 
@@ -73,7 +73,8 @@ test("messages are ignored before the opening and after the stop", async () => {
 test("a panic of the engine goes to the node, not to the caller", async () => {
   const core = await loadedCore(["1", "2", "3"]);
   core.open();
-  core.receive({ ...HEARTBEAT, commit: 99 });
+  const entries = [{ index: 1, term: 7, kind: EntryKind.Command, data: payload }];
+  core.receive({ ...HEARTBEAT, kind: MSG_APPEND, index: 1, logTerm: 1, entries });
   expect(onBroken.mock.calls).toMatchObject([[{ code: "invariant" }]]);
 });
 

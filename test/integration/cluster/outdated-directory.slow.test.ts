@@ -1,0 +1,177 @@
+/** Members of a real cluster start on copies of their data directories, and on reverted ones. */
+import { cpSync, existsSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { publishMessage } from "../../support/http-calls.js";
+import { run } from "../cli/in-process.js";
+import { type Machine, machine, WAIT } from "./machine.js";
+
+vi.setConfig({ testTimeout: 120_000 });
+
+async function cluster({ size = 3, autoReplace = false } = {}) {
+  const all: Machine[] = [];
+  for (let id = 1; id <= size; id += 1) all.push(await machine(id));
+  for (const it of all) {
+    it.autoReplace = autoReplace;
+    it.flags["initial-cluster"] = all.map(({ peer }, at) => `${at + 1}=${peer}`).join();
+  }
+  await Promise.all(all.map((it) => it.start()));
+  await publishMessage(all[0]!.url, "kept", "from the start");
+  return all as [Machine, Machine, Machine];
+}
+
+/**
+ * Stops a member and saves its directory. Returns a function that stops it and puts that state back. With
+ * "snapshot", node.json keeps its inode and birth time, as in a file system snapshot.
+ */
+async function save(member: Machine, how: "copy" | "snapshot" = "copy") {
+  await member.stop();
+  const { dataDir } = member;
+  const saved = `${dataDir}.saved`;
+  cpSync(dataDir, saved, { recursive: true });
+  return async () => {
+    await member.stop();
+    if (how === "snapshot") renameSync(join(dataDir, "node.json"), join(saved, "node.json"));
+    rmSync(dataDir, { recursive: true });
+    renameSync(saved, dataDir);
+  };
+}
+
+async function moveToNewDisk(member: Machine) {
+  await (await save(member))();
+}
+
+async function publish(at: Machine, count: number) {
+  for (let nth = 1; nth <= count; nth += 1) await publishMessage(at.url, "kept", `message ${nth}.`);
+}
+
+async function expectMessages(members: readonly Machine[], count: number) {
+  for (const member of members) {
+    const stored = await member.get("/topics/kept/messages?limit=100");
+    expect(stored.match(/message \d+\./g) ?? []).toHaveLength(count);
+  }
+}
+
+async function expectWaiting(copy: Machine, missing: Machine) {
+  const text = new RegExp(`for node \\d at ${missing.peer}: .* is a copy.*Start the missing members`);
+  // This is the periodic warning, which comes after several election timeouts.
+  const warnings = () =>
+    copy.lines
+      .map(({ msg }) => String(msg))
+      .filter((msg) => text.test(msg) && /\(([5-9]|\d\d+) s\)/.test(msg));
+  copy.lines.length = 0;
+  await expect.poll(warnings, WAIT).not.toEqual([]);
+  expect(await copy.get("/readyz")).toMatch(text);
+}
+
+/** Leaves nodes 1 and 2 with 30 messages that node 3 lacks, stops all, and reverts node 2. */
+async function revertedWhileAllAreDown(how: "copy" | "snapshot") {
+  const [a, b, c] = await cluster();
+  const revert = await save(b, how);
+  await b.start();
+  await c.stop();
+  await publish(a, 30);
+  await Promise.all([a.stop(), revert()]);
+  return [a, b, c] as const;
+}
+
+/** Reverts node 2 while node 1 stays the leader. */
+async function revertedWhileOthersRun(how: "copy" | "snapshot", autoReplace: boolean) {
+  const [a, b, c] = await cluster({ autoReplace });
+  await run(["cluster", "transfer", "1", "--url", a.url]);
+  const revert = await save(b, how);
+  await b.start();
+  await publish(b, 30);
+  await revert();
+  return [a, b, c] as const;
+}
+
+test("an older copy forms no quorum with a lagging member, even after a restart, and nothing is lost", async () => {
+  const [a, b, c] = await revertedWhileAllAreDown("copy");
+  const lagging = c.start();
+  b.start().catch(() => undefined);
+  await expectWaiting(b, a);
+  await b.stop();
+  const copy = b.start();
+  await expectWaiting(b, a);
+  await Promise.all([a.start(), copy, lagging]);
+  await expectMessages([a, b, c], 30);
+
+  // Node 2 is an ordinary member again, and forms a quorum with node 3.
+  await Promise.all([a.stop(), b.stop()]);
+  await b.start();
+  await expectMessages([b, c], 30);
+});
+
+test("after an unnoticed revert has lost messages, the member that has them stops and keeps them", async () => {
+  const [a, b, c] = await revertedWhileAllAreDown("snapshot");
+  await Promise.all([b.start(), c.start()]);
+  // Move to a term that node 1 has certainly not seen.
+  for (const id of "23232") await run(["cluster", "transfer", id, "--url", b.url]);
+  a.autoReplace = true;
+  await expect(a.start()).rejects.toMatchObject({
+    code: "log_diverged",
+    message: expect.stringContaining("jangada recover"),
+  });
+  await Promise.all([b.stop(), c.stop()]);
+  await run(["recover", "--data-dir", a.dataDir, "--yes"]);
+  await a.start();
+  await expectMessages([a], 30);
+});
+
+test.each(["copy", "snapshot"] as const)(
+  "a follower reverted to a %s stops with the steps to take, and they work",
+  async (how) => {
+    const [a, b] = await revertedWhileOthersRun(how, false);
+    await expect(b.start()).rejects.toMatchObject({
+      code: "member_outdated",
+      message: expect.stringContaining('"jangada cluster remove 2" at another member'),
+    });
+    await run(["cluster", "remove", "2", "--url", a.url]);
+    const added = await machine(4);
+    added.autoReplace = false;
+    added.flags["join"] = a.url;
+    await added.start();
+    await added.expectVoters(1, 3, 4);
+    await expectMessages([added], 30);
+  },
+);
+
+test.each(["copy", "snapshot"] as const)(
+  "with --auto-replace, a follower reverted to a %s sets its data aside and is replaced",
+  async (how) => {
+    const [a, b] = await revertedWhileOthersRun(how, true);
+    expect((await b.start()).nodeId).toBe("1002");
+    await a.expectVoters(1, 3, 1002);
+    await expectMessages([b], 30);
+    const folder = join(b.dataDir, readdirSync(b.dataDir).find((name) => name.startsWith("outdated-"))!);
+    expect(b.lines).toContainEqual(expect.objectContaining({ code: "member_outdated", folder }));
+    expect(existsSync(join(folder, "groups/0/log"))).toBe(true);
+  },
+);
+
+test("members that move to new disks, in turn or all at once, start by themselves and keep their ids", async () => {
+  const all = await cluster({ autoReplace: true });
+  for (const member of all) {
+    await moveToNewDisk(member);
+    await member.start();
+  }
+  await moveToNewDisk(all[2]);
+  await publish(all[0], 30);
+  await Promise.all([moveToNewDisk(all[0]), moveToNewDisk(all[1])]);
+  await Promise.all(all.map((it) => it.start()));
+  await all[2].expectVoters(1, 2, 3);
+  await expectMessages(all, 30);
+});
+
+test("when the other member is gone for good, a waiting copy can be recovered", async () => {
+  const [a, b] = await cluster({ size: 2 });
+  await publish(b, 3);
+  await Promise.all([a.stop(), moveToNewDisk(b)]);
+  b.start().catch(() => undefined);
+  await expectWaiting(b, a);
+  await b.stop();
+  await run(["recover", "--data-dir", b.dataDir, "--yes"]);
+  await b.start();
+  await expectMessages([b], 3);
+});

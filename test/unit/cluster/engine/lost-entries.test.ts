@@ -1,0 +1,49 @@
+import { expect, test } from "vitest";
+import { MSG_HEARTBEAT, MSG_VOTE } from "../../../../cluster/base/types.js";
+import { entriesOf, Member } from "./member.js";
+
+const OF_TERM_2 = entriesOf(3, 1).map((entry) => ({ ...entry, term: 2 }));
+
+async function committedThrough4() {
+  const member = await Member.start(entriesOf(2, 3));
+  member.hear({ index: 4, commit: 4 });
+  await member.round();
+  return member;
+}
+
+test("a heartbeat commits entries only if the log ends in the leader's term", async () => {
+  const member = await Member.start(entriesOf(2, 3));
+  member.hear({ kind: MSG_HEARTBEAT, term: 1, commit: 2 });
+  member.hear({ kind: MSG_HEARTBEAT, term: 2, commit: 4 });
+  expect(member.core.status()).toMatchObject({ term: 2, commit: 2 });
+});
+
+test("an append that contradicts a committed entry is not acknowledged, and is fatal once committed", async () => {
+  const member = await committedThrough4();
+  member.hear({ term: 2, index: 2, entries: OF_TERM_2, commit: 2 });
+  expect(member.core.hasReady()).toBe(false);
+  expect(() => member.hear({ term: 2, index: 2, entries: OF_TERM_2, commit: 3 })).toThrow(
+    expect.objectContaining({ code: "log_diverged", message: expect.stringContaining("from 3 to 4") }),
+  );
+});
+
+test("an append that repeats committed entries is acknowledged", async () => {
+  const member = await committedThrough4();
+  member.hear({ term: 2, index: 2, entries: entriesOf(3, 1), commit: 4 });
+  expect((await member.round()).messages).toMatchObject([{ index: 4, reject: false }]);
+});
+
+test("an abstaining member does not campaign", async () => {
+  const member = await Member.start([], { isAbstaining: () => true });
+  for (let tick = 0; tick < 30; tick += 1) member.core.tick();
+  expect(member.core.status().role).toBe("follower");
+});
+
+test("a member that has given up its vote rejects a candidate of that term, and saves that", async () => {
+  const member = await Member.start([]);
+  member.core.giveUpVoteIn(5);
+  member.hear({ kind: MSG_VOTE, term: 5, index: 9 });
+  expect(member.core.hasSavedVoteIn(5)).toBe(false);
+  expect((await member.round()).messages).toMatchObject([{ reject: true }]);
+  expect(member.core.hasSavedVoteIn(5)).toBe(true);
+});
