@@ -37,9 +37,11 @@ async function startWaiting(http: number): Promise<void> {
   expect(await waitUntil(() => accepts(http), PATIENCE_MS)).toBe(true);
 }
 
-/** Shortens the timeout of idle event streams to four seconds. Caddy and Traefik have no such timeout. */
+/** Shortens the timeouts of requests and event streams to four seconds. Caddy and Traefik have no such timeout. */
 function hurried(recipe: string, name: ProxyName): string {
-  const shorter = recipe.replace(/(?<=proxy_read_timeout |timeout (client|server) |timeout=)90/g, "4");
+  const shorter = recipe
+    .replace(/(?<=proxy_read_timeout |timeout (client|server) |timeout=)(90|330)/g, "4")
+    .replace("timeout server 10m", "timeout server 4s");
   return name === "apache" ? `Timeout 4\n${shorter}` : shorter;
 }
 
