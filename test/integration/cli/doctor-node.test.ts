@@ -21,7 +21,9 @@ it("GET /node has the MQTT port that the system chose", async () => {
 
 it("examines the node of --url alone", async () => {
   const { code, stdout } = await run(["doctor", "--url", broker.url]);
-  expect(stdout.toString()).toMatch(/^ok {2}node 1 runs at .*, version \d.*\nok {2}node 1 leads/);
+  expect(stdout.toString()).toMatch(
+    /^ok {2}node 1 runs at .*, version \d.*\nok {2}node 1 leads\. No member may fail/,
+  );
   expect(code).toBe(0);
 });
 
@@ -58,16 +60,24 @@ interface Responses {
   readonly cluster?: object;
   readonly facts?: object;
   readonly metrics?: string;
+  readonly isOldRelease?: boolean;
   /** With `null`, the node refuses the request for its overview. */
   readonly problems?: readonly object[] | null;
 }
 
-async function doctorAt({ cluster, facts, metrics, problems = [] }: Responses): Promise<string> {
+async function doctorAt({
+  cluster,
+  facts,
+  metrics,
+  isOldRelease,
+  problems = [],
+}: Responses): Promise<string> {
+  const tolerance = isOldRelease ? undefined : { failures: 1, summary: "Summary." };
   const { url } = await node((request, response) => {
     const path = request.url?.split("?")[0];
     if (path === "/metrics") response.end(metrics);
     else if (path === "/overview" && problems === null) problem(response, 403, "not_authorized", "no grant");
-    else if (path === "/overview") json(response, 200, { problems });
+    else if (path === "/overview") json(response, 200, { problems, tolerance });
     else if (path !== "/node") json(response, 200, { ...WELL, ...cluster });
     else if (facts !== undefined) json(response, 200, facts);
     else problem(response, 404, "not_found", "an older build");
@@ -97,6 +107,15 @@ it.each<[string, Responses, RegExp]>([
   ["a refused overview is bad", { problems: null }, /^bad not_authorized: .*\nbad .*health is unknown/],
 ])("%s", async (_title, responses, expected) => {
   expect((await doctorAt(responses)).replace(/^good .*\n/gm, "")).toMatch(expected);
+});
+
+it("prints how many members may fail, or for an old release the voters in reach and what it cannot report", async () => {
+  expect(await doctorAt({})).toContain("good node 1 leads. Summary.\n");
+  const atRisk = await doctorAt({ problems: [listed("critical", "quorum_at_risk")] });
+  expect(atRisk).toContain("bad node 1 leads. Summary.\n");
+  expect(await doctorAt({ isOldRelease: true })).toMatch(
+    /^good node 1 leads, voters in reach: 3 of 3$.*^warning this release does not report/ms,
+  );
 });
 
 it("a figure is shown as ok unless this node has a problem with it", async () => {

@@ -75,3 +75,14 @@ it("the operations page explains each alert, and names the metric for free space
   expect(explained).toEqual(groups.flatMap(({ rules }) => rules.flatMap(({ alert }) => alert ?? [])));
   expect(metricsIn(page)).toContain("jangada_disk_free_bytes");
 });
+
+it("the manual lists exactly the kinds of problem that the source can report", () => {
+  const files = readdirSync(join(repositoryRoot(), "src/services"), { recursive: true, encoding: "utf8" });
+  const source = files
+    .flatMap((file) => (file.endsWith(".ts") ? readText(`src/services/${file}`) : []))
+    .join("");
+  const reported = [...source.matchAll(/(?<![.\w])problem\("(\w+)"/g)].map(([, kind]) => kind!);
+  expect(reported.length).toBeGreaterThan(40);
+  expect(reported.filter((kind) => !listedKinds.includes(kind))).toEqual([]);
+  expect(listedKinds.filter((kind) => !source.includes(`"${kind}"`))).toEqual([]);
+});

@@ -1,9 +1,11 @@
 /** The overview, `doctor` and the metrics of real nodes report the same problems. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { examineNode } from "../../../src/cli/doctor/node-examination.js";
+import { Lags } from "../../../src/services/overview/lags.js";
+import { Overview } from "../../../src/services/overview/overview.js";
 import { shapes } from "../../../src/services/overview/report.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { eventually } from "../../support/eventually.js";
@@ -60,6 +62,20 @@ it("a flooding client is printed by doctor and counted at every member, and conc
     expect(await countedAt(first!, "node_problems")).not.toContain("warning flooding_client");
     expect(await countedAt(second!, "node_problems")).toContain("warning flooding_client");
   });
+});
+
+it("a scrape asks each member once for the cheap report, and builds no overview", async () => {
+  const [first] = await threeMembers();
+  await soon(async () => expect(await listedAt(first!)).not.toContain("critical quorum_at_risk"));
+  const [nodeReport, report] = [
+    vi.spyOn(Overview.prototype, "nodeReport"),
+    vi.spyOn(Overview.prototype, "report"),
+  ];
+  const recent = vi.spyOn(Lags.prototype, "ofConnectionsForScrapes");
+  onTestFinished(() => void vi.restoreAllMocks());
+  await countedAt(first!);
+  await expect.poll(() => nodeReport.mock.calls.flat()).toEqual(["scrape", "scrape", "scrape"]);
+  expect([recent.mock.calls.length, report.mock.calls.length]).toEqual([3, 0]);
 });
 
 it("without a leader, the metrics count what the overview lists, and doctor exits with 1", async () => {
