@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { ERROR_CODES, MQTT_ERRORS, TRANSPORT_ERRORS } from "../src/base/errors.js";
+import { barePatterns } from "./tidy/bare-patterns.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
 import { folderCircles } from "./tidy/folder-circles.js";
@@ -61,6 +62,10 @@ it("no two folders import each other", () => {
 it("no test is switched off in a way that Biome misses", () => {
   const switched = /\b(?:describe|it|test)\.(?:\w+\.)*(?:skipIf|runIf|todo|fails|skip\.\w+)\(/;
   expect(tests.filter(({ text }) => switched.test(text)).map(({ path }) => path)).toEqual([]);
+});
+
+it("no test passes toMatchObject a bare regular expression, which would match any string", () => {
+  expect(tests.flatMap(barePatterns)).toEqual([]);
 });
 
 describe("determinism", () => {

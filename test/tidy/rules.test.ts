@@ -2,6 +2,7 @@
 
 import { relative } from "node:path";
 import { describe, expect, it, test } from "vitest";
+import { barePatterns } from "./bare-patterns.js";
 import { outsideWorld } from "./determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./error-docs.js";
 import { folderCircles } from "./folder-circles.js";
@@ -68,6 +69,26 @@ describe("the determinism check", () => {
     'const a = "Math.random()";',
   ])("allows %s", (text) => {
     expect(outsideWorld(source(text))).toEqual([]);
+  });
+});
+
+describe("the check for regular expressions in toMatchObject", () => {
+  test.each([
+    "expect(a).toMatchObject({ b: /c/ });",
+    "await expect(a).rejects.toMatchObject({ b: new RegExp(c) });",
+    "expect(a).not.toMatchObject([{ b: { c: [/d/] } }]);",
+    "expect(a).toMatchObject({ ...(b && { c: d ? /e/ : f }) });",
+    "const b = /c/; const d = { b } as const; expect(a).toMatchObject(d);",
+  ])("forbids %s", (text) => {
+    expect(barePatterns(source(text))).toEqual([expect.stringMatching(/^src\/a\.ts:1: wrap /)]);
+  });
+
+  test.each([
+    "expect(a).toMatchObject({ b: expect.stringMatching(/c/) });",
+    "expect(a.split(/b/)).toMatchObject({ c: /d/.test(e) });",
+    "const b = /c/; expect(a).toMatch(b); expect(a).toMatchObject({ b: 1 });",
+  ])("allows %s", (text) => {
+    expect(barePatterns(source(text))).toEqual([]);
   });
 });
 

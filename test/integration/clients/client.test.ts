@@ -86,7 +86,10 @@ describe("a payload", () => {
     "whose %s is NDJSON is refused before sending, because it would become several messages",
     async (_, payload, options) => {
       const refusal = client.publish("payloads/lines", payload, options);
-      await expect(refusal).rejects.toMatchObject({ code: "invalid_request", message: /publishBatch/ });
+      await expect(refusal).rejects.toMatchObject({
+        code: "invalid_request",
+        message: expect.stringMatching(/publishBatch/),
+      });
       await expect(client.topics.get("payloads/lines")).rejects.toMatchObject({ code: "topic_not_found" });
     },
   );
@@ -103,7 +106,10 @@ describe("a batch", () => {
     "refuses %j, which is not one line",
     async (line) => {
       const refusal = client.publishBatch("batches/refused", ["one", line]);
-      await expect(refusal).rejects.toMatchObject({ code: "invalid_request", message: /^payload 1 / });
+      await expect(refusal).rejects.toMatchObject({
+        code: "invalid_request",
+        message: expect.stringMatching(/^payload 1 /),
+      });
     },
   );
 

@@ -269,7 +269,11 @@ describe("a subscription", () => {
       .mockRejectedValueOnce(new Error("no login now"));
     const messages = await read(new Jangada(node.url, { token }).subscribe("t", { onConnection }), 2);
     expect(messages.map(({ offset }) => offset)).toEqual([1, 2]);
-    expect(states[2]).toMatchObject({ state: "lost", code: "unreachable", reason: /no login now/ });
+    expect(states[2]).toMatchObject({
+      state: "lost",
+      code: "unreachable",
+      reason: expect.stringMatching(/no login now/),
+    });
   });
 
   it("reports a gap in order, between the messages around it", async () => {

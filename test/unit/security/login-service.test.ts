@@ -313,7 +313,7 @@ it("logins through the service fail as not ready until the cluster is upgraded, 
   const logins = new ServiceAuthenticator(service, { state, submit }, clock, silentLogger);
   await expect(logins.logIn(QUESTION)).rejects.toMatchObject({
     code: "not_ready",
-    message: /finish the upgrade/,
+    message: expect.stringMatching(/finish the upgrade/),
   });
   isOld = false;
   clock.advance(1_000);
