@@ -56,7 +56,7 @@ const filled = new Map<string, Promise<string>>();
  * A snapshot has hard links to the files of messages, and they stay links within the copy. It is synced, so that the system does not
  * write it out during the measurement.
  */
-export function copyDirectory(from: string, to: string): void {
+function copyDirectory(from: string, to: string): void {
   const copies = new Map<number, string>();
   for (const name of readdirSync(from, { recursive: true, encoding: "utf8" })) {
     const [source, target] = [join(from, name), join(to, name)];

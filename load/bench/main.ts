@@ -37,12 +37,7 @@ await launch("bench", {
   edges: here("edges/main", "100,000 clients on the edges of three members, while an edge is killed"),
   workers: here("edges/workers", "a node with workers beside one without, and the cost of a message"),
   "catch-up": here("catch-up", "elections and a publisher's waits while a member returns 400 MiB behind"),
-  replacement: here("replacement", "the time until a wiped member votes again, beside a manual join"),
-  past: here("past", "the last ten messages of a store, and of one ten times as large"),
-  import: here("import/main", "the memory of a CSV import, and of one ten times as large"),
-  "slow-link": here("slow-link", "the age of a live map on a slow link, with and without latest"),
   publishing: here("publishing", "the publish rate of the JavaScript client, beside --old BUILT_CHECKOUT"),
-  "app-streams": here("app-streams/main", "the CPU time of streams through an app, beside those of its node"),
   hour: here("hour/main", "an hour of mixed load on a full store: nothing is lost, and nothing grows"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),
 });

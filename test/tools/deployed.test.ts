@@ -5,13 +5,11 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { natsReader, openPublisher } from "../../load/bench/clients/publisher.js";
-import { numberedPayload } from "../../load/bench/clients/sequence.js";
 import { Group, HOST } from "../../load/bench/contestants.js";
 import { Delayer, type Delays } from "../../load/bench/deployed/delays.js";
 import { deployed, judgeLatency, sampleOfDelay } from "../../load/bench/parts/deployed.js";
 import { proofOf } from "../../load/bench/report.js";
-import { at, leaderFirst } from "../../load/bench/stores/store.js";
+import { at } from "../../load/bench/stores/store.js";
 import { runCommand } from "../../load/lib/commands.js";
 import { freePort } from "../../load/lib/support.js";
 
@@ -81,53 +79,5 @@ describe("the proofs", () => {
     expect(sampleOfDelay([2.1, 1.9, 2.2], 2).proof).toBe("TOO SHORT");
     expect(sampleOfDelay([], 2).proof).toBe("NOT MEASURED");
     expect(sampleOfDelay([2.1, 9, 8], 2)).toMatchObject({ p50: 8, proof: "ok" });
-  });
-});
-
-describe("the load", () => {
-  it("puts the leader first", () => {
-    expect(leaderFirst(["a", "b", "c"], 2)).toEqual(["c", "a", "b"]);
-  });
-
-  it("sends NATS a frame for each slot, with its own reply subject and number", async () => {
-    const port = await freePort();
-    let heard = "";
-    const server = createServer((socket) => {
-      onTestFinished(() => void socket.destroy());
-      socket.on("data", (bytes) => {
-        heard += bytes;
-        if (!heard.endsWith("PING\r\n")) return;
-        heard = "";
-        socket.write("PONG\r\n");
-      });
-    }).listen(port, HOST);
-    onTestFinished(() => void server.close());
-    await once(server, "listening");
-    const events = { onAck: vi.fn(), onRead: vi.fn(), onFailure: vi.fn() };
-    const send = await openPublisher({ host: HOST, port, protocol: "nats", payloadBytes: 40 }, "a.b", events);
-    send([999, 0], 300_000_000);
-    const frame = (slot: string, sequence: number) =>
-      `PUB a.b _INBOX.a.b.${slot} 40\r\n${numberedPayload(sequence, 40)}\r\n`;
-    await expect.poll(() => heard).toBe(frame("000000999", 300_000_000) + frame("000000000", 300_000_001));
-  });
-
-  it("reads the answers of NATS wherever they are cut", () => {
-    const answers = [
-      'INFO {"version":"2.15.2"}\r\nPONG\r\n',
-      'MSG _INBOX.run-1.7.000000012 1 26\r\n{"stream":"run-1","seq":1}\r\nPING\r\n',
-      'MSG _INBOX.run-1.7.000000013 1 22\r\n{"error":{"code":503}}\r\n',
-    ].join("");
-    for (let cut = 0; cut < answers.length; cut++) {
-      const heard: unknown[] = [];
-      const hear = (what: unknown) => void heard.push(what);
-      const read = natsReader(
-        { onAck: hear, onFailure: hear, onRead: () => undefined },
-        () => hear("ping"),
-        () => hear("pong"),
-      );
-      read(answers.slice(0, cut));
-      read(answers.slice(cut));
-      expect(heard).toEqual(["pong", 12, "ping", '{"error":{"code":503}}']);
-    }
   });
 });

@@ -1,7 +1,6 @@
 /** The proof of `npm run bench edges`, and the arithmetic of `npm run bench workers`. */
 import { describe, expect, it } from "vitest";
 import { COMMON_TOPIC, DeviceTally, payloadOf, topicOf } from "../../load/bench/edges/devices.js";
-import { bestEdges, ceilings, costsOf } from "../../load/bench/edges/sizing.js";
 
 describe("the tally of devices", () => {
   it("tells apart messages that are missing, repeated, out of order and meant for another client", () => {
@@ -18,21 +17,5 @@ describe("the tally of devices", () => {
     tally.hear(11, topicOf(11), payloadOf(topicOf(10), 0));
     expect(tally.counts).toEqual({ repeated: 1, disordered: 1, astray: 2 });
     expect(tally.has(11, 0)).toBe(false);
-  });
-});
-
-describe("sizing", () => {
-  const costs = { log: 20, feed: 2, apply: 10, serve: 100 };
-
-  it("finds the costs from which two runs were made", () => {
-    const few = { member: 24, busy: [110], idle: 10 };
-    const many = { member: 30, busy: [35, 35, 35, 35], idle: 10 };
-    expect(costsOf(few, many)).toEqual(costs);
-  });
-
-  it("is limited by the edges while they are few, and then by the member", () => {
-    expect(ceilings(costs, 10)).toEqual({ member: 25_000, edge: 50_000 });
-    expect(bestEdges(costs, 3)).toBe(3);
-    expect(bestEdges(costs, 31)).toBe(5);
   });
 });

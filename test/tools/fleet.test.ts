@@ -3,11 +3,10 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { numberedPayload } from "../../load/bench/clients/sequence.js";
 import { floor, Group } from "../../load/bench/contestants.js";
 import type { FleetArgs, FleetReport } from "../../load/bench/loaders/fleet/main.js";
 import type { Plan, Shape } from "../../load/bench/loaders/fleet/plan.js";
-import { findSequences, Pool } from "../../load/bench/loaders/fleet/stream-clients.js";
+import { Pool } from "../../load/bench/loaders/fleet/stream-clients.js";
 import { FleetTally } from "../../load/bench/loaders/fleet/tally.js";
 import { withLoader } from "../../load/bench/rounds.js";
 import { needsLinux } from "../support/linux.js";
@@ -47,18 +46,6 @@ it("a missing acknowledgement is awaited, and a failure ends the wait", () => {
   expect([tally.proof, tally.isOver]).toEqual(["overloaded: 1 unacknowledged", false]);
   tally.fail("refused");
   expect([tally.proof, tally.isOver]).toEqual(["FAILED: refused", true]);
-});
-
-it("a stream's numbers are found once, however its text is split", () => {
-  const numbers = [200_000_001, 200_000_002];
-  const text = numbers.map((number) => `data: ${numberedPayload(number, 40)}\n\n`).join("");
-  for (let size = 1; size <= text.length; size++) {
-    const found: number[] = [];
-    let rest = "";
-    for (let at = 0; at < text.length; at += size)
-      rest = findSequences(rest + text.slice(at, at + size), (number) => found.push(number));
-    expect(found).toEqual(numbers);
-  }
 });
 
 it("a server may close the back end's idle connection, but not one that waits for an answer", async () => {

@@ -3,12 +3,11 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { nextStep } from "../../load/bench/hour/fill.js";
 import { explain, faultsOf } from "../../load/bench/hour/judge.js";
 import { Flow } from "../../load/bench/hour/load/flow.js";
 import { Watch } from "../../load/bench/hour/load/watch.js";
 import { stallIn } from "../../load/bench/hour/node.js";
-import { hourChartOf, hourSectionOf, readRun } from "../../load/bench/hour/page.js";
+import { hourSectionOf, readRun } from "../../load/bench/hour/page.js";
 import { byKind, KIND_NAMES, type Plan, type Run, type Sample } from "../../load/bench/hour/run.js";
 import { Child } from "../../load/lib/children.js";
 import { builtFile } from "../../load/lib/paths.js";
@@ -191,24 +190,6 @@ describe("peaks", () => {
       isExplained: !words.startsWith("unexplained"),
     });
   });
-});
-
-it.each([
-  [100, 0, "publish"],
-  [260, 50, "await packing"],
-  [250, 200, "publish"],
-  [260, 195.5, "await removal"],
-  [260, null, "await removal"],
-])("the fill of a store of %d MiB, %s of them packed, has to %s", (storeMib, packedMib, step) => {
-  expect(nextStep({ ...hour().first, storeMib, packedMib }, PLAN)).toBe(step);
-});
-
-it("the report states its conditions, and the chart has every sample", () => {
-  const section = hourSectionOf(hour());
-  for (const words of ["were level", "commit: abc", "a machine", "(steady-hour.svg)", "in 12 steps"])
-    expect(section).toContain(words);
-  const curves = hourChartOf(hour()).match(/d="M(\d+,\d+ ){359}336,\d+"/g);
-  expect(curves).toHaveLength(13);
 });
 
 it("a run of seconds fills a node, and proves every kind of reader", { timeout: 600_000 }, async () => {

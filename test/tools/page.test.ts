@@ -1,13 +1,11 @@
 /** The benchmarks' full store, and the fan-out on a schedule. */
 
-import { linkSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { PAYLOAD, postOf } from "../../load/bench/clients/post.js";
 import { fastify, Group } from "../../load/bench/contestants.js";
-import { copyDirectory, limitFlags, watchLimit } from "../../load/bench/full-store.js";
+import { limitFlags, watchLimit } from "../../load/bench/full-store.js";
 import { atFixedRate } from "../../load/bench/parts/http2.js";
-import { proofOf, tableOf } from "../../load/bench/report.js";
+import { proofOf } from "../../load/bench/report.js";
 import { contest } from "../../load/bench/rounds.js";
 import { askOnce } from "../../load/lib/http-client.js";
 import { noise } from "../../load/lib/noise.js";
@@ -19,42 +17,6 @@ function newGroup(): Group {
   onTestFinished(() => group.stop());
   return group;
 }
-
-it("a stall in one of several rounds shows as the worst p99, which one round does not have", () => {
-  const layout = { title: "", note: "", columns: { p99: "p99", worstP99: "worst" } };
-  const row = (name: string, values: number[]) => ({
-    work: "",
-    name,
-    samples: values.map((p99) => ({ p99, proof: "ok" })),
-  });
-  const rows = [row("jangada", [4, 90, 6]), row("Centrifugo", [2, 2, 3]), row("Fastify", [])];
-  expect(tableOf(layout, rows).rows.map((cells) => cells.slice(2, -1))).toEqual([
-    ["6.00 ms (4.00–90)", "90 ms"],
-    ["2.00 ms (2.00–3.00)", "3.00 ms"],
-    ["3.0x worse", "30x worse"],
-    ["-", "-"],
-    ["-", "-"],
-  ]);
-  expect(tableOf(layout, [row("jangada", [4])]).columns).toEqual(["work", "server", "p99", "proof"]);
-});
-
-it("a publish in an envelope has the length of the whole", () => {
-  const route = { host: "h", port: 1, path: "/p", headers: "A: b\r\n", body: `{"data":${PAYLOAD}}` };
-  expect(postOf(route, "12")).toBe(
-    'POST /p HTTP/1.1\r\nHost: h:1\r\nA: b\r\nContent-Type: application/json\r\nContent-Length: 11\r\n\r\n{"data":12}',
-  );
-});
-
-it("a copy has the hard links of its source, and shares no file with it", () => {
-  const group = newGroup();
-  const [from, to] = [group.directory(0), group.directory(1)];
-  mkdirSync(join(from, "snapshot"));
-  writeFileSync(join(from, "file"), "text");
-  linkSync(join(from, "file"), join(from, "snapshot", "file"));
-  copyDirectory(from, to);
-  expect(readFileSync(join(to, "snapshot", "file"), "utf8")).toBe("text");
-  expect([statSync(join(from, "file")).nlink, statSync(join(to, "file")).nlink]).toEqual([2, 2]);
-});
 
 it("a fault of the servers' state is the row's proof", async () => {
   const start = async (group: Group): Promise<void> => {

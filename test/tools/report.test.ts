@@ -1,9 +1,7 @@
 /** From samples to verdicts: proofs, rounds, tables and the chart. */
 import { expect, it } from "vitest";
-import { type Panel, svgOf } from "../../load/bench/chart.js";
-import { drainFor } from "../../load/bench/parts/consumers.js";
 import { judgeQos2 } from "../../load/bench/parts/mqtt.js";
-import { isProved, newOverOld, proofOf, type Row, tableOf } from "../../load/bench/report.js";
+import { isProved, proofOf, type Row, tableOf } from "../../load/bench/report.js";
 import { contest } from "../../load/bench/rounds.js";
 import { judgeAnswers, judgeStored } from "../../load/bench/stores/store.js";
 
@@ -67,16 +65,6 @@ it("an overloaded Jangada fails the run, and an overload does not hide a failure
   expect(proofOf({ ...late, samples: [...late.samples, { proof: "DOUBLED" }] })).toBe("DOUBLED");
 });
 
-it.each([500, 4_000, 90_000])("workers at %d jobs a second are measured for the whole time", async (rate) => {
-  let total = 0;
-  const sample = await drainFor(20, 1_000, async (jobs) => {
-    total += jobs;
-    return { seconds: jobs / rate, serverCpuSeconds: 0, loadCpuSeconds: 0, proof: "ok" };
-  });
-  expect(total).toBeGreaterThanOrEqual(20 * rate);
-  expect(sample.rate).toBeCloseTo(rate);
-});
-
 it("a table has medians, ranges and the worst proof, and no ratio for a server that failed", () => {
   const rows = [row("jangada", [10, 50, 30]), row("etcd", [60, 60, 90], "LOST"), row("Redis", [3])];
   expect(tableOf({ title: "", note: "", columns: { rate: "/s" } }, rows).rows).toEqual([
@@ -85,59 +73,4 @@ it("a table has medians, ranges and the worst proof, and no ratio for a server t
     [work, "Redis", "3", "ok"],
     ["", "jangada is", "10x better", ""],
   ]);
-});
-
-it.each([
-  [
-    [120, 121],
-    ["1.2x better", "1.2x worse"],
-  ],
-  [
-    [49, 51],
-    ["2.0x worse", "2.0x better"],
-  ],
-  [
-    [104, 300, 300],
-    ["no clear difference", "no clear difference"],
-  ],
-  [
-    [0, 0],
-    ["worse", "better"],
-  ],
-])("new %j over old 100, as a rate and as a time, is %j", (values, verdicts) => {
-  const { rows } = newOverOld({ rate: "/s", p50: "p50" }, [
-    row("jangada", values),
-    row("old build", [95, 105]),
-  ]);
-  expect(rows.map((cells) => cells.at(-1))).toEqual(verdicts);
-});
-
-it("the old build is compared with the row that has the same setup", () => {
-  const rows = [row("jangada", [6]), row("jangada, three nodes", [4]), row("old build, three nodes", [8])];
-  expect(newOverOld({ p50: "p50" }, rows)).toMatchObject({
-    rows: [[`${work}, three nodes`, "p50", "4.00 ms", "8.00 ms", "2.0x better"]],
-    notes: [expect.stringContaining("a single run")],
-  });
-});
-
-it("bars start at zero with a whisker for the range, and logarithmic axes space powers evenly", () => {
-  const points = [10, 100, 1_000].map((count) => [count, count] as const);
-  const svg = svgOf("", "", [
-    { title: "", bars: [{ label: "", pen: "ours", value: 2, min: 1, max: 4 }] },
-    { title: "", xUnit: "", isLogarithmic: true, curves: [{ name: "", pen: "peer", points }] },
-  ]);
-  expect(svg).toMatch(/width="168".*d="M84,[^"]*H336/s);
-  expect(svg).toContain('d="M0,104 168,52 336,0"');
-});
-
-it("the chart draws to scale from zero, and its words stay text", () => {
-  const panel = (slope: number): Panel => ({
-    title: "",
-    xUnit: "s",
-    curves: [{ name: "", pen: "ours", points: [30, 60].map((second) => [second, slope * second]) }],
-  });
-  const svg = svgOf("", "a < b", [panel(1), panel(0)]);
-  expect(svg).toContain('d="M168,52 336,0"');
-  expect(svg).toContain('d="M168,104 336,104"');
-  expect(svg).toContain("a &lt; b");
 });

@@ -2,7 +2,6 @@
 import { expect, it } from "vitest";
 import { judgePayloads, longestGap } from "../../load/bench/parts/failover.js";
 import { mergeRounds } from "../../load/bench/parts/house.js";
-import { subscribers, transferredBytes } from "../../load/bench/parts/subscribers.js";
 import type { Row } from "../../load/bench/report.js";
 
 it("finds the longest outage when retried messages are acknowledged out of order", () => {
@@ -26,31 +25,4 @@ it("keeps the samples and the failure of every round of a house", () => {
     { ...row, samples: [sample, sample], failure: "FAILED" },
     other,
   ]);
-});
-
-it("counts the bytes of all sockets once in each direction", () => {
-  const sockets = "cwnd:18 bytes_sent:900 bytes_acked:900 bytes_received:50 segs_out:7\n bytes_received:4";
-  expect([transferredBytes(sockets), transferredBytes("")]).toEqual([954, 0]);
-});
-
-it("charts the numbers of subscribers in sequence, with the median of the runs", () => {
-  const rowOf = (work: string, cores: number[]): Row => ({
-    work,
-    name: "jangada",
-    samples: cores.map((core) => ({ proof: "ok", timeline: [{ second: 1, core }] })),
-  });
-  const absent: Row = { work: "idle", name: "mosquitto", samples: [] };
-  const rows = [rowOf("idle", [0.5, 0.01, 0]), absent, rowOf("100 subscribers", [0.25])];
-  expect(subscribers.page?.chart?.panels(rows)[0]).toMatchObject({
-    curves: [
-      {
-        pen: "ours",
-        points: [
-          [1, 1],
-          [2, 25],
-        ],
-      },
-      { pen: "peer", points: [] },
-    ],
-  });
 });

@@ -72,7 +72,7 @@ async function openMqtt(args: Target, topic: string, events: ConnectionEvents): 
 }
 
 /** Returns a function that takes what a NATS server sends. An acknowledgement is one line of JSON, whose subject ends with the slot. */
-export function natsReader(
+function natsReader(
   events: ConnectionEvents,
   onPing: () => void,
   onPong: () => void,

@@ -27,10 +27,7 @@ export function costsOf(few: Spread, many: Spread): Costs {
 }
 
 /** The messages a second that fill the member's core, and those that fill the core of each edge. */
-export function ceilings(
-  { log, feed, apply, serve }: Costs,
-  edges: number,
-): { member: number; edge: number } {
+function ceilings({ log, feed, apply, serve }: Costs, edges: number): { member: number; edge: number } {
   return { member: MICROSECONDS / (log + feed * edges), edge: MICROSECONDS / (apply + serve / edges) };
 }
 
@@ -40,7 +37,7 @@ function rateWith(costs: Costs, edges: number): number {
 }
 
 /** The number of edges, up to `most`, with the highest rate. */
-export function bestEdges(costs: Costs, most: number): number {
+function bestEdges(costs: Costs, most: number): number {
   let best = 1;
   for (let edges = 2; edges <= most; edges++)
     if (rateWith(costs, edges) > rateWith(costs, best)) best = edges;

@@ -16,7 +16,7 @@ const PROGRESS_MS = 15_000;
  * Files that wait to be packed only seem to fill the store: it would fall far below its limit afterwards. So the fill pauses for them, and
  * exceeds the limit only without any. A build that does not pack has none.
  */
-export function nextStep(
+function nextStep(
   { storeMib, packedMib }: Gauges,
   plan: Plan,
 ): "publish" | "await packing" | "await removal" {

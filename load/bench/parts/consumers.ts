@@ -31,7 +31,7 @@ let runs = 0;
  * Drains backlogs until the workers have been busy for at least `seconds`. Each backlog is sized from the rate
  * of the one before, because a fixed size would give a faster server a shorter run.
  */
-export async function drainFor(
+async function drainFor(
   seconds: number,
   expectedRate: number,
   drain: (jobs: number) => Promise<WorkReport>,

@@ -29,7 +29,7 @@ interface LoadedBroker extends Broker {
 }
 
 /** Adds up the TCP payload bytes in both directions, from the output of `ss --info`. */
-export function transferredBytes(sockets: string): number {
+function transferredBytes(sockets: string): number {
   return sum(Array.from(sockets.matchAll(/\bbytes_(?:sent|received):(\d+)/g), ([, bytes]) => Number(bytes)));
 }
 

@@ -56,7 +56,7 @@ export const DIALECTS = {
 export type DialectName = keyof typeof DIALECTS;
 
 /** Tells the number of each payload in a stream's text, and returns the end of the text in which another may begin. */
-export function findSequences(text: string, onSequence: (sequence: number) => void): string {
+function findSequences(text: string, onSequence: (sequence: number) => void): string {
   const length = MARK.length + SEQUENCE_DIGITS;
   let from = 0;
   for (let at = text.indexOf(MARK); at >= 0 && at + length <= text.length; at = text.indexOf(MARK, from)) {
