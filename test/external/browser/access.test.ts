@@ -3,36 +3,40 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import mqtt from "mqtt";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { type Account, Admin, KEY, tokenOf } from "../../integration/clients/closed-node.js";
-import { brokenRules, DESK, launchBrowser, PATIENCE, PHONE, pixelsTooWide, wrappedCells } from "./support.js";
+import {
+  brokenRules,
+  browserForSuite,
+  DESK,
+  PATIENCE,
+  PHONE,
+  pixelsTooWide,
+  wrappedCells,
+} from "./support.js";
 
 const LONG = "<b>&é".padEnd(60, "thermometer");
 const directory = temporaryDirectory("access");
 const thrown: string[] = [];
 let server: Server;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let page: Page;
 let admin: Admin;
 let device: Account;
 
 beforeAll(async () => {
-  [server, browser] = await Promise.all([
-    startServer({ dataDir: join(directory, "data") }),
-    launchBrowser(join(directory, "profile")),
-  ]);
+  server = await startServer({ dataDir: join(directory, "data") });
   admin = new Admin(`http://127.0.0.1:${server.http.port}`);
-  page = await browser.newPage();
+  page = await browser().newPage();
   page.setDefaultTimeout(PATIENCE.timeout);
   page.on("pageerror", ({ message }) => thrown.push(message));
 });
 afterAll(async () => {
-  await browser.close();
   await server.child.stop("SIGKILL");
   removeDirectory(directory);
   expect(thrown).toEqual([]);

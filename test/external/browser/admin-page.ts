@@ -1,17 +1,16 @@
 /** A dashboard on a touch screen, at a new node, for the tests of an administrator's forms. */
 import { join } from "node:path";
-import type { BrowserContext, BrowserContextOptions, Locator, Page } from "playwright-core";
-import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import type { BrowserContextOptions, Locator, Page } from "playwright-core";
+import { expect, onTestFinished } from "vitest";
 import type { ServeConfig } from "../../../src/config/config.js";
 import { Admin } from "../../integration/clients/closed-node.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import {
   brokenRules,
+  browserForSuite,
   clippedParts,
   DESK,
-  launchBrowser,
   newPage,
   PATIENCE,
   pixelsTooWide,
@@ -85,15 +84,7 @@ export class AdminPage {
 export function adminPages(
   browserOptions: BrowserContextOptions = {},
 ): (config?: Partial<ServeConfig>, isProxied?: boolean) => Promise<AdminPage> {
-  const profile = temporaryDirectory("admin-page");
-  let chromium: BrowserContext;
-  beforeAll(async () => {
-    chromium = await launchBrowser(profile);
-  });
-  afterAll(async () => {
-    await chromium.close();
-    removeDirectory(profile);
-  });
+  const chromium = browserForSuite();
   return async (config, isProxied = false) => {
     const node = await startTestNode(config);
     onTestFinished(() => node.close());
@@ -104,7 +95,7 @@ export function adminPages(
       viewport: DESK,
       ...(isProxied && { proxy: { server: node.url } }),
     };
-    const { page } = await newPage(await autoClose(chromium.browser()!.newContext(options)));
+    const { page } = await newPage(await autoClose(chromium().browser()!.newContext(options)));
     return new AdminPage(node, page);
   };
 }

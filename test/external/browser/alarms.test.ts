@@ -1,29 +1,22 @@
 /** Alarms in the dashboard: a rule from a chart, its thresholds, the first screen, and the list of rules. */
-import type { BrowserContext, Page } from "playwright-core";
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import type { Page } from "playwright-core";
+import { beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { Admin } from "../../integration/clients/closed-node.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { brokenRules, clippedParts, DESK, launchBrowser, newPage, PHONE, PLOT_SPY } from "./support.js";
+import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.js";
 
 const MARKUP = "shop/<img src=x onerror=alert(1)>&a=%2F?";
 const WARM = { filter: "shop/+", when: "t > -15" };
 
-const profile = temporaryDirectory("alarms");
-let browser: BrowserContext;
+const browser = browserForSuite();
 let node: TestNode;
 let client: Jangada;
 let page: Page;
 let said: readonly string[];
 
 beforeAll(async () => {
-  browser = await launchBrowser(profile);
-  await browser.addInitScript(PLOT_SPY);
-});
-afterAll(async () => {
-  await browser.close();
-  removeDirectory(profile);
+  await browser().addInitScript(PLOT_SPY);
 });
 beforeEach(async () => {
   node = await startTestNode();
@@ -31,7 +24,7 @@ beforeEach(async () => {
   client = new Jangada(node.url);
   for (const t of [-19, -18]) await client.publish("shop/cold", { t });
   for (const t of [-18, -12]) await client.publish(MARKUP, { t });
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
   await page.setViewportSize(DESK);
 });
 

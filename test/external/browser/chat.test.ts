@@ -4,18 +4,18 @@
  */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { builtFile, findProgram, repositoryRoot } from "../../../load/lib/paths.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.js";
-import { launchBrowser, PATIENCE } from "./support.js";
+import { browserForSuite, PATIENCE } from "./support.js";
 
 const ROOM = "sala";
 const directory = temporaryDirectory("chat");
 let nodes: Server[];
-let browser: BrowserContext;
+const browser = browserForSuite();
 let page: Page;
 let terminal: Child;
 let python: Child;
@@ -47,14 +47,12 @@ beforeAll(async () => {
   terminal.onLine((line) => {
     shown.terminal += `${line}\n`;
   });
-  browser = await launchBrowser(join(directory, "profile"));
-  page = await browser.newPage();
+  page = await browser().newPage();
   await page.goto(`http://127.0.0.1:${three.http.port}/chat#${ROOM}`);
   await page.getByLabel("Who are you?").fill("bia");
   await page.getByRole("button", { name: "Come in" }).click();
 });
 afterAll(async () => {
-  await browser?.close();
   for (const child of [terminal, python]) await child?.stop("SIGKILL");
   for (const { child } of nodes ?? []) await child.stop("SIGKILL");
   removeDirectory(directory);
@@ -162,7 +160,7 @@ it("eight tabs are one person on two connections, begin with the last messages, 
   });
   const tabs: Page[] = [];
   while (tabs.length < 8) {
-    const tab = await browser.newPage();
+    const tab = await browser().newPage();
     tabs.push(tab);
     await tab.goto(`${node}/chat#full`);
     await expect.poll(() => tab.locator(".state").textContent(), PATIENCE).toBe("here: <u>, bia");

@@ -1,6 +1,6 @@
 /** The client in a real browser: ten tabs that follow one topic, through one connection, and what becomes of them when tabs and nodes go. */
 import type { Server as HttpServer } from "node:http";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada, type SubscribeOptions } from "../../../clients/js/src/index.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
@@ -9,7 +9,7 @@ import { addConsumer } from "../../integration/clients/consumer-admin.js";
 import { autoClose } from "../../support/cleanup.js";
 import { urlOf } from "../../support/http-calls.js";
 import { serveClientPage } from "./client-page.js";
-import { launchBrowser } from "./support.js";
+import { browserForSuite } from "./support.js";
 
 /** More than the connections that a browser has for one site. */
 const TABS = 10;
@@ -20,23 +20,20 @@ declare global {
 
 let server: Server;
 let pages: { readonly server: HttpServer; readonly origin: string };
-let browser: BrowserContext;
+const browser = browserForSuite();
 let client: Jangada;
-const directories = [temporaryDirectory("client-data"), temporaryDirectory("client-profile")] as const;
-const [dataDir, profileDir] = directories;
+const dataDir = temporaryDirectory("client-data");
 
 beforeAll(async () => {
   pages = await serveClientPage();
   server = await startServer({ dataDir, flags: ["--cors-origins", pages.origin] });
   client = new Jangada(urlOf(server));
-  browser = await launchBrowser(profileDir);
 });
 afterAll(async () => {
-  await browser.close();
   await server.child.stop("SIGKILL");
   pages.server.closeAllConnections();
   pages.server.close();
-  for (const directory of directories) removeDirectory(directory);
+  removeDirectory(dataDir);
 });
 
 /** A tab that keeps the texts of all messages in `texts`; `before` runs in it ahead of everything else. */
@@ -45,7 +42,7 @@ async function openTab(
   options: SubscribeOptions = { from: "earliest" },
   before = "",
 ): Promise<Page> {
-  const page = await browser.newPage();
+  const page = await browser().newPage();
   await page.addInitScript(before);
   await page.goto(pages.origin);
   const how = [topic, options].map((value) => JSON.stringify(value)).join(", ");
@@ -139,7 +136,7 @@ it("a page of another origin follows a ticket, and the last messages of a topic"
 
 it("a page publishes a job with a delay, and works it off", async () => {
   await addConsumer(urlOf(server), "jobs");
-  const page = await browser.newPage();
+  const page = await browser().newPage();
   await page.goto(pages.origin);
   const outcome = await page.evaluate(
     `import("@jangada/client").then(async ({ Jangada }) => {
@@ -158,7 +155,7 @@ it("a page publishes a job with a delay, and works it off", async () => {
 it("50 tabs that update one value at once lose no change", async () => {
   const tabs: Page[] = [];
   for (let count = 0; count < 50; count += 1) {
-    const tab = await autoClose(browser.newPage());
+    const tab = await autoClose(browser().newPage());
     await tab.goto(pages.origin);
     await tab.evaluate(
       `import("@jangada/client").then(({ Jangada }) => { globalThis.jangada = new Jangada("${urlOf(server)}"); })`,

@@ -1,7 +1,7 @@
 /** The dashboard's tab Clients in a real browser, on a house with some devices in trouble. Pictures are left in test-output/dashboard. */
 import { join } from "node:path";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
@@ -11,8 +11,8 @@ import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import {
   brokenRules,
+  browserForSuite,
   DESK,
-  launchBrowser,
   newPage,
   PATIENCE,
   PHONE,
@@ -24,12 +24,12 @@ const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
 const HOSTILE = `<img src=x onerror="alert(1)">&search=#/`.padEnd(60, "plant_7/");
 
 let server: Server;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let root: Administrator;
 let sensors: Account;
 let thermometer: MqttClient;
 const devices: MqttClient[] = [];
-const directories = [temporaryDirectory("clients-data"), temporaryDirectory("clients-profile")] as const;
+const dataDir = temporaryDirectory("clients-data");
 
 const home = (): string => `http://${server.http.host}:${server.http.port}/`;
 
@@ -62,25 +62,23 @@ async function fillHouse(): Promise<void> {
 }
 
 beforeAll(async () => {
-  server = await startServer({ dataDir: directories[0] });
-  browser = await launchBrowser(directories[1]);
+  server = await startServer({ dataDir });
   root = await Administrator.first(server.http);
   sensors = await root.addUser("sensors");
   await root.grant("sensors", ["read", "write"], "house/#");
-  await browser.setExtraHTTPHeaders({ authorization: basic(root.account) });
+  await browser().setExtraHTTPHeaders({ authorization: basic(root.account) });
   await fillHouse();
 });
 afterAll(async () => {
   for (const client of devices) client.end(true);
-  await browser.close();
   await server.child.stop("SIGKILL");
-  for (const directory of directories) removeDirectory(directory);
+  removeDirectory(dataDir);
 });
 
 let said: readonly string[];
 let page: Page;
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
 });
 
 const open = (query: Record<string, string> = {}) =>

@@ -1,38 +1,31 @@
 /** The client in tabs of another origin of the node's site, while the cookie changes under their shared connections. */
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { type Account, Admin } from "../../integration/clients/closed-node.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { serveClientPage } from "./client-page.js";
-import { launchBrowser, newPage, PATIENCE } from "./support.js";
+import { browserForSuite, newPage, PATIENCE } from "./support.js";
 
-const profile = temporaryDirectory("cookies");
 let pages: Awaited<ReturnType<typeof serveClientPage>>;
 let node: TestNode;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let admin: Admin;
 let ana: Account;
 let bia: Account;
 
 beforeAll(async () => {
   pages = await serveClientPage();
-  [node, browser] = await Promise.all([
-    startTestNode({ corsOrigins: [pages.origin] }),
-    launchBrowser(profile),
-  ]);
+  node = await startTestNode({ corsOrigins: [pages.origin] });
   admin = await Admin.close(node.url);
   ana = await admin.addUser("ana", "+/ana", "news");
   bia = await admin.addUser("bia", "+/bia");
   await admin.grant("@everyone", "+/all");
 });
-beforeEach(() => browser.clearCookies());
+beforeEach(() => browser().clearCookies());
 afterAll(async () => {
-  await browser.close();
   await node.close();
   pages.server.close();
-  removeDirectory(profile);
 });
 
 async function publish(...topics: readonly string[]): Promise<void> {
@@ -40,7 +33,7 @@ async function publish(...topics: readonly string[]): Promise<void> {
 }
 
 async function openTab(options: ClientOptions = { withCredentials: true }): Promise<Page> {
-  const { page } = await newPage(browser);
+  const { page } = await newPage(browser());
   await page.goto(pages.origin);
   await page.evaluate(`import("@jangada/client").then(({ Jangada }) => {
     window.jangada = new Jangada("${node.url}", ${JSON.stringify(options)});
@@ -79,7 +72,7 @@ it("tabs share a login and a connection; a refusal, a revocation and a logout en
 
   // The public message comes while no tab has a stream, and before any has had one.
   let published: Promise<void> | undefined;
-  await browser.route(/stream\?topic=a%2Fall/, async (route) => {
+  await browser().route(/stream\?topic=a%2Fall/, async (route) => {
     published ??= publish("a/all");
     await published;
     await route.continue();
@@ -87,11 +80,11 @@ it("tabs share a login and a connection; a refusal, a revocation and a logout en
   await tabs[1].evaluate("jangada.logOut()");
   for (const tab of tabs)
     await has(tab, { ...refused, "a/ana": ["a/ana", "login_required"], "a/all": ["a/all"] });
-  await browser.unrouteAll();
+  await browser().unrouteAll();
 });
 
 it("a cookie that was changed without the client never joins, or feeds, the stream of the earlier user", async () => {
-  const setCookie = (data: Account) => browser.request.post(`${node.url}/login`, { data });
+  const setCookie = (data: Account) => browser().request.post(`${node.url}/login`, { data });
   const replay = async (options?: ClientOptions): Promise<Page> => {
     const tab = await openTab(options);
     await subscribe(tab, "b/#", { from: "earliest" });

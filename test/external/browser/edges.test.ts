@@ -1,14 +1,12 @@
 /** The dashboard of an edge in a real browser, on a node with workers and two edges. Pictures are left in test-output/dashboard. */
 import { join } from "node:path";
-import type { BrowserContext } from "playwright-core";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { clientAt, edgeOf, started, streamAt } from "../../integration/edge/stage.js";
 import {
   brokenRules,
+  browserForSuite,
   DESK,
-  launchBrowser,
   newPage,
   PATIENCE,
   PHONE,
@@ -17,16 +15,7 @@ import {
 } from "./support.js";
 
 const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
-const profile = temporaryDirectory("edges-profile");
-let browser: BrowserContext;
-
-beforeAll(async () => {
-  browser = await launchBrowser(profile);
-});
-afterAll(async () => {
-  await browser.close();
-  removeDirectory(profile);
-});
+const browser = browserForSuite();
 
 it("lists the edges and the workers, counts the clients of all, and disconnects another edge's stream", async () => {
   const member = await started({ workers: 2 });
@@ -34,7 +23,7 @@ it("lists the edges and the workers, counts the clients of all, and disconnects 
   await clientAt(member, { clientId: "bell" });
   await (await clientAt(other, { clientId: "lamp" })).publishAsync("lamp/state", "on", { qos: 1 });
   await streamAt(other, "topic=lamp/state");
-  const { page, said } = await newPage(browser);
+  const { page, said } = await newPage(browser());
   await page.setViewportSize(DESK);
   await page.goto(`${asked.url}/#/cluster`);
 
@@ -71,7 +60,7 @@ it("an edge's first screen charts the field that changes", async () => {
   const sensor = await clientAt(edge, { clientId: "sensor" });
   for (const co2 of [400, 410])
     await sensor.publishAsync("air", JSON.stringify({ model: 7, co2 }), { qos: 1 });
-  const { page, said } = await newPage(browser);
+  const { page, said } = await newPage(browser());
   await page.goto(edge.url);
   await page.getByRole("treeitem", { name: "air co2 410" }).waitFor();
   await page.getByText("2 values from 400 to 410").waitFor();

@@ -1,20 +1,24 @@
-/** The example apps that connect directly to a node, each started by the command of their README. */
-import { join } from "node:path";
 import type { BrowserContext, Page } from "playwright-core";
-import { afterAll, expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { freePort } from "../../../load/lib/support.js";
 import { commandsIn } from "../../integration/docs/doc-commands.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
-import { brokenRules, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide, servePage } from "./support.js";
+import {
+  brokenRules,
+  browserForTest,
+  newPage,
+  PATIENCE,
+  PHONE,
+  pixelsTooWide,
+  servePage,
+} from "./support.js";
 
 const MARKUP = `<img src=x onerror="document.title='run'"> & <b hx-get="/">açaí</b>`;
 const COMMANDS = commandsIn(readText("clients/examples/README.md")).map(({ text }) => text.split(" "));
-const directory = temporaryDirectory("examples");
-afterAll(() => removeDirectory(directory));
 
 interface Started {
   /** The addresses of the app and of its node. */
@@ -37,11 +41,6 @@ async function start(name: string): Promise<Started> {
   return { site, node };
 }
 
-/** A browser with cookies of its own. */
-async function browserOf(profile: string): Promise<BrowserContext> {
-  return autoClose(launchBrowser(join(directory, profile)));
-}
-
 async function open(browser: BrowserContext, url: string): Promise<Page> {
   const { page } = await newPage(browser);
   await page.goto(url);
@@ -62,7 +61,7 @@ it("notifications reach one user on another site, whose tabs are one presence", 
   const { site, node } = await start("notifications");
   expect(new URL(site).hostname).not.toBe(new URL(node).hostname);
   const logIn = async (name: string): Promise<Page> => {
-    const page = await open(await browserOf(name), site);
+    const page = await open(await browserForTest(), site);
     await page.getByRole("button", { name: `Log in as ${name}` }).click();
     await status(page).toBe(`You are ${name}.`);
     return page;
@@ -114,7 +113,7 @@ it("notifications reach one user on another site, whose tabs are one presence", 
 
 it("htmx brings two topics of one stream to two lists, as text", async () => {
   const { site, node } = await start("htmx");
-  const browser = await browserOf("htmx");
+  const browser = await browserForTest();
   const { page: reader, said } = await newPage(browser);
   const streams: string[] = [];
   reader.on("request", (request) => request.resourceType() === "eventsource" && streams.push(request.url()));
@@ -149,7 +148,7 @@ it("a node stops an EventSource that stays open after the end of its stream", as
   onTestFinished(() => void server.close());
   const node = await autoClose(startTestNode({ corsOrigins: [origin] }));
   const url = `http://localhost:${node.httpPort}`;
-  const page = await open(await browserOf("end"), origin);
+  const page = await open(await browserForTest(), origin);
   await fetch(`${url}/topic/messages?topic=answers/42&end=true`, { method: "POST", body: "done" });
   const statuses: number[] = [];
   page.on("response", (response) => response.url().includes("/stream?") && statuses.push(response.status()));

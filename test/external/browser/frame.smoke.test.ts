@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import mqtt from "mqtt";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { routeOf, VIEWS } from "../../../clients/dashboard/src/route.js";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -15,8 +15,8 @@ import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { EMPTY_DISK_FLAG } from "../../support/empty-disk.js";
 import {
   brokenRules,
+  browserForSuite,
   DESK,
-  launchBrowser,
   newPage,
   PATIENCE,
   PHONE,
@@ -28,14 +28,11 @@ const LONG = "<b>/plant_7/".padEnd(58, "assembly/");
 const root = temporaryDirectory("dashboard");
 
 let server: Server;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let thermometer: mqtt.MqttClient;
 
 beforeAll(async () => {
-  [server, browser] = await Promise.all([
-    startServer({ dataDir: join(root, "data"), nodeArgs: [EMPTY_DISK_FLAG] }),
-    launchBrowser(join(root, "profile")),
-  ]);
+  server = await startServer({ dataDir: join(root, "data"), nodeArgs: [EMPTY_DISK_FLAG] });
   thermometer = await mqtt.connectAsync(`mqtt://${server.mqtt.host}:${server.mqtt.port}`, {
     clientId: "thermometer",
     clean: false,
@@ -45,7 +42,6 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   thermometer.end(true);
-  await browser.close();
   await server.child.stop("SIGKILL");
   removeDirectory(root);
 });
@@ -55,7 +51,7 @@ const home = (): string => `http://${server.http.host}:${server.http.port}/`;
 let said: readonly string[];
 let page: Page;
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
 });
 
 async function open(view: string, at = home()): Promise<void> {

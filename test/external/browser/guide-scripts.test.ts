@@ -1,16 +1,16 @@
 /** Runs the short scripts of docs/live-pages.md and docs/presence.md in Chromium. */
 import { expect, it, onTestFinished } from "vitest";
-import { autoClose, testDirectory } from "../../support/cleanup.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
-import { launchBrowser, newPage, PATIENCE, servePage } from "./support.js";
+import { browserForTest, newPage, PATIENCE, servePage } from "./support.js";
 
 it("the scripts of the guide do what it says", async () => {
   const { server, origin } = await servePage();
   onTestFinished(() => void server.close());
   const node = await autoClose(startTestNode({ corsOrigins: [origin] }));
   const url = `http://localhost:${node.httpPort}`;
-  const { page, said } = await newPage(await autoClose(launchBrowser(testDirectory("guide"))));
+  const { page, said } = await newPage(await browserForTest());
   const publish = (query: string, body: string) =>
     fetch(`${url}/topic/messages?${query}`, { method: "POST", body });
   const seen = (expression: string) =>

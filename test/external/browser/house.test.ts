@@ -1,6 +1,4 @@
-/** The dashboard of a house with Zigbee2MQTT, Home Assistant's discovery, a camera, and three weeks of readings. */
-import { join } from "node:path";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { snapshotOf } from "../../../load/pictures/camera.js";
@@ -8,9 +6,9 @@ import { HOUSE, House, LONG } from "../../../load/pictures/house.js";
 import { STEPS, viewsOf } from "../../../load/pictures/views.js";
 import {
   brokenRules,
+  browserForSuite,
   clippedParts,
   DESK,
-  launchBrowser,
   newPage,
   PHONE,
   PLOT_SPY,
@@ -19,26 +17,24 @@ import {
 
 const directory = temporaryDirectory("house");
 let house: House;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let page: Page;
 let said: readonly string[];
 
 beforeAll(async () => {
   house = await House.start(directory, 21);
-  browser = await launchBrowser(join(directory, "profile"));
-  await browser.addInitScript(PLOT_SPY);
-  const first = await browser.newPage();
+  await browser().addInitScript(PLOT_SPY);
+  const first = await browser().newPage();
   await house.logIn(first);
   await house.fill(await snapshotOf(first));
   await first.close();
 }, 300_000);
 afterAll(async () => {
-  await browser.close();
   await house.close();
   removeDirectory(directory);
 });
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
   await page.setViewportSize(DESK);
 });
 

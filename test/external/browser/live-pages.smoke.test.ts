@@ -5,9 +5,8 @@ import type { Page } from "playwright-core";
 import { expect, it } from "vitest";
 import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
 import { Shell } from "../../integration/docs/shell.js";
-import { autoClose } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";
-import { launchBrowser, newPage, PATIENCE } from "./support.js";
+import { browserForTest, newPage, PATIENCE } from "./support.js";
 
 const GUIDE = readText("docs/live-pages.md");
 const APP = "A page with notifications and presence";
@@ -23,7 +22,7 @@ it("the app shows who is online and each user's own notifications, at an open an
   const shell = await Shell.open();
   writeFileSync(join(shell.folder, "server.mjs"), shell.localised(firstBlock("js")));
   writeFileSync(join(shell.folder, "index.html"), shell.localised(firstBlock("html")));
-  const browser = await autoClose(launchBrowser(join(shell.folder, "profile")));
+  const browser = await browserForTest();
   const [{ page: ana }, { page: bia }] = [await newPage(browser), await newPage(browser)];
 
   for (const [section, notification] of [

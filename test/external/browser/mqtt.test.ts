@@ -6,12 +6,12 @@ import type { Server as HttpServer } from "node:http";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import type { MqttClient } from "mqtt";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { HttpConnection, topicPath } from "../../../load/lib/http-client.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { launchBrowser, servePage } from "./support.js";
+import { browserForSuite, servePage } from "./support.js";
 
 const TOPIC = "praça/mqtt";
 const BUNDLE = join(dirname(createRequire(import.meta.url).resolve("mqtt/package.json")), "dist/mqtt.min.js");
@@ -85,11 +85,10 @@ async function waitForCount(page: Page, count: number): Promise<void> {
 describe("MQTT.js in a browser", () => {
   let server: Server;
   let page: Page;
-  let context: BrowserContext | undefined;
+  const context = browserForSuite();
   let flags: readonly string[] = [];
   const pageServers: HttpServer[] = [];
   const dataDir = temporaryDirectory("browser-mqtt-data");
-  const profileDir = temporaryDirectory("browser-mqtt-profile");
 
   const originOfPage = async (): Promise<string> => {
     const served = await servePage();
@@ -101,21 +100,18 @@ describe("MQTT.js in a browser", () => {
     const origin = await originOfPage();
     flags = ["--cors-origins", origin];
     server = await startServer({ dataDir, flags });
-    context = await launchBrowser(profileDir);
-    page = await context.newPage();
+    page = await context().newPage();
     await page.goto(origin);
     await connectInPage(page, server);
   });
 
   afterAll(async () => {
-    await context?.close();
     await server.child.stop("SIGKILL");
     for (const pageServer of pageServers) {
       pageServer.closeAllConnections();
       pageServer.close();
     }
     removeDirectory(dataDir);
-    removeDirectory(profileDir);
   });
 
   it("gets what HTTP publishes, with its properties, and its own of every QoS", async () => {
@@ -165,7 +161,7 @@ describe("MQTT.js in a browser", () => {
   });
 
   it("of another origin gets no connection", async () => {
-    const stranger = await context!.newPage();
+    const stranger = await context().newPage();
     await stranger.goto(await originOfPage());
     const opened = await stranger.evaluate(
       (url) =>

@@ -1,27 +1,20 @@
-/** Publishes from a page that is being left, in Chromium. */
-import type { BrowserContext } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { numbers, textsAt } from "../../integration/clients/controlled-network.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { serveClientPage } from "./client-page.js";
-import { launchBrowser, PATIENCE } from "./support.js";
+import { browserForSuite, PATIENCE } from "./support.js";
 
 let site: Awaited<ReturnType<typeof serveClientPage>>;
 let node: TestNode;
-let browser: BrowserContext;
-const profile = temporaryDirectory("page-unload");
+const browser = browserForSuite();
 let tests = 0;
 
 beforeAll(async () => {
   site = await serveClientPage();
   node = await startTestNode({ corsOrigins: [site.origin] });
-  browser = await launchBrowser(profile);
 });
 afterAll(async () => {
-  await browser?.close();
-  removeDirectory(profile);
   await node?.close();
   site?.server.closeAllConnections();
   site?.server.close();
@@ -53,7 +46,7 @@ it.each([
 ])("when a page is left, two messages that %s are stored", async (_, script) => {
   tests += 1;
   const topic = `unload/${tests}`;
-  const page = await autoClose(browser.newPage());
+  const page = await autoClose(browser().newPage());
   await page.goto(site.origin);
   await page.evaluate(`(async () => {
     const { Jangada } = await import("@jangada/client");

@@ -4,28 +4,25 @@
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { brokenRules, DESK, launchBrowser, newPage, PHONE, pixelsTooWide } from "./support.js";
+import { brokenRules, browserForSuite, DESK, newPage, PHONE, pixelsTooWide } from "./support.js";
 
 const PICTURES = join(repositoryRoot(), "test-output", "pages");
-const directories = [temporaryDirectory("pages-data"), temporaryDirectory("pages-profile")] as const;
-const [dataDir, profileDir] = directories;
+const dataDir = temporaryDirectory("pages-data");
 
 let server: Server;
-let browser: BrowserContext;
+const browser = browserForSuite();
 beforeAll(async () => {
   mkdirSync(PICTURES, { recursive: true });
   server = await startServer({ dataDir });
-  browser = await launchBrowser(profileDir);
 });
 afterAll(async () => {
-  await browser.close();
   await server.child.stop("SIGKILL");
-  for (const directory of directories) removeDirectory(directory);
+  removeDirectory(dataDir);
 });
 
 const addressOf = (path: string): string => `http://${server.http.host}:${server.http.port}${path}`;
@@ -33,7 +30,7 @@ const addressOf = (path: string): string => `http://${server.http.host}:${server
 let said: readonly string[];
 let page: Page;
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
 });
 
 describe.each([

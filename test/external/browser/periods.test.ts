@@ -1,23 +1,20 @@
 /** Charts of any period in a real browser: the picker, zooming, a chart's settings and the CSV download. */
 import { readFileSync } from "node:fs";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { brokenRules, clippedParts, DESK, launchBrowser, newPage, PHONE, PLOT_SPY } from "./support.js";
+import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.js";
 
 const HOUR_MS = 3_600_000;
 const METER = "topic=meter&field=kWh&kind=counter";
-const profile = temporaryDirectory("periods");
-let browser: BrowserContext;
+const browser = browserForSuite({ ...process.env, TZ: "Europe/Berlin", LC_ALL: "en_US.UTF-8" });
 let node: TestNode;
 let client: Jangada;
 let page: Page;
 let said: readonly string[];
 
 beforeAll(async () => {
-  browser = await launchBrowser(profile, { ...process.env, TZ: "Europe/Berlin", LC_ALL: "en_US.UTF-8" });
   node = await startTestNode();
   client = new Jangada(node.url);
   // The meter counts 1 kWh in each hour, and March has 743 hours in Berlin.
@@ -33,13 +30,11 @@ beforeAll(async () => {
   ]);
 });
 afterAll(async () => {
-  await browser.close();
   await client.close();
   await node.close();
-  removeDirectory(profile);
 });
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
   await page.addInitScript(PLOT_SPY);
   await page.setViewportSize(DESK);
 });
@@ -150,7 +145,7 @@ it("totals imported readings on the board, where a drag zooms every chart", asyn
 
 it("zooms with a horizontal swipe, and scrolls with a vertical one", async () => {
   await page.setViewportSize(PHONE);
-  const device = await browser.newCDPSession(page);
+  const device = await browser().newCDPSession(page);
   await device.send("Emulation.setTouchEmulationEnabled", { enabled: true });
   const swipe = async (fromDay: number, toDay: number, up: number): Promise<void> => {
     const { x, y } = await positionOf(fromDay);

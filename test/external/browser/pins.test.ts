@@ -1,26 +1,17 @@
 /** The dashboard's pinned charts, and their address, in a real browser. */
-import type { BrowserContext, Page } from "playwright-core";
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import type { Page } from "playwright-core";
+import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { Admin } from "../../integration/clients/closed-node.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { brokenRules, clippedParts, DESK, launchBrowser, newPage, PHONE, PLOT_SPY } from "./support.js";
+import { brokenRules, browserForSuite, clippedParts, DESK, newPage, PHONE, PLOT_SPY } from "./support.js";
 
-const profile = temporaryDirectory("pins");
-let browser: BrowserContext;
+const browser = browserForSuite();
 let node: TestNode;
 let client: Jangada;
 let page: Page;
 let said: readonly string[];
 
-beforeAll(async () => {
-  browser = await launchBrowser(profile);
-});
-afterAll(async () => {
-  await browser.close();
-  removeDirectory(profile);
-});
 // Each node is an origin of its own, so each test begins without pins.
 beforeEach(async () => {
   node = await startTestNode();
@@ -28,7 +19,7 @@ beforeEach(async () => {
   client = new Jangada(node.url);
   for (const co2 of [400, 410, 410]) await client.publish("air", { battery: 100, alarm_level: 900, co2 });
   await client.publish("door", "open");
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
   await page.setViewportSize(DESK);
 });
 
@@ -55,7 +46,7 @@ it("pins a suggestion and a topic's chart, which stay live, outlast Back and rea
   await client.publish("air", { co2: 950 });
   await lists(".tile strong", ["950", "open"]);
   await page.getByText("4 values from 400 to 950").waitFor();
-  const { page: other } = await newPage(browser);
+  const { page: other } = await newPage(browser());
   await other.goto(node.url);
   await lists(PINNED, ["air co2", "door"], other);
   await click("Unpin air co2");
@@ -115,7 +106,7 @@ it("pins follow their user to another browser, also those of an older release, a
   const admin = await Admin.close(node.url);
   const [ana, rui] = [await admin.addUser("ana", "air"), await admin.addUser("rui", "air")];
   const logIn = async ({ user, password }: typeof ana): Promise<void> => {
-    await browser.clearCookies();
+    await browser().clearCookies();
     await page.goto("about:blank");
     await page.goto(node.url);
     await page.getByLabel("User").fill(user);

@@ -7,6 +7,8 @@ import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { createRequire } from "node:module";
 import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll } from "vitest";
+import { launchBrowser } from "../../../load/lib/browser.js";
 import { autoClose } from "../../support/cleanup.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
@@ -14,6 +16,24 @@ export { DESK, launchBrowser, PHONE } from "../../../load/lib/browser.js";
 
 /** For `expect.poll` on a busy machine. */
 export const PATIENCE = { timeout: PATIENCE_MS } as const;
+
+/** Given an empty path, Playwright creates a temporary profile, and removes it when the browser closes. */
+const TEMPORARY_PROFILE = "";
+
+/** Starts Chromium with a new profile, and closes it when the running test ends. */
+export function browserForTest(env = process.env): Promise<BrowserContext> {
+  return autoClose(launchBrowser(TEMPORARY_PROFILE, env));
+}
+
+/** Runs one Chromium for all tests of a file or `describe` block. Hooks and tests get it from the returned function. */
+export function browserForSuite(env = process.env): () => BrowserContext {
+  let browser: BrowserContext;
+  beforeAll(async () => {
+    browser = await launchBrowser(TEMPORARY_PROFILE, env);
+  });
+  afterAll(() => browser?.close());
+  return () => browser;
+}
 
 /** A new page that is closed when the test is over, and what it has said to the console, or thrown, since. */
 export async function newPage(

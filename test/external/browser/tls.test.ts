@@ -3,14 +3,14 @@ import { execFile } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { quoted } from "../../../common/format.js";
 import { Child } from "../../../load/lib/children.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { PROGRAM } from "../../integration/cli/support.js";
 import { commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
-import { launchBrowser } from "./support.js";
+import { browserForTest } from "./support.js";
 
 const cwd = temporaryDirectory("tls-page");
 const nodes: Child[] = [];
@@ -85,14 +85,12 @@ it("lets jangada, mosquitto_pub, curl, paho and MQTT.js log in by certificate", 
 });
 
 it("is refused by Chromium until the CA is in its NSS store", async () => {
-  const stranger = await launchBrowser(join(cwd, "before"), { PATH: process.env["PATH"], HOME: cwd });
-  onTestFinished(() => stranger.close());
+  const stranger = await browserForTest({ PATH: process.env["PATH"], HOME: cwd });
   await expect((await stranger.newPage()).goto(origin)).rejects.toThrow("ERR_CERT_AUTHORITY_INVALID");
   await stranger.close();
 
   await follow("Browsers");
-  const browser = await launchBrowser(join(cwd, "after"), { PATH: process.env["PATH"], HOME: cwd });
-  onTestFinished(() => browser.close());
+  const browser = await browserForTest({ PATH: process.env["PATH"], HOME: cwd });
   const page = await browser.newPage();
   await page.goto(origin);
   await page.locator("input[autocomplete=username]").fill("admin");

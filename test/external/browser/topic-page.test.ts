@@ -1,6 +1,6 @@
 /** The dashboard's page of a topic or filter, in a real browser. */
 import { readFileSync } from "node:fs";
-import type { BrowserContext, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
@@ -9,8 +9,8 @@ import { Admin } from "../../integration/clients/closed-node.js";
 import { startTestNode } from "../../support/test-node.js";
 import {
   brokenRules,
+  browserForSuite,
   DESK,
-  launchBrowser,
   newPage,
   PATIENCE,
   PHONE,
@@ -18,13 +18,9 @@ import {
   pixelsTooWide,
 } from "./support.js";
 
-const directories = [
-  temporaryDirectory("topic-page-data"),
-  temporaryDirectory("topic-page-profile"),
-] as const;
-const [dataDir, profileDir] = directories;
+const dataDir = temporaryDirectory("topic-page-data");
 let server: Server;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let client: Jangada;
 let page: Page;
 let said: readonly string[];
@@ -34,16 +30,14 @@ const home = (): string => `http://${server.http.host}:${server.http.port}/`;
 beforeAll(async () => {
   server = await startServer({ dataDir });
   client = new Jangada(home());
-  browser = await launchBrowser(profileDir);
-  await browser.addInitScript(PLOT_SPY);
+  await browser().addInitScript(PLOT_SPY);
 });
 afterAll(async () => {
-  await browser.close();
   await server.child.stop("SIGKILL");
-  for (const directory of directories) removeDirectory(directory);
+  removeDirectory(dataDir);
 });
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
 });
 
 async function open(topic: string, more = "", tab = page, at = home()): Promise<void> {
@@ -115,7 +109,7 @@ describe("the chart", () => {
     await draws([230, 230, 230]);
     await page.getByLabel("Field").selectOption('phases[0]["a&b"]');
     await click("24 hours");
-    const { page: other } = await newPage(browser);
+    const { page: other } = await newPage(browser());
     await other.goto(page.url());
     await draws([5, 0, 7], other);
     expect(await texts(".chart [aria-pressed=true]", other)).toEqual(["24 hours"]);
@@ -429,7 +423,7 @@ it("offers a user only what the grants allow, and forgets what is revoked", asyn
 
 it("works in ten visible tabs over plain HTTP, where a browser has six connections", async () => {
   const tabs = [page];
-  while (tabs.length < 10) tabs.push((await newPage(browser)).page);
+  while (tabs.length < 10) tabs.push((await newPage(browser())).page);
   await client.publish("tabs/a", "first");
   for (const [at, tab] of tabs.entries()) await open(at % 2 === 0 ? "tabs/a" : "tabs/#", "", tab);
   for (const tab of tabs) await shows(LINES, "first", tab);

@@ -1,6 +1,6 @@
 /** The dashboard's tree of topics in a real browser, and the list that it switches to. */
 import mqtt from "mqtt";
-import type { BrowserContext, Locator, Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { Administrator } from "../../../load/lib/accounts.js";
@@ -9,8 +9,8 @@ import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import {
   brokenRules,
+  browserForSuite,
   DESK,
-  launchBrowser,
   newPage,
   PATIENCE,
   PHONE,
@@ -25,14 +25,13 @@ const directory = temporaryDirectory("tree");
 const urlOf = ({ http }: Server): string => `http://${http.host}:${http.port}/`;
 
 let server: Server;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let client: Jangada;
 let page: Page;
 let said: readonly string[];
 
 beforeAll(async () => {
   server = await startServer({ dataDir: `${directory}/data` });
-  browser = await launchBrowser(`${directory}/profile`);
   client = new Jangada(urlOf(server));
   const device = await mqtt.connectAsync(`mqtt://${server.mqtt.host}:${server.mqtt.port}`);
   for (let n = 0; n < FLEET; n += 1) device.publish(`fleet/${String(n).padStart(4, "0")}`, `unit ${n}`);
@@ -44,12 +43,11 @@ beforeAll(async () => {
   for (const end of ["17", "18"]) await client.topics.create(LONG + end);
 });
 afterAll(async () => {
-  await browser.close();
   await server.child.stop("SIGKILL");
   removeDirectory(directory);
 });
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
   await page.setViewportSize(DESK);
 });
 

@@ -1,6 +1,6 @@
 /** The dashboard's Work tab, at an open node and at one with users. */
 import { join } from "node:path";
-import type { BrowserContext, Locator, Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
@@ -10,8 +10,8 @@ import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.j
 import { isSigned, receiver } from "../../support/endpoints.js";
 import {
   brokenRules,
+  browserForSuite,
   DESK,
-  launchBrowser,
   newPage,
   PATIENCE,
   PHONE,
@@ -26,20 +26,18 @@ const directory = temporaryDirectory("work");
 let open: Server;
 /** The other end of the bridge, until it gets users in the last test. */
 let other: Server;
-let browser: BrowserContext;
+const browser = browserForSuite();
 let client: Jangada;
 const homeOf = ({ http }: Server): string => `http://${http.host}:${http.port}`;
 
 beforeAll(async () => {
-  [open, other, browser] = await Promise.all([
+  [open, other] = await Promise.all([
     startServer({ dataDir: join(directory, "open") }),
     startServer({ dataDir: join(directory, "other") }),
-    launchBrowser(join(directory, "profile")),
   ]);
   client = new Jangada(homeOf(open));
 });
 afterAll(async () => {
-  await browser.close();
   await Promise.all([open, other].map(({ child }) => child.stop("SIGKILL")));
   removeDirectory(directory);
 });
@@ -47,7 +45,7 @@ afterAll(async () => {
 let page: Page;
 let said: readonly string[];
 beforeEach(async () => {
-  ({ page, said } = await newPage(browser));
+  ({ page, said } = await newPage(browser()));
 });
 
 type Ask = <Answer>(method: string, path: string, body?: object) => Promise<Answer>;

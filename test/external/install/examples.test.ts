@@ -6,10 +6,9 @@ import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort } from "../../../load/lib/support.js";
 import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { autoClose } from "../../support/cleanup.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { readText } from "../../tidy/source.js";
-import { brokenRules, launchBrowser, newPage, PHONE, pixelsTooWide } from "../browser/support.js";
+import { brokenRules, browserForTest, newPage, PHONE, pixelsTooWide } from "../browser/support.js";
 import { deploy, runProgram } from "./deployment.js";
 import { emptyFolder, projectWith, sh, textAt } from "./support.js";
 
@@ -48,7 +47,7 @@ async function start(name: string) {
 
 /** Opens a page in a new browser. The test fails if the page throws. */
 async function open(url: string): Promise<Page> {
-  const { page } = await newPage(await autoClose(launchBrowser(emptyFolder())));
+  const { page } = await newPage(await browserForTest());
   const errors: Error[] = [];
   page.on("pageerror", (error) => errors.push(error));
   onTestFinished(() => expect(errors).toEqual([]));

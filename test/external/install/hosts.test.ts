@@ -8,10 +8,9 @@ import { Child } from "../../../load/lib/children.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { accepts, freePort } from "../../../load/lib/support.js";
 import { commandsIn } from "../../integration/docs/doc-commands.js";
-import { autoClose } from "../../support/cleanup.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { readText } from "../../tidy/source.js";
-import { launchBrowser, newPage } from "../browser/support.js";
+import { browserForTest, newPage } from "../browser/support.js";
 import { emptyFolder, expectWorking, serve, sh } from "./support.js";
 
 const HOSTS = {
@@ -88,7 +87,7 @@ async function expectSafeStreams(cwd: string, script: string, env = {}): Promise
   let app = await start();
   const before = await note("ana", "before her stream");
 
-  const browser = await autoClose(launchBrowser(emptyFolder()));
+  const browser = await browserForTest();
   await browser.addCookies([{ name: "user", value: "ana", url }]);
   const { page, said } = await newPage(browser);
   const events = `events: { gap: () => console.log("note: gap"), position: ({ id }) => (globalThis.firstId ??= id) },`;
@@ -182,8 +181,7 @@ it("the page of the Express app shows only its user's note", async () => {
   writeApp("Express", folder);
   await started(folder, "app.mjs", { PORT: String(port) });
   await expect.poll(() => accepts(port)).toBe(true);
-  const browser = await launchBrowser(emptyFolder());
-  onTestFinished(() => browser.close());
+  const browser = await browserForTest();
   const { page } = await newPage(browser);
   await Promise.all([page.waitForResponse("**/events"), page.goto(`http://127.0.0.1:${port}/`)]);
   for (const { text } of commandsIn(readText("docs/frameworks.md")))

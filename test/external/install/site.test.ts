@@ -3,30 +3,22 @@ import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import type { BrowserContext } from "playwright-core";
-import { afterAll, beforeAll, expect, it } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { beforeAll, expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
-import { launchBrowser, newPage, pixelsTooWide } from "../browser/support.js";
+import { browserForSuite, newPage, pixelsTooWide } from "../browser/support.js";
 
 /** No server listens there: the browser gets the files as a plain web server would give them. */
 const SITE = "http://localhost";
 const BUILT = "site/dist";
-const profile = temporaryDirectory("site-profile");
-let browser: BrowserContext;
+const browser = browserForSuite();
 
 beforeAll(async () => {
   await promisify(execFile)("npm", ["run", "docs"], { env: { ...process.env, NODE_ENV: undefined } });
-  browser = await launchBrowser(profile);
-  await browser.route("**", (route) => {
+  await browser().route("**", (route) => {
     const { origin, pathname } = new URL(route.request().url());
     const path = join(BUILT, pathname.replace(/\/$/, "/index.html"));
     return route.fulfill(origin === SITE && existsSync(path) ? { path } : { status: 404 });
   });
-});
-afterAll(async () => {
-  await browser?.close();
-  removeDirectory(profile);
 });
 
 const QUESTIONS = [
@@ -59,7 +51,7 @@ const QUESTIONS = [
 ];
 
 it("answers questions with one of the first three hits", async () => {
-  const { page } = await newPage(browser);
+  const { page } = await newPage(browser());
   await page.goto(`${SITE}/docs/`, { waitUntil: "networkidle" });
   await page.getByRole("button", { name: "Search" }).click();
   const hits = (): Promise<string> =>
@@ -77,7 +69,7 @@ it.each([
   [390, "dark"],
   [1_280, "light"],
 ] as const)("fits %i pixels, in the system's %s theme", async (width, colorScheme) => {
-  const { page, said } = await newPage(browser);
+  const { page, said } = await newPage(browser());
   await page.setViewportSize({ width, height: 1_000 });
   await page.emulateMedia({ colorScheme });
   for (const path of [
