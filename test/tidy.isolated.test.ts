@@ -1,6 +1,6 @@
 /**
- * Checks the sources for circles, determinism and documented errors. tidy/rules.test.ts shows that each check can fail. The rules of
- * style are in biome.json, and those of the layers in .dependency-cruiser.cjs.
+ * Checks the sources for import cycles, determinism and documented errors. tidy/rules.test.ts shows that each check
+ * can fail. The style rules are in biome.json, and the layering rules in .dependency-cruiser.cjs.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ const under =
   ({ path }: SourceFile): boolean =>
     directories.some((directory) => path.startsWith(directory));
 
-/** Where the outside world begins: the disk, the network and the directory are the far side of a port here. */
+/** Files that may use real I/O, time or randomness, mostly because they implement the injected ports. */
 const EXEMPT: readonly Exemption[] = [
   { path: "common/job-notes.ts", reason: "it times work for the log alone" },
   { path: "common/scheduler.ts", reason: "the port of long work, with its real version" },
@@ -49,7 +49,7 @@ const EXEMPT: readonly Exemption[] = [
   },
 ];
 
-it("there is something to judge", () => {
+it("the checks find the source files and the test files", () => {
   expect(core.length).toBeGreaterThan(20);
   expect(tests.map(({ path }) => path)).toContain("test/tidy.isolated.test.ts");
 });
@@ -58,8 +58,8 @@ it("no two folders import each other", () => {
   expect(folderCircles([...core, ...product.filter(under("clients/"))])).toEqual([]);
 });
 
-// Biome finds `.skip` and `.only`, but not these. With them a suite passes although a test did not run or failed.
-it("no test is switched off in a way that Biome misses", () => {
+// Biome finds `.skip` and `.only`, but not these modifiers, which let a suite pass with a skipped or failing test.
+it("no test is disabled with a modifier that Biome misses, such as skipIf or todo", () => {
   const switched = /\b(?:describe|it|test)\.(?:\w+\.)*(?:skipIf|runIf|todo|fails|skip\.\w+)\(/;
   expect(tests.filter(({ text }) => switched.test(text)).map(({ path }) => path)).toEqual([]);
 });
@@ -69,13 +69,13 @@ it("no test passes toMatchObject a bare regular expression, which would match an
 });
 
 describe("determinism", () => {
-  it("reaches the outside world through ports alone", () => {
+  it("deterministic code uses clocks, randomness, timers and I/O only through injected ports", () => {
     const exempt = new Set(EXEMPT.map(({ path }) => path));
     const judged = product.filter(under(...DETERMINISTIC)).filter(({ path }) => !exempt.has(path));
     expect(judged.flatMap(outsideWorld)).toEqual([]);
   });
 
-  it("exempts no file that needs it no more", () => {
+  it("every exempt file still needs its exemption", () => {
     const needed = product.filter((file) => outsideWorld(file).length > 0).map(({ path }) => path);
     expect(needed).toEqual(expect.arrayContaining(EXEMPT.map(({ path }) => path)));
   });
@@ -88,7 +88,7 @@ describe("docs/reference/errors.md", () => {
     return file;
   };
 
-  it("lists every code once, and no other", () => {
+  it("documents each error code of the source once, and no unknown code", () => {
     const codes = new Set([
       ...Object.keys(ERROR_CODES),
       ...Object.keys(TRANSPORT_ERRORS),
@@ -103,13 +103,13 @@ describe("docs/reference/errors.md", () => {
   });
 });
 
-describe("the engine's other half", () => {
+describe("the consensus engine's unused dependencies", () => {
   const modules = fileURLToPath(new URL("../node_modules", import.meta.url));
 
   it.each([
     ["sqlite3", "stubs/sqlite3"],
     ["@coaty/core", "stubs/coaty-core"],
-  ])("%s is the stand-in of this repository, wherever it is installed", (name, stub) => {
+  ])("%s resolves to this repository's stub, without dependencies or native code", (name, stub) => {
     const installed = [join(modules, name), join(modules, "@coaty/consensus.raft/node_modules", name)].filter(
       existsSync,
     );
@@ -127,7 +127,7 @@ describe("the engine's other half", () => {
     }
   });
 
-  it("is not in the lock file from a registry", () => {
+  it("are not resolved from a registry in package-lock.json", () => {
     const lock: unknown = JSON.parse(readText("package-lock.json"));
     const packages = (lock as { packages: Record<string, { resolved?: string }> }).packages;
     const real = Object.entries(packages).filter(

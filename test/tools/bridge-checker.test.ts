@@ -1,8 +1,8 @@
-/** The soak's checker of bridges finds each fault, and takes the repeats of "at least once" for none. */
+/** The soak test's bridge checker finds each planted fault, and accepts the duplicates of at-least-once delivery. */
 import { expect, it } from "vitest";
 import { judge, type Taken, violationsOf } from "../../load/campaigns/soak/bridge-checker.js";
 
-/** "a1" is serial 1 in the topic a, published at the near end; "A1" was published at the far end. */
+/** Parses a list of messages. "a1" is serial 1 on topic a from the local broker, and "A1" is from the remote one. */
 function taken(text: string): Taken[] {
   return text.split(" ").map(([letter = "", serial]) => ({
     topic: letter.toLowerCase(),

@@ -1,4 +1,4 @@
-/** The judge of `npm run campaign bridge-comparison` finds each kind of difference, and excuses only those on its list. */
+/** The checker of `npm run campaign bridge-comparison` finds each kind of difference, and allows only listed ones. */
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { BETTER, Judge, type Seen } from "../../load/campaigns/bridge-comparison/judge.js";
@@ -13,7 +13,7 @@ const PUBLISHES: readonly Publish[] = [
   { serial: 4, end: "near", topic, qos: 1, kind: "retained" },
 ];
 
-/** The serials that the far end heard, and after a slash the one that it retains. */
+/** Parses the serials that the remote broker received and, after a slash, the serial that it retains. */
 function seen(text: string): { near: Seen; far: Seen } {
   const [serials = "", value] = text.split("/");
   const heard = [...serials].map((payload) => ({ topic, payload, retain: "14".includes(payload), qos: 1 }));
@@ -34,23 +34,26 @@ it.each<[string, SetName, "cut" | null, string, string, (string | null)[]]>([
   ["mosquitto's repeat", "kept", "cut", "1244/4", "124/4", ["repeats"]],
   ["mosquitto's loss at QoS 0", "kept", "cut", "124/4", "1234/4", ["qos-0"]],
   ["mosquitto's old value", "kept", "cut", "124/1", "124/4", ["outdated"]],
-])("judges %s", (_, set, fault, theirs, ours, verdicts) => {
-  const step = { fault, before: [], publishes: PUBLISHES };
-  const found = new Judge(LINE_SETS[set], "3.1.1").compare(step, {
-    mosquitto: seen(theirs),
-    jangada: seen(ours),
-  });
-  expect(found.map(({ better }) => better)).toEqual(verdicts);
-});
+])(
+  "comparing with mosquitto's bridge gives the expected verdict for %s",
+  (_, set, fault, theirs, ours, verdicts) => {
+    const step = { fault, before: [], publishes: PUBLISHES };
+    const found = new Judge(LINE_SETS[set], "3.1.1").compare(step, {
+      mosquitto: seen(theirs),
+      jangada: seen(ours),
+    });
+    expect(found.map(({ better }) => better)).toEqual(verdicts);
+  },
+);
 
-it("makes the same events of the same seed, with every fault in each round", () => {
+it("the same seed generates the same script, and a round contains every fault", () => {
   const script = scriptOf(7, 1, FAULTS);
   expect(scriptOf(7, 1, FAULTS)).toEqual(script);
   expect(scriptOf(8, 1, FAULTS)).not.toEqual(script);
   expect(script.flatMap(({ fault }) => fault ?? []).sort()).toEqual([...FAULTS].sort());
 });
 
-it("excuses only what the manual lists", () => {
+it("every allowed difference is documented in docs/mosquitto.md", () => {
   const page = readFileSync("docs/mosquitto.md", "utf8");
   for (const name of Object.keys(BETTER)) expect(page).toContain(`| \`${name}\` |`);
 });

@@ -15,7 +15,7 @@ import { checkStores, checkStreams } from "../../load/campaigns/harness/inspect.
 
 const TOPICS = ["a", "b"];
 
-/** Two publishers in turn over two topics, everything acknowledged; the second topic's messages are one batch. */
+/** Builds a correct history: three publishers, two topics, all acknowledged. Topic b's messages are one batch. */
 function rightWorld(): { history: History; topics: Map<string, Stored[]>; seen: Seen[] } {
   const history = new History();
   const topics = new Map<string, Stored[]>(TOPICS.map((topic) => [topic, []]));
@@ -39,12 +39,12 @@ const kindsOf = (violations: readonly { kind: ViolationKind }[]): ViolationKind[
 type World = ReturnType<typeof rightWorld>;
 
 describe("checkStore", () => {
-  it("finds nothing in a right store", () => {
+  it("finds no violation in a correct store", () => {
     const { history, topics } = rightWorld();
     expect(checkStore(history, topics)).toEqual([]);
   });
 
-  it("lets an unanswered publish be there once or not at all", () => {
+  it("accepts an unacknowledged publish that is stored once or not at all", () => {
     const { history, topics } = rightWorld();
     const there = history.invoke("p9", 1, "a");
     history.invoke("p9", 2, "a");
@@ -52,7 +52,7 @@ describe("checkStore", () => {
     expect(checkStore(history, topics)).toEqual([]);
   });
 
-  it("finds nothing wrong with a batch that is missing as a whole and was never answered", () => {
+  it("accepts an unacknowledged batch that is missing entirely", () => {
     const { history, topics } = rightWorld();
     history.invoke("p9", 1, "b", { batch: "lost batch" });
     history.invoke("p9", 2, "b", { batch: "lost batch" });
@@ -92,7 +92,7 @@ describe("checkStore", () => {
 });
 
 describe("checkStream", () => {
-  it("finds nothing in a stream that has everything once in order", () => {
+  it("finds no violation in a stream that has every message once and in order", () => {
     const { history, topics, seen } = rightWorld();
     expect(checkStream(history, "s", seen, topics)).toEqual([]);
   });
@@ -144,7 +144,7 @@ describe("checkStream", () => {
 });
 
 describe("checkSameOrder", () => {
-  it("finds nothing in two equal sequences", () => {
+  it("finds no violation in two equal sequences", () => {
     const { seen } = rightWorld();
     expect(checkSameOrder("#", seen, [...seen])).toEqual([]);
   });
@@ -160,13 +160,13 @@ describe("checkSameOrder", () => {
 });
 
 describe("History", () => {
-  it("refuses a key that was used", () => {
+  it("throws when a publisher reuses a sequence number", () => {
     const history = new History();
     history.invoke("p", 1, "a");
     expect(() => history.invoke("p", 1, "b")).toThrow("p:1 was published before");
   });
 
-  it("counts what was acknowledged and what was refused", () => {
+  it("counts the attempted, acknowledged and refused publishes", () => {
     const history = new History();
     history.ok(history.invoke("p", 1, "a"), "id", 0);
     history.refused(history.invoke("p", 2, "a"));
@@ -175,8 +175,8 @@ describe("History", () => {
   });
 });
 
-describe("order over connections", () => {
-  /** Two messages of one publisher, the second stored first: the first was sent on `session` 1, the second on `later`. */
+describe("a publisher's order across connections", () => {
+  /** Checks two messages that were stored in reverse order. They were sent on connection 1 and on `later`. */
   function swapped(later: number, firstAnswered: boolean): ViolationKind[] {
     const history = new History();
     const [first, second] = [
@@ -191,21 +191,21 @@ describe("order over connections", () => {
     return kindsOf([...checkStore(history, topics), ...checkStream(history, "s", seen, topics)]);
   }
 
-  it("lets what an earlier connection left unanswered come later", () => {
+  it("accepts an unacknowledged message of an earlier connection that is stored late", () => {
     expect(swapped(2, false)).toEqual([]);
   });
 
-  it("finds what was acknowledged on an earlier connection and comes later", () => {
+  it("reports an acknowledged message of an earlier connection that is stored late", () => {
     expect(swapped(2, true)).toEqual(["reordered"]);
   });
 
-  it("finds what was unanswered on the same connection and comes later", () => {
+  it("reports an unacknowledged message of the same connection that is stored late", () => {
     expect(swapped(1, false)).toEqual(["reordered"]);
   });
 });
 
 describe("checkSameStore", () => {
-  it("finds nothing in two equal stores", () => {
+  it("finds no violation in two equal stores", () => {
     expect(checkSameStore("s", rightWorld().topics, rightWorld().topics)).toEqual([]);
   });
 
@@ -224,7 +224,7 @@ describe("checkSameStore", () => {
     expect(kindsOf(checkSameStore("s", other, one))).toEqual(["diverged"]);
   });
 
-  it("finds a topic that only one has", () => {
+  it("finds a topic that only one of the stores has", () => {
     const [one, other] = [rightWorld().topics, rightWorld().topics];
     other.delete("b");
     expect(kindsOf(checkSameStore("s", one, other))).toEqual(["diverged"]);
@@ -232,7 +232,7 @@ describe("checkSameStore", () => {
   });
 });
 
-it("checkStores looks at every node", () => {
+it("checkStores reports a message that is missing on only one node", () => {
   const [{ history, topics }, other] = [rightWorld(), rightWorld().topics];
   const stores = new Map([
     [1, topics],
@@ -255,7 +255,7 @@ it("checkStreams compares a stream with its own topics, and the streams of a fil
   expect(await beside(null, [seen[1]!, seen[0]!, ...seen.slice(2)])).toEqual(["reordered"]);
 });
 
-it("a round that throws is a violation, and the last round of its campaign", async () => {
+it("a round that throws is recorded as a violation, and ends the campaign", async () => {
   const campaign = new Campaign(() => undefined);
   await campaign.run(3, async (round) => (round === 2 ? Promise.reject(new Error("no leader")) : "done"));
   expect([campaign.rounds, campaign.violations]).toEqual([1, [{ kind: "stuck", detail: "no leader" }]]);

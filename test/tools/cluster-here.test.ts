@@ -1,4 +1,4 @@
-/** The cluster on this machine: its plan of ports, the keys, and the status as text. */
+/** Tests `npm run cluster`: its port assignment, keyboard commands and status display. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -18,8 +18,8 @@ import {
 
 const OPTIONS = { nodes: 3, mqttPort: 1883, httpPort: 8080, peerPort: 7001, dataDir: "d" };
 
-describe("the plan", () => {
-  it("gives every node its ports, its directory and the same founders", () => {
+describe("planNodes", () => {
+  it("gives every node its own ports and directory, and the same --initial-cluster", () => {
     const nodes = planNodes(OPTIONS);
     expect(nodes.map(({ mqttPort, httpPort }) => [mqttPort, httpPort])).toEqual([
       [1883, 8080],
@@ -35,11 +35,11 @@ describe("the plan", () => {
     [{ mqttPort: 8079 }, "port 8080 is wanted twice: --http-port and --mqtt-port are too close"],
     [{ peerPort: 65534 }, "port 65536 is above 65535: --peer-port is too high"],
     [{}, null],
-  ])("looks at its ports: %j", (change, complaint) => {
+  ])("with the options %j, only overlapping or out-of-range ports are reported", (change, complaint) => {
     expect(portComplaint(planNodes({ ...OPTIONS, ...change }))).toBe(complaint);
   });
 
-  it("names the node and the flag of a port that is taken", async () => {
+  it("a port that is in use is reported with its node and flag", async () => {
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
     const address = other.address();
@@ -52,11 +52,11 @@ describe("the plan", () => {
   });
 });
 
-describe("the directory", () => {
+describe("claimDirectory", () => {
   const dataDir = mkdtempSync(join(tmpdir(), "cluster-here-"));
   afterEach(() => rmSync(dataDir, { recursive: true, force: true }));
 
-  it("belongs to one cluster, whose peers stay where they are", () => {
+  it("rejects a directory that was created with other peer ports or another node count", () => {
     const options = { ...OPTIONS, dataDir };
     expect(claimDirectory(options)).toBeNull();
     expect(claimDirectory({ ...options, mqttPort: 2883 })).toBeNull();
@@ -67,7 +67,7 @@ describe("the directory", () => {
   });
 });
 
-describe("the keys", () => {
+describe("KeyReader", () => {
   it.each([
     ["k1", [{ deed: "kill", nodeId: "1" }]],
     ["kx1", []],
@@ -82,11 +82,11 @@ describe("the keys", () => {
     ["sq", ["quit"]],
     ["\u0003", ["quit"]],
     ["z9", []],
-  ])("%j", (typed, commands) => {
+  ])("turns the input %j into the expected commands", (typed, commands) => {
     expect(new KeyReader().feed(typed)).toEqual(commands);
   });
 
-  it("wait for the number", () => {
+  it("holds a command key until the node's number is typed", () => {
     const reader = new KeyReader();
     expect(reader.feed("s")).toEqual([]);
     expect(reader.pending).toBe("s");
@@ -95,7 +95,7 @@ describe("the keys", () => {
   });
 });
 
-describe("a node's answer", () => {
+describe("parsing a node's responses", () => {
   const members = [
     { id: "1", role: "leader" },
     { id: "2", role: "voter" },
@@ -107,12 +107,12 @@ describe("a node's answer", () => {
     ["4", "1", "learner"],
     ["2", null, "no leader"],
     ["9", "1", "?"],
-  ])("of node %s with leader %s has the role %s", (nodeId, leaderId, role) => {
+  ])("node %s with leader %s has the role %s", (nodeId, leaderId, role) => {
     const body = JSON.stringify({ nodeId, leaderId, term: 3, commitIndex: 12, appliedIndex: "11", members });
     expect(parseGroup(body)).toEqual({ role, term: 3, commitIndex: 12, appliedIndex: 11 });
   });
 
-  it("of metrics is added up over the edges", () => {
+  it("connection and message metrics are summed over the protocols", () => {
     const exposition = [
       "# HELP jangada_connections Connected clients",
       'jangada_connections{edge="mqtt"} 3',
@@ -147,7 +147,7 @@ const GONE: NodeStatus = {
   lastWarning: "12:00:01 fatal: the disk is full",
 };
 
-describe("the picture", () => {
+describe("the status display", () => {
   it("has a line per node and its last warning below it", () => {
     expect(picture([NODE, BEHIND, GONE])).toEqual([
       "node  role          term       commit      applied        lag       in/s  clients  MQTT             HTTP",
@@ -162,11 +162,11 @@ describe("the picture", () => {
     [{ process: "starting" }, "starting"],
     [{ process: "dead", exitCode: 1 }, "exit 1"],
     [{ process: "silent" }, "silent"],
-  ] as const)("says how a process is: %j", (change, word) => {
+  ] as const)("shows the process state %j in the node's row", (change, word) => {
     expect(picture([{ ...NODE, ...change }])[1]).toContain(word);
   });
 
-  it("is drawn over the one before, each line in one row", () => {
+  it("on a terminal, overwrites the previous frame and truncates long lines", () => {
     const written: string[] = [];
     const screen = new TerminalScreen({ isTTY: true, columns: 20, write: (text) => written.push(text) });
     screen.draw([NODE], "keys");
@@ -179,7 +179,7 @@ describe("the picture", () => {
     expect(cutTo("abcd", 3)).toBe("ab…");
   });
 
-  it("is a line per change where there is no terminal", () => {
+  it("without a terminal, prints one line for each change", () => {
     const written: string[] = [];
     const screen = new PlainScreen({ write: (text) => written.push(text) });
     screen.draw([NODE, BEHIND]);
@@ -188,7 +188,7 @@ describe("the picture", () => {
   });
 });
 
-describe("a log line", () => {
+describe("warningIn", () => {
   it.each([
     ['{"level":30,"msg":"ready"}', null],
     ["", null],
@@ -198,7 +198,7 @@ describe("a log line", () => {
     ],
     ['{"level":60,"code":"log_corrupt","stack":"at","msg":"stop"}', 'fatal: stop code="log_corrupt"'],
     ["jangada: a line of no level", "jangada: a line of no level"],
-  ])("%s", (line, warning) => {
+  ])("extracts only warnings and errors from the log line '%s'", (line, warning) => {
     expect(warningIn(line)).toBe(warning);
   });
 });

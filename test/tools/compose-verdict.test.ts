@@ -1,4 +1,4 @@
-/** How the compose check judges: each kind of fault is planted and must be found. And its clients, without containers. */
+/** Plants each kind of fault for the Compose check to find, and runs its clients without containers. */
 
 import { describe, expect, it, onTestFinished } from "vitest";
 import { Clients } from "../../load/campaigns/compose/clients.js";
@@ -16,8 +16,8 @@ function event(number: number, topic: string, offset: number): Received {
   return { id: `1-${number}`, topic, offset, payload: `${topic}${offset}` };
 }
 
-describe("a stream", () => {
-  it("is right when every topic's offsets follow each other", () => {
+describe("the stream check", () => {
+  it("passes when each topic's offsets are consecutive", () => {
     expect(
       streamComplaints([event(1, "a", 0), event(2, "b", 0), event(4, "a", 1), event(5, "b", 1)]),
     ).toEqual([]);
@@ -28,43 +28,46 @@ describe("a stream", () => {
     ["one that is missing at the beginning", [event(2, "a", 1)], "a: offset 1 where 0 is due"],
     ["one that comes again", [event(1, "a", 0), event(1, "a", 0)], "a: event id 1-1 came twice"],
     ["a wrong order", [event(1, "a", 0), event(3, "a", 2), event(2, "a", 1)], "a: offset 1 where 3 is due"],
-  ])("complains of %s", (_, received, complaint) => {
+  ])("reports %s", (_, received, complaint) => {
     expect(streamComplaints(received)).toContain(complaint);
   });
 
-  it("complains briefly", () => {
+  it("lists the first three faults, and counts the rest", () => {
     const complaints = streamComplaints([0, 2, 4, 6, 8, 10].map((offset) => event(offset, "a", offset)));
     expect(complaints).toHaveLength(4);
     expect(complaints.at(-1)).toBe("and 2 more");
   });
 });
 
-describe("exactly once", () => {
+describe("the exactly-once check", () => {
   it.each([
     [["h0", "h1"], ["h0", "h1"], []],
     [["h0"], ["h0", "h1"], ["message 1 is missing, published was h1"]],
     [["h0", "h0"], ["h0"], ["message 1 is h0, published was none"]],
-  ])("%j of %j", (payloads, written, complaints) => {
-    expect(exactlyOnceComplaints(payloads, written)).toEqual(complaints);
-  });
+  ])(
+    "with %j received and %j published, reports any missing or extra message",
+    (payloads, written, complaints) => {
+      expect(exactlyOnceComplaints(payloads, written)).toEqual(complaints);
+    },
+  );
 });
 
-describe("at least once", () => {
+describe("the at-least-once check", () => {
   it.each([
     [["m0", "m1"], ["m0", "m1"], []],
     [["m0", "m0", "m1"], ["m0", "m1"], []],
     [["m0"], ["m0", "m1"], ["m1 was acknowledged and is missing"]],
-  ])("%j of %j", (payloads, written, complaints) => {
+  ])("with %j received and %j published, reports only missing messages", (payloads, written, complaints) => {
     expect(atLeastOnce(payloads, written)).toEqual(complaints);
   });
 });
 
-it("the longest pause counts from the fault on", () => {
+it("the longest pause ignores pauses before the fault", () => {
   expect(longestPause([100, 900, 1_000, 1_300, 1_350], 950)).toBe(300);
   expect(longestPause([100], 950)).toBe(0);
 });
 
-it("the clients go on after a kill of their node, and lose nothing", async () => {
+it("when their node is killed and restarted, the clients continue and lose no message", async () => {
   const options = {
     dataDir: temporaryDirectory("compose"),
     httpPort: await freePort(),

@@ -15,7 +15,7 @@ it.each<[string, 1 | 2, string, ViolationKind[], number]>([
   ["two messages swapped", 1, "p:1 p:0 q:0 q:1", ["reordered"], 0],
   ["a message that was never published", 1, "p:0 p:1 q:0 q:1 p:7", ["phantom"], 0],
   ["a refused message", 1, "p:0 p:1 q:0 q:1 refused:0", ["refused_but_stored"], 0],
-])("a session with %s", (_, qos, keys, kinds, again) => {
+])("the audit of a session with %s reports the expected violations", (_, qos, keys, kinds, again) => {
   const history = new History();
   for (const sequence of [0, 1]) {
     history.ok(history.invoke("p", sequence, "t", { qos: 2 }));
@@ -50,7 +50,7 @@ it.each<[string, ViolationKind[], number]>([
   ["0 1 1 2", ["doubled"], 0],
   ["1 0 2", ["missing", "reordered"], 1],
   ["0 text 1", ["phantom"], 0],
-])("the numbers %s give %j", (steps, kinds, missed) => {
+])("the sequence numbers %s give the violations %j", (steps, kinds, missed) => {
   const found: ViolationKind[] = [];
   const numbering = new Numbering("n", (kind) => found.push(kind));
   for (const step of steps.split(" ")) {

@@ -1,4 +1,4 @@
-/** The instrument of `npm run bench deployed`. A busy machine only makes a delay longer, so no test sets it an upper limit. */
+/** Tests the delay injection of `npm run bench deployed`. Load only lengthens a delay, so no test sets a maximum. */
 import { once } from "node:events";
 import { existsSync, realpathSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -22,8 +22,8 @@ async function stage(delays: Delays) {
   return { delayer, group, site: delayer.site(group) };
 }
 
-describe("the delays", () => {
-  it("hold every round trip, fsync and O_DSYNC write of the probe, whose processes count as no server", async () => {
+describe("the injected delays", () => {
+  it("apply to every round trip, fsync and O_DSYNC write of the probe, which is not counted as a server", async () => {
     const { delayer, group } = await stage({ roundTripMs: 30, syncMs: 20 });
     const probed = await delayer.probe(group);
     await expect.poll(() => probed.roundTrips.length).toBeGreaterThan(2);
@@ -32,7 +32,7 @@ describe("the delays", () => {
     expect(delayer.serversOf(group)).toEqual([]);
   });
 
-  it("carry every byte in order, and the end of each direction", async () => {
+  it("forward every byte in order, and pass on a half-close", async () => {
     const { site } = await stage({ roundTripMs: 2, syncMs: 0 });
     const port = await freePort();
     const echo = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket)).listen(port, HOST);
@@ -43,7 +43,7 @@ describe("the delays", () => {
     expect((await buffer(client)).equals(sent)).toBe(true);
   });
 
-  it("let a write pass that is not synced", async () => {
+  it("do not apply to a write that is not synced", async () => {
     const { site, group } = await stage({ roundTripMs: 0, syncMs: 3_600_000 });
     const script = `const file = process.argv[1];
       fs.writeSync(fs.openSync(file, "w"), "passed", 0);
@@ -52,7 +52,7 @@ describe("the delays", () => {
     expect(await runCommand(at(command, 0), ...command.slice(1))).toBe("passed");
   });
 
-  it("leave no data in memory", async () => {
+  it("remove their data from /dev/shm when closed", async () => {
     const { delayer, group } = await stage({ roundTripMs: 0, syncMs: 0 });
     const data = realpathSync(group.directory(0));
     expect(data).toMatch(/^\/dev\/shm\//);
@@ -60,7 +60,7 @@ describe("the delays", () => {
     expect(existsSync(data)).toBe(false);
   });
 
-  it("name in each row what the machine lacks", async () => {
+  it("report a missing C compiler in every row", async () => {
     vi.stubEnv("PATH", "");
     onTestFinished(() => void vi.unstubAllEnvs());
     const given = { has: () => false, number: (_: string, usual: number) => usual, numbers: () => [1] };
@@ -69,13 +69,13 @@ describe("the delays", () => {
   });
 });
 
-describe("the proofs", () => {
-  it("refuse a server that answers before a round trip and a sync are over", () => {
+describe("the benchmark's correctness checks", () => {
+  it("reject a latency that is shorter than a round trip plus a sync", () => {
     const delays = { roundTripMs: 1, syncMs: 2 };
     expect([2.5, 3].map((p50) => judgeLatency(p50, delays))).toEqual(["FASTER THAN THE DELAYS", "ok"]);
   });
 
-  it("refuse a delay that was too short or never measured, and report a long one", () => {
+  it("reject a delay that was too short or never measured, and accept a long one", () => {
     expect(sampleOfDelay([2.1, 1.9, 2.2], 2).proof).toBe("TOO SHORT");
     expect(sampleOfDelay([], 2).proof).toBe("NOT MEASURED");
     expect(sampleOfDelay([2.1, 9, 8], 2)).toMatchObject({ p50: 8, proof: "ok" });

@@ -1,8 +1,8 @@
-/** The proof of `npm run bench edges`, and the arithmetic of `npm run bench workers`. */
+/** Tests the correctness check of `npm run bench edges`. */
 import { describe, expect, it } from "vitest";
 import { COMMON_TOPIC, DeviceTally, payloadOf, topicOf } from "../../load/bench/edges/devices.js";
 
-describe("the tally of devices", () => {
+describe("DeviceTally", () => {
   it("tells apart messages that are missing, repeated, out of order and meant for another client", () => {
     const tally = new DeviceTally(10, 2);
     const hear = (device: number, topic: string, message: number): void =>

@@ -1,4 +1,4 @@
-/** The fleet's proof finds each kind of fault, and its clients and the floor work together. */
+/** Plants faults for the fleet benchmark's correctness check, and runs its clients against real servers. */
 
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
@@ -24,13 +24,16 @@ it.each<[Shape, string, string, boolean]>([
   ["share", "0:0 1:0", "1 DOUBLED", false],
   ["broadcast", "0:0 1:0 0:1 1:1", "ok", true],
   ["broadcast", "0:0 0:0 0:1 1:1", "1 DOUBLED", false],
-])("%s with the deliveries (subscriber:message) %s is %s", (shape, deliveries, proof, isOver) => {
-  const tally = new FleetTally(planOf(shape), 2);
-  tally.acknowledge();
-  tally.acknowledge();
-  for (const one of deliveries.split(" ")) tally.deliver(Number(one[0]), Number(one[2]));
-  expect([tally.proof, tally.isOver]).toEqual([proof, isOver]);
-});
+])(
+  "the %s workload with the deliveries (subscriber:message) %s gets the verdict %s",
+  (shape, deliveries, proof, isOver) => {
+    const tally = new FleetTally(planOf(shape), 2);
+    tally.acknowledge();
+    tally.acknowledge();
+    for (const one of deliveries.split(" ")) tally.deliver(Number(one[0]), Number(one[2]));
+    expect([tally.proof, tally.isOver]).toEqual([proof, isOver]);
+  },
+);
 
 it.each<Shape>(["pairs", "broadcast"])("a gap in %s is a failure, even under overload", (shape) => {
   const tally = new FleetTally(planOf(shape), 4);
@@ -40,7 +43,7 @@ it.each<Shape>(["pairs", "broadcast"])("a gap in %s is a failure, even under ove
   expect(tally.proof).toBe("1 MISSING");
 });
 
-it("a missing acknowledgement is awaited, and a failure ends the wait", () => {
+it("the tally waits for a missing acknowledgement, until a failure ends the run", () => {
   const tally = new FleetTally(planOf("pairs"), 1);
   tally.deliver(0, 0);
   expect([tally.proof, tally.isOver]).toEqual(["overloaded: 1 unacknowledged", false]);
@@ -48,7 +51,7 @@ it("a missing acknowledgement is awaited, and a failure ends the wait", () => {
   expect([tally.proof, tally.isOver]).toEqual(["FAILED: refused", true]);
 });
 
-it("a server may close the back end's idle connection, but not one that waits for an answer", async () => {
+it("the publisher pool tolerates the close of an idle connection, but reports one with a request in flight", async () => {
   let connections = 0;
   const server = createServer((socket) => {
     connections += 1;
@@ -72,7 +75,7 @@ describe("on Linux", () => {
   beforeEach((context) => needsLinux(context, "/proc and all addresses of 127.0.0.0/8"));
 
   it.each<Shape>(["pairs", "share", "broadcast", "streams"])(
-    "a small fleet of the shape %s has its proof",
+    "a small fleet with the %s workload passes its correctness check",
     async (shape) => {
       const group = new Group();
       onTestFinished(() => group.stop());

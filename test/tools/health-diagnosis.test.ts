@@ -20,7 +20,7 @@ const expected = { kinds: ["disk_hung"], about: [2], isCritical: true, never: ["
 const members = (...diagnoses: Diagnosis[]) => new Map(diagnoses.map((it, index) => [index + 1, it]));
 
 describe("the health campaign's comparison of diagnoses", () => {
-  it("members that all name the fault get no complaint", () => {
+  it("passes when every member reports the fault", () => {
     expect(complaintsAbout(members(right, right), expected)).toEqual([]);
   });
 
@@ -33,15 +33,15 @@ describe("the health campaign's comparison of diagnoses", () => {
     ["counts the hung member", { ...right, failures: 1 }, "a tolerance of 0"],
     ["does not respond", { error: "timeout" }, "an overview"],
     ["is still starting", { starting: "replaying the log" }, "an overview"],
-  ])("a member that %s gets a complaint", (_, wrong, text) => {
+  ])("reports a member that %s", (_, wrong, text) => {
     expect(complaintsAbout(members(right, wrong), expected)).toEqual([expect.stringContaining(text)]);
   });
 
-  it("a problem that stays after the repair gets a complaint", () => {
+  it("reports a problem that is still listed after the repair", () => {
     expect(complaintsAbout(members(right), { kinds: [] })).toEqual([expect.stringContaining("no problem")]);
   });
 
-  it("a metric that lacks a problem, or keeps one, gets a complaint", () => {
+  it("reports a metric that lacks a current problem, or still shows a resolved one", () => {
     const scrape = (value: number) => `jangada_problems{kind="disk_hung",severity="critical"} ${value}\n`;
     expect(metricComplaint(scrape(1), [hung])).toBeNull();
     expect(metricComplaint(scrape(0), [])).toBeNull();
@@ -49,7 +49,7 @@ describe("the health campaign's comparison of diagnoses", () => {
     expect(metricComplaint(scrape(1), [])).toContain("has disk_hung critical");
   });
 
-  it("a doctor that exits with 0 for a critical problem, or omits it, gets a complaint", () => {
+  it("reports a doctor command that exits with 0 for a critical problem, or omits the problem", () => {
     expect(doctorComplaint(1, `bad ${hung.cause} ${hung.remedy}`, right)).toBeNull();
     expect(doctorComplaint(0, `hm  ${hung.cause} ${hung.remedy}`, right)).toContain("exits with 0");
     expect(doctorComplaint(1, "bad something else", right)).toContain("does not print disk_hung");

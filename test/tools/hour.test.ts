@@ -1,4 +1,4 @@
-/** The steady hour finds what is planted: a loss, a leak, a store below its limit; and it blames a peak only on what covers it. */
+/** Plants faults for the one-hour benchmark's checks, and tests how it attributes latency peaks to their causes. */
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -25,7 +25,7 @@ const latency = (p50: number | null, p99: number | null) => ({
   max: p99,
 });
 
-/** A good hour, with the noise and the saw teeth of a real one. */
+/** Builds the samples of a healthy one-hour run, with realistic noise and sawtooth patterns. */
 function hour(change: (sample: Sample) => Partial<Sample> = () => ({}), seconds = PLAN.seconds): Run {
   const random = seededRandom(1);
   const sampleAt = (second: number): Sample => ({
@@ -44,7 +44,7 @@ function hour(change: (sample: Sample) => Partial<Sample> = () => ({}), seconds 
   };
 }
 
-describe("the proof", () => {
+describe("the delivery check", () => {
   it.each([
     [[1, 3, 5], "ok"],
     [[1, 5], "1 SKIPPED"],
@@ -55,7 +55,7 @@ describe("the proof", () => {
     [[1, 2, 3, 5], "1 ASTRAY"],
     [[1, 3, 5, 7], "1 ASTRAY"],
     [[1, 3, Number.NaN, 5], "1 ASTRAY"],
-  ])("of the reader of the second of two topics that gets %j is %s", (messages, proof) => {
+  ])("gives a reader of the odd-numbered messages that receives %j the verdict %s", (messages, proof) => {
     const flow = new Flow(2, 6, 1, () => undefined);
     const take = flow.reader(1);
     flow.startMs = 0;
@@ -65,7 +65,7 @@ describe("the proof", () => {
     expect(flow.isOver).toBe(!proof.includes("MISSING"));
   });
 
-  it("does not let one reader's copy make up for another's loss", () => {
+  it("does not let one reader's duplicate hide another reader's loss", () => {
     const flow = new Flow(1, 1, 1, () => undefined);
     const [take] = [flow.reader(0), flow.reader(0)];
     flow.startMs = 0;
@@ -75,7 +75,7 @@ describe("the proof", () => {
     expect(flow.proof).toBe("1 UNACKNOWLEDGED, 1 MISSING, 1 DOUBLED OR LATE");
   });
 
-  it("sends only what is due, and times it from then or from its reader's return", () => {
+  it("sends only due messages, and measures latency from the due time or the reader's reconnection", () => {
     const [sent, latencies] = [[] as number[], [] as number[]];
     const flow = new Flow(1, 1, 10, (ms) => latencies.push(ms));
     const take = flow.reader(0);
@@ -88,7 +88,7 @@ describe("the proof", () => {
   });
 });
 
-describe("the judge", () => {
+describe("the check of a whole run", () => {
   const slower = ({ second, latency: all }: Sample) => ({
     latency: { ...all, resumers: latency(1, second / 100) },
   });
@@ -122,11 +122,11 @@ describe("the judge", () => {
       [/nothing for 20 minutes/],
     ],
     ["a loss that the node counts", () => ({ lost: 3 }), [/3 messages as lost/]],
-  ])("of %s", (_, change, faults) => {
+  ])("reports the expected faults for %s", (_, change, faults) => {
     expect(faultsOf(hour(change))).toEqual(faults.map((fault) => expect.stringMatching(fault)));
   });
 
-  it("fails a run with a bad proof or without an end, and the section says so", () => {
+  it("fails a run that lost a message or ended early, and the report names the loss", () => {
     const { outcomes, ...endless } = hour();
     const lossy = {
       ...endless,
@@ -138,14 +138,14 @@ describe("the judge", () => {
     ]);
   });
 
-  it("calls nothing level after a short run", () => {
+  it("reports a two-minute run as too short to show growth", () => {
     const section = hourSectionOf(hour((one) => ({ residentMib: one.second }), 120));
     expect(section).toContain("too short to say what is level");
   });
 });
 
-describe("peaks", () => {
-  it("are late deliveries whose waits overlap", () => {
+describe("latency peaks", () => {
+  it("group the late deliveries that overlap in time", () => {
     const watch = new Watch();
     watch.delivered("pairs", 100, 500);
     watch.delivered("pairs", 150, 1_000);
@@ -183,7 +183,7 @@ describe("peaks", () => {
       { pauses: [pause], steals: [steal] },
       "unexplained; the load paused (100 ms, running for 2); steal time (100 ms)",
     ],
-  ])("beside %j: %s", (events, words) => {
+  ])("with the events %j, are described as: %s", (events, words) => {
     const peak = { endAtMs: 10_000, ms: 300, kinds: [], deliveries: 1 };
     expect(explain(peak, { ...hour(), ...events })).toEqual({
       words,
@@ -192,7 +192,9 @@ describe("peaks", () => {
   });
 });
 
-it("a run of seconds fills a node, and proves every kind of reader", { timeout: 600_000 }, async () => {
+it("a run of a few seconds fills the store, and every kind of reader passes its check", {
+  timeout: 600_000,
+}, async () => {
   const out = temporaryDirectory("hour-out");
   const options = "--minutes 0.1 --scale 0.02 --retention-mib 35 --file-mib 17 --noise-bytes 4000".split(" ");
   const args = [builtFile("load/bench/main.js"), "hour", ...options, "--out", out];

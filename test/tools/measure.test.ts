@@ -1,11 +1,11 @@
-/** What the benchmark's figures rest on: statistics, the proof of delivery, cutting packets and answers out of bytes. */
+/** Plants lost, duplicated and reordered messages for the benchmarks' delivery checks. */
 import { describe, expect, it } from "vitest";
 import { MEASURED_BASE, SequenceTally } from "../../load/bench/clients/sequence.js";
 import { judgePublishes, judgeSamples } from "../../load/bench/parts/http.js";
 import { judgeFanout } from "../../load/bench/parts/mqtt.js";
 
-describe("numbered payloads", () => {
-  it("are tallied: repeats, order, and nothing of earlier runs", () => {
+describe("SequenceTally", () => {
+  it("counts duplicates, detects a different order, and ignores numbers of earlier runs", () => {
     const tallyOf = (...sequences: number[]): SequenceTally => {
       const tally = new SequenceTally();
       tally.begin(100);
@@ -19,7 +19,7 @@ describe("numbered payloads", () => {
   });
 });
 
-describe("the judge of sampled subscribers", () => {
+describe("the check of sampled subscribers", () => {
   const sample = { received: 10, doubled: 0, fingerprint: 1, largest: MEASURED_BASE + 9 };
   const behind = { received: 8, doubled: 0, fingerprint: 2, largest: MEASURED_BASE + 7 };
   const report = {
@@ -30,7 +30,7 @@ describe("the judge of sampled subscribers", () => {
     closed: 0,
   };
 
-  it("says ok when all is there", () => {
+  it("returns ok when every message arrived", () => {
     expect(judgeSamples(report, 10)).toBe("ok");
   });
 
@@ -51,7 +51,7 @@ describe("the judge of sampled subscribers", () => {
     expect(judgeSamples(planted, 10)).toBe(expected);
   });
 
-  it("tells a QoS 0 broker that drops from one that fell behind", () => {
+  it("distinguishes a QoS 0 broker that drops messages from one that fell behind", () => {
     const fanout = { deliveriesPerSecond: 1, published: 10, delivered: 18, samples: [sample], closed: 0 };
     expect(judgeFanout({ ...fanout, samples: [sample, behind] }, 2)).toBe("overloaded: 2 undelivered");
     expect(judgeFanout({ ...fanout, samples: [{ ...sample, received: 8 }] }, 2)).toBe("2 dropped");
@@ -65,7 +65,7 @@ it.each([
   [0, 2, "LOST 1", "LOST 1"],
   [3, 2, "ok", "3 REFUSED, streams ok"],
 ])(
-  "judges %i refusals and %i broken connections with streams %s",
+  "with %i refused publishes, %i broken connections and the stream verdict %s, the worst fault is reported",
   (refused, disconnected, streams, proof) => {
     expect(judgePublishes({ answered: 10, refused, disconnected }, streams)).toBe(proof);
   },

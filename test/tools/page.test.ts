@@ -1,4 +1,4 @@
-/** The benchmarks' full store, and the fan-out on a schedule. */
+/** Tests the benchmarks' check that a store is at its retention limit, and the fixed-rate fan-out. */
 
 import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
@@ -18,7 +18,7 @@ function newGroup(): Group {
   return group;
 }
 
-it("a fault of the servers' state is the row's proof", async () => {
+it("a failed check of the server's state becomes the row's verdict, even if the workload passed", async () => {
   const start = async (group: Group): Promise<void> => {
     group.prove = async () => "STORE BELOW ITS LIMIT";
   };
@@ -35,7 +35,7 @@ it("a fault of the servers' state is the row's proof", async () => {
 describe("on Linux", () => {
   beforeEach((context) => needsLinux(context, "/proc and all addresses of 127.0.0.0/8"));
 
-  it("a node starts with no option for Node, and proves its limit only if it was full before the load", async () => {
+  it("a node starts without Node options, and passes the retention check only if it was full before the load", async () => {
     const node = await newGroup().serve({ flags: [...limitFlags(35), "--message-segment-bytes", "17MiB"] });
     const command = readFileSync(`/proc/${node.child.pid}/cmdline`, "utf8").split("\0");
     expect(command.slice(1, 3)).toEqual([expect.stringMatching(/jangada\.js$/), "serve"]);
@@ -47,7 +47,7 @@ describe("on Linux", () => {
   }, 120_000);
 
   it.each(["HTTP/2", "Fastify"])(
-    "a fan-out on a schedule by %s has its latency and its proof",
+    "a fixed-rate fan-out through %s reports latencies, and passes its delivery check",
     async (kind) => {
       const group = newGroup();
       // A path of more than 254 bytes needs three bytes for its length in HPACK.

@@ -1,4 +1,4 @@
-/** From samples to verdicts: proofs, rounds, tables and the chart. */
+/** Tests that the benchmarks detect faults, and show them in their reports. */
 import { expect, it } from "vitest";
 import { judgeQos2 } from "../../load/bench/parts/mqtt.js";
 import { isProved, proofOf, type Row, tableOf } from "../../load/bench/report.js";
@@ -24,13 +24,13 @@ it.each([
   [{ doubled: 2 }, "DOUBLED 2"],
   [{ inOrder: false }, "OUT OF ORDER"],
   [{ failure: "closed", delivered: 1 }, "FAILED: closed"],
-])("QoS 2 with %o is %s", (part, verdict) => {
+])("a QoS 2 run with %o gets the verdict %s", (part, verdict) => {
   expect(
     judgeQos2({ published: 300, delivered: 300, doubled: 0, gaps: 0, inOrder: true, failure: null, ...part }),
   ).toBe(verdict);
 });
 
-it("publishes must be acknowledged, and stored once on each node", async () => {
+it("unacknowledged publishes, and a node that stored too few or too many messages, are reported", async () => {
   const report = { published: 10, acknowledged: 10, failure: null };
   const reports = [report, { ...report, acknowledged: 8 }, { ...report, failure: "closed" }];
   expect(reports.map(judgeAnswers)).toEqual(["ok", "overloaded: 2 unacknowledged", "FAILED: closed"]);
@@ -38,7 +38,7 @@ it("publishes must be acknowledged, and stored once on each node", async () => {
   expect(await judgeStored([9, 10, 12], async (count) => count, 10, 0)).toBe("node 1: -1, node 3: 2");
 });
 
-it("a missing or failing peer is named, and the others go on", async () => {
+it("a server that is missing or fails to start is reported, and the others are still measured", async () => {
   const start = async (): Promise<number> => 7;
   const rows = await contest(
     { rounds: 2, keys: [] },
@@ -65,7 +65,7 @@ it("an overloaded Jangada fails the run, and an overload does not hide a failure
   expect(proofOf({ ...late, samples: [...late.samples, { proof: "DOUBLED" }] })).toBe("DOUBLED");
 });
 
-it("a table has medians, ranges and the worst proof, and no ratio for a server that failed", () => {
+it("a table shows each server's worst verdict, and no ratio for a server that failed", () => {
   const rows = [row("jangada", [10, 50, 30]), row("etcd", [60, 60, 90], "LOST"), row("Redis", [3])];
   expect(tableOf({ title: "", note: "", columns: { rate: "/s" } }, rows).rows).toEqual([
     [work, "jangada", "30 (10–50)", "ok"],

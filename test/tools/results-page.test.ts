@@ -1,4 +1,4 @@
-/** The results page, its charts and its file of samples. */
+/** Tests how the results page treats overloaded and failed servers. */
 import { expect, it } from "vitest";
 import { PARTS } from "../../load/bench/parts/catalogue.js";
 import type { Row } from "../../load/bench/report.js";
@@ -25,7 +25,7 @@ const OURS = row("jangada", 20, true);
 const OVERLOADED = row("late", 90, false, "overloaded: 5 undelivered");
 const ROWS = [row("fast", 60), OVERLOADED, row("safe", 10, true), OURS];
 
-it("the summary has the best peer that syncs and the best of all, but no overloaded one", () => {
+it("the summary compares with the best syncing peer and the best overall, but never with an overloaded one", () => {
   expect(summaryRows(SECTION, ROWS)).toEqual([
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "safe: 10", "yes", "2.0x better"],
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "fast: 60", "no", "3.0x worse"],
@@ -33,7 +33,7 @@ it("the summary has the best peer that syncs and the best of all, but no overloa
   expect(summaryRows(SECTION, [OURS, OVERLOADED])[0]!.slice(3)).toEqual(["late (overloaded)", "no", "-"]);
 });
 
-it("every workload can be drawn after it failed", () => {
+it("when every workload has failed, the page shows the failure and contains no NaN", () => {
   const failed = measured([{ ...OURS, samples: [], failure: "FAILED: did not start" }]);
   const files = pageFiles(PARTS, Object.fromEntries(Object.keys(PARTS).map((name) => [name, failed])));
   expect([...files.values()].join()).not.toMatch(/NaN|Infinity|undefined/);

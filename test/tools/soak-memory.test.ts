@@ -1,4 +1,4 @@
-/** What the soak's probe says of a process is what that holds: not what it has thrown away, and all that it has not. */
+/** The soak test's memory probe must count all live memory of a process, and no garbage. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { memoryOf, probeArgs } from "../../load/campaigns/soak/memory.js";
 import { Child } from "../../load/lib/children.js";
@@ -23,7 +23,7 @@ require("node:readline").createInterface({ input: process.stdin }).on("line", (l
 console.log("done");
 `;
 
-describe("the probe", () => {
+describe("the memory probe", () => {
   let child: Child;
   const done = (): Promise<true> =>
     child.waitForLine((line) => (line === "done" ? true : undefined), PATIENCE_MS, "its word");
@@ -43,7 +43,7 @@ describe("the probe", () => {
     await child.stop("SIGKILL");
   });
 
-  it("sees a leak of some bytes each, and no garbage", async () => {
+  it("detects a leak of small objects, and ignores garbage", async () => {
     await tell("waste 200000");
     const before = await memoryOf(child);
     await tell("waste 500000");
@@ -51,7 +51,7 @@ describe("the probe", () => {
     await tell("objects 100000");
     const leaked = await memoryOf(child);
     expect(Math.abs(wasted.heapMiB - before.heapMiB)).toBeLessThan(1);
-    // 100,000 objects of 64 bytes, and a slot for each.
+    // The leak is 100,000 objects of 64 bytes, plus an array slot for each.
     expect(leaked.heapMiB - wasted.heapMiB).toBeGreaterThan(6);
     expect(Math.abs(leaked.codeMiB - wasted.codeMiB)).toBeLessThan(0.5);
   });
@@ -63,7 +63,7 @@ describe("the probe", () => {
     expect(after.codeMiB - before.codeMiB).toBeGreaterThan(2);
   });
 
-  it("sees buffers beside the heap", async () => {
+  it("reports buffers separately from the heap", async () => {
     const before = await memoryOf(child);
     await tell("buffers 20");
     const after = await memoryOf(child);

@@ -1,4 +1,4 @@
-/** The judges of the soak find what is planted: holes, repeats, changes of order, and what grows; and nothing where all is well. */
+/** The soak test's checkers find planted gaps, duplicates, reordering and growth, and pass a correct run. */
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Sample, trendOf } from "../../load/campaigns/soak/growth.js";
@@ -7,7 +7,7 @@ import { payloadOf, RowReader, Rows } from "../../load/campaigns/soak/rows.js";
 import { Timetable } from "../../load/campaigns/soak/timetable.js";
 import { slopeWithin } from "../../load/lib/slope.js";
 
-describe("a register whose values are unanswered, acknowledged, refused and unanswered", () => {
+describe("the register checker, after writes 1 to 4 got no response, success, a refusal and no response", () => {
   it.each([
     [[1, 1, 2, 4], 4, []],
     [[2], 2, []],
@@ -17,7 +17,7 @@ describe("a register whose values are unanswered, acknowledged, refused and unan
     [[2, 5], 2, ["phantom"]],
     [[1, 2], 1, ["wrong_answer"]],
     [[2, 4], 2, ["wrong_answer"]],
-  ])("with the log %j and %i retained has the faults %j", (log, retained, faults) => {
+  ])("given the log %j and the retained value %i, reports %j", (log, retained, faults) => {
     const found: string[] = [];
     const register = new Register("door", (kind) => found.push(kind));
     register.next();
@@ -31,7 +31,7 @@ describe("a register whose values are unanswered, acknowledged, refused and unan
   });
 });
 
-describe("a timetable", () => {
+describe("the checker of delayed messages", () => {
   it.each([
     [["due"], []],
     [["due", "open"], []],
@@ -40,7 +40,7 @@ describe("a timetable", () => {
     [["due", "cancelled"], ["phantom"]],
     [["due", "stranger"], ["phantom"]],
     [["due", "in an hour"], ["early"]],
-  ])("after %j has the faults %j", (arrivals, faults) => {
+  ])("given the arrivals %j, reports %j", (arrivals, faults) => {
     const found: string[] = [];
     const timetable = new Timetable((kind) => found.push(kind));
     for (const fate of ["due", "open", "cancelled"] as const) timetable.add(fate, 0).fate = fate;
@@ -51,7 +51,7 @@ describe("a timetable", () => {
   });
 });
 
-describe("rows", () => {
+describe("the checker of publishers' sequences", () => {
   let found: string[];
   let rows: Rows;
   let position: number;
@@ -69,7 +69,7 @@ describe("rows", () => {
     rows = new Rows((_, detail) => found.push(detail));
   });
 
-  it("pass when each is whole, whoever else publishes in between", () => {
+  it("accepts complete sequences that are interleaved", () => {
     const one = reader();
     take(one, "a", 0, 1);
     take(one, "b-1", 7, 8);
@@ -83,12 +83,12 @@ describe("rows", () => {
     ["a hole", [0, 1, 3], "one: a: 3 comes after 1, and no gap was told"],
     ["a repeat", [0, 1, 1], "one: a: 1 comes after 1"],
     ["another order", [0, 2, 1], "one: a: 1 comes after 2"],
-  ])("show %s", (_name, numbers, what) => {
+  ])("reports %s", (_name, numbers, what) => {
     take(reader(), "a", ...numbers);
     expect(found).toContain(what);
   });
 
-  it("show what is lacking at the end", () => {
+  it("lists the acknowledged messages that are still missing at the end", () => {
     const one = reader();
     take(one, "a", 0, 1);
     rows.acknowledged("a", 3);
@@ -96,7 +96,7 @@ describe("rows", () => {
     expect(rows.lacking(one.seen)).toEqual(["a: 1 of 3", "b: -1 of 0"]);
   });
 
-  it("show another message under the same id, and one that nobody published", () => {
+  it("reports two messages with one id, and a message that nobody published", () => {
     reader().take("7", payloadOf("a", 0, 20));
     reader().take("7", payloadOf("a", 1, 20));
     reader().take("8", "something else");
@@ -106,7 +106,7 @@ describe("rows", () => {
     ]);
   });
 
-  it("excuse a hole where a gap was told, once, and only for who may stand still", () => {
+  it("allows one gap after a gap event, and only for a reader that may fall behind", () => {
     const slow = reader(true);
     take(slow, "a", 0);
     slow.tellGap("told");
@@ -119,9 +119,9 @@ describe("rows", () => {
   });
 });
 
-describe("what nodes take", () => {
+describe("the trend of disk usage", () => {
   const SECONDS = 3_600;
-  /** One node that lasts, and one that is started every five minutes and takes more with its age, up to a level. */
+  /** Builds samples of a node that never restarts, and of one that restarts every five minutes and regrows. */
   function samples(own: (atSeconds: number) => number): Sample[] {
     const all: Sample[] = [];
     for (let atSeconds = 0; atSeconds < SECONDS; atSeconds += 10) {
@@ -135,7 +135,7 @@ describe("what nodes take", () => {
     return all;
   }
 
-  it("is flat where nodes only grow up after a restart", () => {
+  it("is flat when usage grows only just after a restart", () => {
     const trend = trendOf(
       samples(() => 0),
       "disk, MiB",
@@ -145,7 +145,7 @@ describe("what nodes take", () => {
     expect(Math.abs(trend.gain)).toBeLessThan(2);
   });
 
-  it("is not flat where a node leaks, from life to life or in one", () => {
+  it("is not flat when usage grows steadily, across restarts too", () => {
     const trend = trendOf(
       samples((atSeconds) => atSeconds / 30),
       "disk, MiB",
@@ -155,14 +155,14 @@ describe("what nodes take", () => {
     expect(trend.gain).toBeCloseTo(60, -1);
   });
 
-  it("may fall, and grow in the first half", () => {
+  it("is flat when usage grows in the first half and falls in the second", () => {
     const falling = samples(
       (atSeconds) => Math.min(atSeconds, 1_800) / 10 - Math.max(0, atSeconds - 1_800) / 100,
     );
     expect(trendOf(falling, "disk, MiB", SECONDS).isFlat).toBe(true);
   });
 
-  it("is not flat where there are too few samples", () => {
+  it("is not reported as flat when there are too few samples", () => {
     expect(
       trendOf(
         samples(() => 0),
@@ -173,15 +173,15 @@ describe("what nodes take", () => {
     expect(slopeWithin([{ group: "a", x: 1, y: 1 }])).toBe(0);
   });
 
-  it("is not tilted by a few samples that are far off", () => {
+  it("is not skewed by a few outliers", () => {
     const points = Array.from({ length: 60 }, (_, x) => ({ group: "a", x, y: x >= 55 ? 500 : x }));
     expect(slopeWithin(points)).toBeCloseTo(1, 0);
   });
 });
 
-describe("what the lasting node holds", () => {
+describe("the trend of the live heap on the node that never restarts", () => {
   type Curve = readonly (readonly [atSeconds: number, heapMiB: number])[];
-  /** The second half of ten minutes, as recorded: the heap after collections moves by 3 MiB and does not grow. */
+  /** Samples from the second half of a real ten-minute run. The live heap varies by 3 MiB, and does not grow. */
   const SOUND: Curve = [
     [306, 65.5],
     [317, 64.5],
@@ -212,7 +212,7 @@ describe("what the lasting node holds", () => {
     [585, 63.8],
     [596, 64.0],
   ];
-  /** The second half of five minutes in which each publish kept an object of five fields in an array: 74 bytes. */
+  /** Samples from the second half of a five-minute run in which each publish leaked 74 bytes. */
   const LEAKING: Curve = [
     [157, 75.0],
     [168, 74.9],
@@ -237,14 +237,14 @@ describe("what the lasting node holds", () => {
     return trendOf(samples, "live heap, MiB", seconds);
   };
 
-  it("is flat in a sound run", () => {
+  it("is flat in a run without a leak", () => {
     expect(heapTrend(SOUND, 600).isFlat).toBe(true);
   });
 
   it("is not flat in a run with a planted leak", () => {
     const trend = heapTrend(LEAKING, 300);
     expect(trend.isFlat).toBe(false);
-    // 58,573 publishes, 74 bytes each, are 4.1 MiB; the rest is the noise.
+    // 58,573 publishes of 74 bytes each are 4.1 MiB. Any further gain is noise.
     expect(trend.gain).toBeGreaterThan(4);
   });
 
@@ -252,7 +252,7 @@ describe("what the lasting node holds", () => {
     [0, true],
     [10, false],
     [64, false],
-  ])("after an hour of 200 publishes a second that leave %d bytes each: flat is %s", (bytes, isFlat) => {
+  ])("in an hour of 200 publishes a second that leak %d bytes each, has isFlat %s", (bytes, isFlat) => {
     const SECONDS = 3_600;
     const curve = Array.from({ length: SECONDS / 10 }, (_, at) => {
       const [, noise = 0] = SOUND[at % SOUND.length] ?? [];

@@ -1,9 +1,9 @@
-/** The stall meter: the longest time without an acknowledgement, over all nodes and on each that is watched. */
+/** Tests StallMeter, which measures the longest time without an acknowledgement, overall and per watched node. */
 import { describe, expect, it } from "vitest";
 import { StallMeter } from "../../load/campaigns/harness/stall-meter.js";
 
 describe("StallMeter", () => {
-  it("counts from its beginning, between acknowledgements, and to its end", () => {
+  it("measures the gaps before the first acknowledgement, between two, and after the last", () => {
     for (const [marks, longest] of [
       [[50, 60, 70], 50],
       [[10, 60, 70], 50],
@@ -17,7 +17,7 @@ describe("StallMeter", () => {
     }
   });
 
-  it("tells a watched node that stands still while another goes on, and leaves out the unwatched", () => {
+  it("reports a watched node that stalls while another continues, and ignores unwatched nodes", () => {
     const meter = new StallMeter();
     meter.begin(0, [1, 2]);
     for (let at = 10; at < 100; at += 10) meter.acknowledged(at, at === 40 ? 2 : 1);
@@ -25,7 +25,7 @@ describe("StallMeter", () => {
     expect(meter.end(100)).toEqual({ overallMs: 10, oneNodeMs: 60 });
   });
 
-  it("hears nothing before it begins and after it has ended", () => {
+  it("ignores acknowledgements before begin and after end", () => {
     const meter = new StallMeter();
     meter.acknowledged(5, 1);
     meter.begin(10, [1]);

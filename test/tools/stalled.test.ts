@@ -1,4 +1,4 @@
-/** How the stalled-subscribers run judges: everything once in order, or an explicit gap; and when the others count as slowed down. */
+/** Tests the checks of `npm run bench stalled`: ordered delivery or an explicit gap, and unchanged latency. */
 
 import { describe, expect, it } from "vitest";
 import { isAsFast, Receiver } from "../../load/bench/stalled/receivers.js";
@@ -8,19 +8,22 @@ it.each([
   [[1, 3], "r: 3 comes after 1, and no gap was told"],
   [[1], "r: stopped at 2 of 4"],
   [[1, 2, 3, "close"], "r: closed after number 3"],
-] as const)("a receiver that joins after number 0 times %j and has the fault %s", (steps, fault) => {
-  const sentAtMs = [0];
-  const receiver = new Receiver("r", sentAtMs);
-  sentAtMs.push(...Array<number>(3).fill(performance.now() - 100));
-  for (const step of steps) {
-    if (step === "close") receiver.takeClose();
-    else receiver.take(step);
-  }
-  expect(receiver.fault).toBe(fault);
-  expect(receiver.latencies.percentile(0.5)).toBeGreaterThan(90);
-});
+] as const)(
+  "a subscriber that joins after message 0 and receives %j reports the fault %s",
+  (steps, fault) => {
+    const sentAtMs = [0];
+    const receiver = new Receiver("r", sentAtMs);
+    sentAtMs.push(...Array<number>(3).fill(performance.now() - 100));
+    for (const step of steps) {
+      if (step === "close") receiver.takeClose();
+      else receiver.take(step);
+    }
+    expect(receiver.fault).toBe(fault);
+    expect(receiver.latencies.percentile(0.5)).toBeGreaterThan(90);
+  },
+);
 
-describe("being as fast as before", () => {
+describe("isAsFast, compared with the baseline latency", () => {
   const baseline = { p50Ms: 20, p99Ms: 100 };
 
   it.each([
@@ -29,7 +32,7 @@ describe("being as fast as before", () => {
     ["a slower median", { p50Ms: 60, p99Ms: 100 }, false],
     ["a longer tail", { p50Ms: 20, p99Ms: 400 }, false],
     ["nothing received", { p50Ms: Number.NaN, p99Ms: Number.NaN }, false],
-  ])("%s: %o is %s", (_, stalled, expected) => {
+  ])("for %s, %o, returns %s", (_, stalled, expected) => {
     expect(isAsFast(baseline, stalled)).toBe(expected);
   });
 });

@@ -60,10 +60,10 @@ it.each<[string, Partial<Books>, string[]]>([
     { balances: balancesAfter(2, 2) },
     ["wrong_answer", "wrong_answer"],
   ],
-])("judges %s", (_, change, kinds) => {
+])("the audit of transfers reports the expected violations for %s", (_, change, kinds) => {
   expect(audit({ ...SOUND, ...change }).map(({ kind }) => kind)).toEqual(kinds);
 });
 
-it("does not count the repeat of a worker's own commit as fenced", () => {
+it("a worker's refused retry of its own commit is not counted as fenced", () => {
   expect(countFenced(SOUND.journal, [told(1, false), told(2, false, false)])).toBe(1);
 });

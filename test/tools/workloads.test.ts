@@ -1,4 +1,4 @@
-/** The calculations and checks of the failover, house and subscribers benchmarks. */
+/** Tests the correctness checks of the failover and house benchmarks. */
 import { expect, it } from "vitest";
 import { judgePayloads, longestGap } from "../../load/bench/parts/failover.js";
 import { mergeRounds } from "../../load/bench/parts/house.js";
@@ -13,11 +13,11 @@ it.each([
   [["a"], "1 LOST"],
   [["a", "a"], "1 LOST"],
   [["a", "b", "a"], "1 DUPLICATED"],
-])("judges the stored messages %j after a failover as %s", (stored, expected) => {
+])("after a failover, the stored messages %j get the verdict %s", (stored, expected) => {
   expect(judgePayloads(["a", "b"], stored)).toBe(expected);
 });
 
-it("keeps the samples and the failure of every round of a house", () => {
+it("merging the house benchmark's rounds keeps every sample and any failure", () => {
   const sample = { dailyGb: 1, proof: "ok" };
   const row: Row = { work: "QoS 0", name: "jangada", samples: [sample] };
   const other = { ...row, work: "QoS 1" };

@@ -42,13 +42,13 @@ test("two tabs raise the target at once, and the thermostat gets both steps", as
   await expect.poll(() => thermostat.target).toBe(22);
 });
 
-test("a thermostat answers a reboot", async () => {
+test("a thermostat replies to a reboot request", async () => {
   await plugIn("bakery/shop");
   const reply = await logIn("ana").request("customers/bakery/shop/reboot");
   expect(reply.text()).toBe("Rebooting, back in 2 seconds.");
 });
 
-test("a customer gets nothing of another", async () => {
+test("a customer cannot access another customer's topics, and a wrong password is rejected", async () => {
   await plugIn("hotel/spa");
   const ana = logIn("ana");
   const refused = { code: "not_authorized" };
@@ -59,7 +59,7 @@ test("a customer gets nothing of another", async () => {
   await expect(guess.whoAmI()).rejects.toMatchObject({ code: "login_failed" });
 });
 
-test("an alarm goes off when a thermostat stays away, and ends when it returns", async () => {
+test("an alarm is raised when a thermostat stays offline, and cleared when it reconnects", async () => {
   await startService(broker.client, { alarmAfter: "100ms" });
   const thermostat = await plugIn("bakery/shop");
   const alarms = await logIn("ana").subscribe("$alarms/#");
@@ -69,7 +69,7 @@ test("an alarm goes off when a thermostat stays away, and ends when it returns",
   expect((await alarms.next()).value?.json()).toMatchObject({ state: "cleared" });
 });
 
-test("a thermostat that returns in time raises no alarm", async () => {
+test("a thermostat that reconnects in time raises no alarm", async () => {
   await startService(broker.client, { alarmAfter: "1h" });
   const thermostat = await plugIn("bakery/shop");
   const rule = () => broker.client.alarms.get("offline");

@@ -1,4 +1,4 @@
-/** The pages from an open node to one with 10,000 users, in this order. The views are judged by axe, with names of 60 characters. */
+/** Tests the Access tab. The tests run in order, and take one node from no users to 10,000. */
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -73,7 +73,7 @@ async function judge(name: string): Promise<void> {
   }
 }
 
-it("an open node says so and takes the first user, who is then logged in", async () => {
+it("a node without users shows that it is open, and adding the first user logs that user in", async () => {
   await open("");
   await page.getByRole("link", { name: "open, no users" }).click();
   await fill({ Name: "root", Password: "first pássword", "Repeat it": "another" });
@@ -86,7 +86,7 @@ it("an open node says so and takes the first user, who is then logged in", async
   expect((await fetch(`${admin.url}/topics`)).status).toBe(401);
 });
 
-it("an administrator changes the own password and stays logged in", async () => {
+it("an administrator who changes their own password stays logged in", async () => {
   admin.account = { user: "root", password: "second password" };
   await click("Password of root");
   await fill({ Password: "second password", "Repeat it": "second password" });
@@ -95,7 +95,7 @@ it("an administrator changes the own password and stays logged in", async () => 
   expect(await admin.ask("GET", "/login")).toMatchObject({ admin: true });
 });
 
-it("adds, groups, blocks and unblocks a user, whose password is shown once", async () => {
+it("an administrator adds a user, sees the generated password, sets groups, and blocks and unblocks the user", async () => {
   await click("New user");
   await fill({ Name: "root" });
   await press("Add");
@@ -119,7 +119,7 @@ it("adds, groups, blocks and unblocks a user, whose password is shown once", asy
   expect((await client.whoAmI()).groups).toContain("@devices");
 });
 
-it("grants, explains and revokes", async () => {
+it("an administrator adds and revokes grants, and Explain shows whether a publish is allowed", async () => {
   await open("#/access?part=grants");
   for (const [to, filter] of [
     ["@devices", "devices/%u/#"],
@@ -186,7 +186,7 @@ it("sets limits, and shows usage, connections and sessions by user", async () =>
   await shows("[aria-labelledby=clients] tbody", LONG);
 });
 
-it("adds and removes an issuer", async () => {
+it("adding a token issuer makes its tokens valid, and removing it makes them invalid", async () => {
   await open("#/access?part=issuers");
   await click("New issuer");
   await fill({
@@ -239,7 +239,7 @@ it("pages through 10,000 users and their grants, finds one and removes it", asyn
   await shows("tbody", "No user was found");
 });
 
-it("the reference tries routes out with the login", async () => {
+it("the API reference sends its trial requests as the logged-in user", async () => {
   await open("docs");
   await shows("#login", "as root");
   const route = page.locator(".opblock-get", { hasText: "/access/limits" });
@@ -248,7 +248,7 @@ it("the reference tries routes out with the login", async () => {
   await shows(".live-responses-table", "@devices");
 });
 
-it("a user gets the views that are of use, and the form when the login ends", async () => {
+it("a non-administrator sees only the permitted tabs, and is logged out when their password changes", async () => {
   await open("#/cluster");
   await click("Log out");
   await logIn({ ...device, password: "wrong" });
@@ -270,7 +270,7 @@ it("a user gets the views that are of use, and the form when the login ends", as
   await shows("main", "You have been logged out");
 });
 
-it("a visitor follows what is public, and a reader of $SYS looks without acting", async () => {
+it("an anonymous visitor can follow a public topic, and a reader of $SYS sees clients without action buttons", async () => {
   await admin.grant("@everyone", "prices");
   await page.reload();
   await shows(".state", "live");
@@ -286,7 +286,7 @@ it("a visitor follows what is public, and a reader of $SYS looks without acting"
   expect(await page.locator("thead").textContent()).not.toContain("Actions");
 });
 
-it("chat.py logs in and talks to the page, or says why it cannot", async () => {
+it("chat.py reports a wrong password, and with the correct one its messages reach the chat page", async () => {
   const { password } = await admin.addUser("py");
   await admin.grant("@users", "chat/sala/#", ["read", "write"]);
   await open("chat#sala");

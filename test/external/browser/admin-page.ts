@@ -1,4 +1,4 @@
-/** A dashboard on a touch screen, at a new node, for the tests of an administrator's forms. */
+/** Opens the dashboard of a new node on a touch screen, for the tests of an administrator's forms. */
 import { join } from "node:path";
 import type { BrowserContextOptions, Locator, Page } from "playwright-core";
 import { expect, onTestFinished } from "vitest";

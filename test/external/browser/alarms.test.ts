@@ -1,4 +1,4 @@
-/** Alarms in the dashboard: a rule from a chart, its thresholds, the first screen, and the list of rules. */
+/** Tests alarms in the dashboard: creating a rule from a chart, threshold lines, raised alarms and the rule list. */
 import type { Page } from "playwright-core";
 import { beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -40,7 +40,7 @@ const flaws = async () => [
   ...(await page.locator("main img").all()),
 ];
 
-it("makes a rule from a chart, draws it there and on a pin, and shows its alarm first until it is cleared", async () => {
+it("a rule created from a chart is drawn on that chart and its pin, and its alarm tops the home page until cleared", async () => {
   await open({ topic: MARKUP });
   await press(/^Pin /);
   await press(/^Tell me when/);
@@ -62,7 +62,7 @@ it("makes a rule from a chart, draws it there and on a pin, and shows its alarm 
   await text("dialog .warning").toContain("No notification is set up");
   await press("Done");
   expect(await page.locator(":focus").textContent()).toBe("Tell me when");
-  // The scale reaches the lower line, which no reading does.
+  // The y axis extends to the lower threshold, although no reading is that low.
   const levels = (within: string) =>
     expect.poll(() =>
       page.evaluate(`plots.filter(({ root }) => root.closest("${within}"))
@@ -86,7 +86,7 @@ it("makes a rule from a chart, draws it there and on a pin, and shows its alarm 
   expect(said).toEqual([expect.stringContaining("400")]);
 });
 
-it("replaces a rule only when told to, also one that was set after the check", async () => {
+it("saving a rule under a taken name needs confirmation, even if the name was taken after the form's check", async () => {
   await open({ pin: "shop/+#t" });
   await press(/^Tell me when/);
   await page.getByRole("combobox", { name: "When" }).selectOption("silent");
@@ -131,7 +131,7 @@ it("makes a rule for a missing value with the keyboard", async () => {
 });
 
 it.each<Record<string, string>>([{ topic: "cellar" }, { pin: "cellar#leak" }])(
-  "compares a switch for equality at %j",
+  "for a boolean field opened as %j, the rule form preselects equality and rejects a numeric comparison",
   async (view) => {
     await client.publish("cellar", { leak: false });
     await open(view);
@@ -150,7 +150,7 @@ it.each([
   ["above", "Value", "8"],
   ["missing", "Missing for", "1h"],
   ["silent", "Silent for", "1h"],
-])("keeps the chart's condition in a rule for %s", async (trigger, label, value) => {
+])("a rule with the trigger %s inherits the chart's where conditions", async (trigger, label, value) => {
   await client.publish("radio", { id: 7, t: 4 });
   await open({ topic: "radio", field: "t", where: "id = 7 and t < 80" });
   await press(/^Tell me when/);
@@ -173,17 +173,20 @@ it("names a rule after its filter and field, until the user names it", async () 
   expect(await name.inputValue()).toBe("damp");
 });
 
-it.each([10, 120])("shows a leak beside %i newer alarms from each of three rules", async (count) => {
-  await client.alarms.set("water", { filter: "cellar", when: "leak = true" });
-  await client.publish("cellar", { leak: true });
-  for (const name of ["a", "b", "c"]) await client.alarms.set(name, WARM);
-  await Promise.all(Array.from({ length: count }, (_, at) => client.publish(`shop/${at}`, { t: 0 })));
-  await page.goto(node.url);
-  await expect.poll(() => page.locator(".raised li:visible").count()).toBe(4);
-  await text(".raised li:visible").toContain("water: leak on cellar is true.");
-});
+it.each([10, 120])(
+  "an old alarm stays visible when %i newer alarms are raised by each of three other rules",
+  async (count) => {
+    await client.alarms.set("water", { filter: "cellar", when: "leak = true" });
+    await client.publish("cellar", { leak: true });
+    for (const name of ["a", "b", "c"]) await client.alarms.set(name, WARM);
+    await Promise.all(Array.from({ length: count }, (_, at) => client.publish(`shop/${at}`, { t: 0 })));
+    await page.goto(node.url);
+    await expect.poll(() => page.locator(".raised li:visible").count()).toBe(4);
+    await text(".raised li:visible").toContain("water: leak on cellar is true.");
+  },
+);
 
-it("lists the rules with their unreadable topics, and mutes, forgets and removes", async () => {
+it("the rule list shows unreadable topics, and can mute a rule, forget a topic and remove the rule", async () => {
   await client.publish("shop/door", "open");
   await client.alarms.set("warm", WARM);
   await page.goto(node.url);
@@ -208,7 +211,7 @@ it("lists the rules with their unreadable topics, and mutes, forgets and removes
   expect(said).toEqual([]);
 });
 
-it("shows a bounded number of many alarms, above the tree on a phone", async () => {
+it("with over 100 raised alarms, a phone lists 100 and shows three, above the topic tree", async () => {
   await client.alarms.set("warm", WARM);
   await Promise.all(Array.from({ length: 120 }, (_, at) => client.publish(`shop/${at}`, { t: 0 })));
   await page.setViewportSize(PHONE);
@@ -227,7 +230,7 @@ it("shows a bounded number of many alarms, above the tree on a phone", async () 
   await page.locator(".message").first().waitFor();
 });
 
-it("a user who is no administrator sees the alarms that its grants allow, and no rule", async () => {
+it("a non-administrator sees only the alarms that their grants allow, and no rules", async () => {
   await client.alarms.set("any", { filter: "shop/+", when: "t < 0" });
   const admin = await Admin.close(node.url);
   const ana = await admin.addUser("ana", "shop/#");
@@ -248,7 +251,7 @@ it("a user who is no administrator sees the alarms that its grants allow, and no
   expect(asked).not.toContain("/alarms");
 });
 
-it("a node without the routes of alarms has its charts and its Work tab", async () => {
+it("when the node returns 404 for /alarms, charts and the Work tab still load without errors", async () => {
   await page.route(`${node.url}/alarms?*`, (route) => route.continue({ url: `${node.url}/no-such-route` }));
   for (const [hash, part] of [
     ["topics?topic=shop/cold", "canvas"],

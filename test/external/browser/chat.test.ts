@@ -1,6 +1,6 @@
 /**
- * One room, three nodes, and somebody at each: Python, a terminal and a web page talk to each other, and go on when a node is killed under one of
- * them. The terminal is a real one (`script` gives it).
+ * Tests the chat with a Python client, a terminal and a web page, each connected to a different node of a cluster. The
+ * terminal client runs in a pseudo-terminal, which `script` provides.
  */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ const browser = browserForSuite();
 let page: Page;
 let terminal: Child;
 let python: Child;
-/** What each of them has been shown. */
+/** The output of the terminal client and the Python client so far. */
 const shown = { terminal: "", python: "" };
 
 beforeAll(async () => {
@@ -58,7 +58,7 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-/** Waits until everybody has been shown it, and says who has not. */
+/** Waits until all three clients have shown the line, and otherwise fails with the names of those that have not. */
 async function allHear(line: string): Promise<void> {
   const deaf = async (): Promise<string[]> => {
     const onPage = (await page.getByRole("log").textContent()) ?? "";
@@ -74,7 +74,7 @@ const topicOf = (rest: string): string => {
   return `http://127.0.0.1:${three.http.port}/topics/${encodeURIComponent(`chat/${ROOM}/${rest}`)}`;
 };
 
-/** Publishes what any program might. */
+/** Publishes over HTTP to a subtopic of the chat room, bypassing the chat clients. */
 async function publish(rest: string, body: string, query = ""): Promise<void> {
   const answer = await fetch(`${topicOf(rest)}/messages${query}`, { method: "POST", body });
   expect(answer.ok).toBe(true);
@@ -85,14 +85,14 @@ async function sayOnPage(text: string): Promise<void> {
   await page.getByLabel("Say").press("Enter");
 }
 
-it("has what the test needs", () => {
+it("the prerequisites paho-mqtt 2 and script are installed", () => {
   expect(
     execFileSync("python3", ["-c", "import paho.mqtt; print(paho.mqtt.__version__)"]).toString(),
   ).toMatch(/^2\./);
   expect(findProgram("script")).not.toBeNull();
 });
 
-it("all three talk to each other, know who is there, and go on when a node is killed", async () => {
+it("the Python, terminal and web clients exchange messages, before and after a node is killed", async () => {
   await expect
     .poll(() => page.locator(".state").textContent(), { timeout: 30_000 })
     .toBe("here: ana, bia, py");
@@ -103,14 +103,14 @@ it("all three talk to each other, know who is there, and go on when a node is ki
   await sayOnPage("oi da página");
   await allHear("bia: oi da página");
 
-  // Nobody is put off by what a stranger publishes, and no terminal obeys it.
+  // A malformed message must not stop any client, and terminal escape sequences must be stripped.
   await publish("said", "no JSON");
   await publish("said", JSON.stringify({ id: "red", from: "eva", text: "\u001b[31mred" }));
   await allHear("[31mred");
   expect(shown.python).toContain("eva:  [31mred");
   expect(shown.terminal).toContain("eva:  [31mred");
 
-  // The one that Python talks to.
+  // The Python client is connected to this node.
   await nodes[0]?.child.stop("SIGKILL");
   await sayOnPage("ainda aqui?");
   await allHear("bia: ainda aqui?");
@@ -121,7 +121,7 @@ it("all three talk to each other, know who is there, and go on when a node is ki
   await page.screenshot({ path: join(repositoryRoot(), "test-output", "chat.png") });
 });
 
-it("a page shows once what is delivered twice", async () => {
+it("a message that is delivered twice is shown once on the page", async () => {
   const twice = JSON.stringify({ id: "twice", from: "eva", text: "twice" });
   await publish("said", twice);
   await publish("said", twice);
@@ -130,20 +130,20 @@ it("a page shows once what is delivered twice", async () => {
   expect(await page.getByRole("listitem").filter({ hasText: "eva: twice" }).count()).toBe(1);
 });
 
-it("a page hears what is said after somebody has deleted the topic", async () => {
+it("after the chat topic is deleted, the clients still receive new messages", async () => {
   expect((await fetch(topicOf("said"), { method: "DELETE" })).ok).toBe(true);
   await publish("said", JSON.stringify({ id: "again", from: "eva", text: "again" }));
   await allHear("eva: again");
 });
 
-it("whoever is here for a while only is not listed for longer", async () => {
+it("a user whose presence message expires is removed from the list of users", async () => {
   const state = page.locator(".state");
   await publish("here/tab", "here 2", "?retain=true&expires=2");
   await expect.poll(() => state.textContent(), { timeout: 10_000 }).toContain("tab");
   await expect.poll(() => state.textContent(), { timeout: 10_000 }).not.toContain("tab");
 });
 
-it("eight tabs are one person on two connections, begin with the last messages, and show names as text", async () => {
+it("eight tabs share two connections and one presence, load the last 100 messages, and show markup as text", async () => {
   const node = new URL(page.url()).origin;
   const lines = Array.from({ length: 120 }, (_, id) =>
     JSON.stringify({ id: `${id}`, from: "<b>eva", text: `<i>${id}` }),
@@ -172,7 +172,7 @@ it("eight tabs are one person on two connections, begin with the last messages, 
   };
   expect(clients.filter(({ subscriptions }) => subscriptions[0]?.startsWith("chat/full/"))).toHaveLength(2);
 
-  // The first tab has read for all of them.
+  // The first tab holds the shared connections, so another tab must take them over.
   await tabs.shift()?.close();
   await tabs[0]?.getByLabel("Say").fill("still here");
   await tabs[0]?.getByLabel("Say").press("Enter");
@@ -186,7 +186,7 @@ it("eight tabs are one person on two connections, begin with the last messages, 
   expect(messages.map(({ payload }) => payload !== "")).toEqual([true, false]);
 });
 
-it("a room whose name is no URL is a room", async () => {
+it("a room name with invalid percent-encoding is shown literally, also after a reload", async () => {
   await page.evaluate("location.hash = '#50%25%'");
   await expect.poll(() => page.getByRole("heading").textContent()).toBe("50%25%");
   await page.reload();

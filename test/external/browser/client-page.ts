@@ -1,4 +1,4 @@
-/** The client and MQTT.js as a page loads them: modules and an import map, no bundler. */
+/** Serves a page that loads the JavaScript client and MQTT.js through an import map, without a bundler. */
 import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** The client in a real browser: ten tabs that follow one topic, through one connection, and what becomes of them when tabs and nodes go. */
+/** Tests the JavaScript client in Chromium, including tabs that share a connection. */
 import type { Server as HttpServer } from "node:http";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -11,7 +11,7 @@ import { urlOf } from "../../support/http-calls.js";
 import { serveClientPage } from "./client-page.js";
 import { browserForSuite } from "./support.js";
 
-/** More than the connections that a browser has for one site. */
+/** This exceeds a browser's limit of six HTTP/1.1 connections to one host. */
 const TABS = 10;
 
 declare global {
@@ -36,7 +36,7 @@ afterAll(async () => {
   removeDirectory(dataDir);
 });
 
-/** A tab that keeps the texts of all messages in `texts`; `before` runs in it ahead of everything else. */
+/** Opens a tab that collects the text of each message in `texts`. The script `before` runs before the page loads. */
 async function openTab(
   topic = "room",
   options: SubscribeOptions = { from: "earliest" },
@@ -65,7 +65,7 @@ async function openStreams(topic: string): Promise<number> {
   return clients.filter(({ subscriptions }) => subscriptions.includes(topic)).length;
 }
 
-it("ten tabs read through one connection, and go on when tabs and the node go", async () => {
+it("ten tabs share one connection, and miss no message when a tab closes or the node restarts", async () => {
   await client.publish("room", "1");
   const tabs: Page[] = [];
   for (let i = 0; i < TABS; i += 1) tabs.push(await openTab());
@@ -76,7 +76,7 @@ it("ten tabs read through one connection, and go on when tabs and the node go", 
   await allHave("1", "2");
   await expect.poll(() => openStreams("room")).toBe(1);
 
-  // The first tab reads for all of them: it goes without a word.
+  // The first tab holds the shared connection. It closes without running its unload handlers.
   await tabs.shift()?.close({ runBeforeUnload: false });
   await client.publish("room", "3");
   await allHave("1", "2", "3");
@@ -90,7 +90,7 @@ it("ten tabs read through one connection, and go on when tabs and the node go", 
   expect(await openStreams("room")).toBe(1);
 });
 
-it("tabs that began at different places come together though nothing is published", {
+it("tabs that subscribe from different positions merge into one connection, even while the topic is idle", {
   timeout: 120_000,
 }, async () => {
   await client.publish("quiet", "kept", { retain: true });
@@ -107,7 +107,7 @@ it("tabs that began at different places come together though nothing is publishe
   expect(await Promise.all(tabs.map(textsIn))).toEqual([["new"], ["new"], ["new"], ["kept", "new"]]);
 });
 
-it("tabs that may have no channels, as where a site may keep nothing, read each for itself", async () => {
+it("when BroadcastChannel is blocked, each tab opens its own connection", async () => {
   const block = `globalThis.BroadcastChannel = class {
     constructor() { throw new DOMException("The operation is insecure.", "SecurityError"); }
   };`;
@@ -117,7 +117,7 @@ it("tabs that may have no channels, as where a site may keep nothing, read each 
   for (const tab of tabs) await expect.poll(() => textsIn(tab)).toEqual(["1"]);
 });
 
-it("a page of another origin follows a ticket, and the last messages of a topic", async () => {
+it("a cross-origin page receives a topic's last two messages, with and without a ticket", async () => {
   await client.publishBatch("answer", ["1", "2", "3"], { end: true, retain: true });
   const ticket = await client.createTicket("answer");
   const tab = await openTab("answer", { last: 2, retained: true, presence: "reading/1" });
@@ -134,7 +134,7 @@ it("a page of another origin follows a ticket, and the last messages of a topic"
   await tab.close();
 });
 
-it("a page publishes a job with a delay, and works it off", async () => {
+it("a page publishes a delayed job, then consumes, retries and completes it", async () => {
   await addConsumer(urlOf(server), "jobs");
   const page = await browser().newPage();
   await page.goto(pages.origin);

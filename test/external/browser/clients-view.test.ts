@@ -1,4 +1,4 @@
-/** The dashboard's tab Clients in a real browser, on a house with some devices in trouble. Pictures are left in test-output/dashboard. */
+/** Tests the dashboard's Clients tab with connected and refused devices. Screenshots go to test-output/dashboard. */
 import { join } from "node:path";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import type { Page } from "playwright-core";
@@ -93,7 +93,7 @@ async function confirm(within: Pick<Page, "getByRole">, name: string): Promise<v
   await page.getByRole("dialog").getByRole("button", { name }).click();
 }
 
-it("finds the reason of a refused device by a part of its name", async () => {
+it("searching for part of a refused device's name finds it, and shows why it was refused", async () => {
   await open();
   await page.getByRole("searchbox").pressSequentially("Porch");
   await expect.poll(listed, PATIENCE).toEqual(["porch-lamp"]);
@@ -106,7 +106,7 @@ it("finds the reason of a refused device by a part of its name", async () => {
   expect(await page.getByRole("searchbox").inputValue()).toBe("Porch");
 });
 
-it("finds the reason of a device that another node refused", async () => {
+it("a device that another node refused is listed with that node and the reason", async () => {
   const first = await autoClose(startTestNode({ peerPort: await freePort() }));
   const second = await startTestNode({ nodeId: "2", joinUrl: first.url, peerPort: await freePort() });
   onTestFinished(() => second.close());
@@ -128,7 +128,7 @@ it("finds the reason of a device that another node refused", async () => {
   await shows(".client-events small", "node 2");
 });
 
-it("lists the refused clients alone, and keeps that choice when the order changes", async () => {
+it("the Refused filter lists only refused clients, and stays selected when the sort order changes", async () => {
   await open();
   await page.getByRole("link", { name: "Refused" }).click();
   await page.getByRole("link", { name: "Client", exact: true }).click();
@@ -136,14 +136,14 @@ it("lists the refused clients alone, and keeps that choice when the order change
   expect(page.url()).toContain("search=is%3Arefused&sort=id");
 });
 
-it("says what to check for a name that was never seen", async () => {
+it("searching for a client id that never connected leads to troubleshooting advice", async () => {
   await open({ search: "garage-door" });
   await page.getByRole("link", { name: "Why is garage-door not connecting?" }).click();
   await shows(".diagnosis", "Check the spelling of the id");
   await shows("[aria-labelledby=refused]", "porch-lamp");
 });
 
-it("shows a hostile id and topic as text", async () => {
+it("markup in a client id and a topic is shown as text", async () => {
   await open();
   await page.getByRole("link", { name: HOSTILE }).click();
   await shows("h2", HOSTILE);
@@ -157,7 +157,7 @@ it.each([
   ["refused", { client: "shelly-plug-7C87CE" }, ".diagnosis", "does not exist"],
   ["long", { client: HOSTILE }, ".client-events", "It connected."],
   ["unknown", { client: "garage-door" }, "tbody", "unknown user"],
-])("the view %s passes axe, and fits a desk and a phone", async (name, query, selector, text) => {
+])("the %s view passes axe, and fits a desktop and a phone window", async (name, query, selector, text) => {
   await open(query);
   await shows(selector, text);
   for (const [size, colorScheme] of [
@@ -176,7 +176,7 @@ it.each([
   expect(said).toEqual([]);
 });
 
-it("offers a monitor no action, and no topic beyond the grants", async () => {
+it("a reader of $SYS sees no action buttons, and only the topics that their grants allow", async () => {
   const watcher = await root.addUser("watcher");
   for (const filter of ["$SYS/#", "house/time"]) await root.grant("watcher", ["read"], filter);
   await page.setExtraHTTPHeaders({ authorization: basic(watcher) });
@@ -186,7 +186,7 @@ it("offers a monitor no action, and no topic beyond the grants", async () => {
   expect(await page.locator("main button").count()).toBe(0);
 });
 
-it("disconnects a client, which comes back, and forgets a session", async () => {
+it("Disconnect closes a client's connection, and Forget deletes an offline session", async () => {
   const isBack = new Promise((resolve) => thermometer.once("connect", resolve));
   await open();
   await confirm(rowOf("thermometer"), "Disconnect");
@@ -195,7 +195,7 @@ it("disconnects a client, which comes back, and forgets a session", async () => 
   await shows("[role=status]", "forgot garden-valve");
 });
 
-it("ends a client whose id is no path, and one that has the id of a stream", async () => {
+it("an MQTT client whose id is a dot segment or an SSE stream's id can be disconnected, and the stream stays open", async () => {
   const headers = { authorization: basic(root.account) };
   const stream = await fetch(`${home()}topics/none/stream`, { headers });
   onTestFinished(() => stream.body?.cancel());

@@ -25,7 +25,7 @@ it.each([undefined, "http://pi.example"])(
   },
 );
 
-it("says why there is no backup", async () => {
+it("a failed backup download shows its cause: no administrator, no leader, or a reset connection", async () => {
   const ui = await start();
   const { page } = ui;
   await ui.visit("cluster");

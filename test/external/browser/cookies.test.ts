@@ -1,4 +1,4 @@
-/** The client in tabs of another origin of the node's site, while the cookie changes under their shared connections. */
+/** Tests cookie logins in cross-origin, same-site tabs that share a connection while the cookie changes. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";
@@ -45,7 +45,7 @@ async function openTab(options: ClientOptions = { withCredentials: true }): Prom
 const logIn = (tab: Page, { user, password }: Account): Promise<unknown> =>
   tab.evaluate(`jangada.logIn("${user}", "${password}")`);
 
-/** Resolves when it is open or refused. `got` has the topics of the messages, and then the code of the error. */
+/** Resolves once the subscription opens or fails. `got` collects each message's topic, then any error code. */
 const subscribe = (tab: Page, filter: string, options = {}): Promise<unknown> =>
   tab.evaluate(`new Promise(async (onConnection) => {
     const list = got["${filter}"] = [];
@@ -59,7 +59,7 @@ const subscribe = (tab: Page, filter: string, options = {}): Promise<unknown> =>
 const has = (tab: Page, got: object): Promise<void> =>
   expect.poll(() => tab.evaluate("got"), PATIENCE).toEqual(got);
 
-it("tabs share a login and a connection; a refusal, a revocation and a logout end only what they concern", async () => {
+it("in tabs that share a connection, a refusal, a revocation and a logout end only the affected subscriptions", async () => {
   const tabs = [await openTab(), await openTab()] as const;
   await logIn(tabs[0], ana);
   for (const tab of tabs)
@@ -70,7 +70,7 @@ it("tabs share a login and a connection; a refusal, a revocation and a logout en
   for (const tab of tabs) await has(tab, { ...refused, "a/ana": ["a/ana"], "a/all": [] });
   await expect.poll(() => admin.readersOf("a/ana"), PATIENCE).toEqual(["ana"]);
 
-  // The public message comes while no tab has a stream, and before any has had one.
+  // The public message is published before any subscriber has had a message, while the streams are reconnecting.
   let published: Promise<void> | undefined;
   await browser().route(/stream\?topic=a%2Fall/, async (route) => {
     published ??= publish("a/all");
@@ -83,7 +83,7 @@ it("tabs share a login and a connection; a refusal, a revocation and a logout en
   await browser().unrouteAll();
 });
 
-it("a cookie that was changed without the client never joins, or feeds, the stream of the earlier user", async () => {
+it("when the cookie changes outside the client, a new tab does not share the previous user's stream", async () => {
   const setCookie = (data: Account) => browser().request.post(`${node.url}/login`, { data });
   const replay = async (options?: ClientOptions): Promise<Page> => {
     const tab = await openTab(options);
@@ -106,7 +106,7 @@ it("a cookie that was changed without the client never joins, or feeds, the stre
   await has(await replay(), { "b/#": ["b/ana", "b/all"] });
 });
 
-it("a subscription works where a proxy does not pass on /login", async () => {
+it("a subscription works when requests to /login are blocked", async () => {
   const tab = await openTab();
   await tab.route("**/login", (route) => route.abort());
   await subscribe(tab, "c/all");
@@ -114,6 +114,6 @@ it("a subscription works where a proxy does not pass on /login", async () => {
   await has(tab, { "c/all": ["c/all"] });
 });
 
-it("a login whose cookie the browser drops says so", async () => {
+it("logging in across origins without withCredentials fails with an error that names the option", async () => {
   await expect(logIn(await openTab({}), ana)).rejects.toThrow("needs withCredentials");
 });

@@ -80,18 +80,21 @@ it.each([
   ["#", { last: 10 }, FIVE_YEARS_MS, "devices/küche/#"],
   ["devices/+/heat", { age: "forever" }, null, "devices/küche/#"],
   ["#", { age: "forever", bytes: "2GiB" }, null, "#"],
-])("extends the retention of %s, %j, and never shortens it", async (existing, limits, ageMs, filter) => {
-  const ui = await start();
-  const admin = await ui.logIn();
-  await admin.ask("PUT", `/retention?filter=${encodeURIComponent(existing)}`, limits);
-  await ui.visit("clients");
-  await ui.tap("Add a device");
-  await ui.fill({ Name: "küche" });
-  await ui.tap("Add");
-  await ui.tap("Done");
-  const retention = await admin.ask("GET", "/retention/why?topic=devices/küche/heat");
-  expect(retention).toMatchObject({ ageMs, last: null, rule: { filter, bytes: expect.any(Number) } });
-});
+])(
+  "with a retention rule for %s of %j, adding a device extends its retention and never shortens it",
+  async (existing, limits, ageMs, filter) => {
+    const ui = await start();
+    const admin = await ui.logIn();
+    await admin.ask("PUT", `/retention?filter=${encodeURIComponent(existing)}`, limits);
+    await ui.visit("clients");
+    await ui.tap("Add a device");
+    await ui.fill({ Name: "küche" });
+    await ui.tap("Add");
+    await ui.tap("Done");
+    const retention = await admin.ask("GET", "/retention/why?topic=devices/küche/heat");
+    expect(retention).toMatchObject({ ageMs, last: null, rule: { filter, bytes: expect.any(Number) } });
+  },
+);
 
 it("grants a Shelly's RPC replies and sets a retention rule only on request", async () => {
   const ui = await start();

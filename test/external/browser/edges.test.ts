@@ -1,4 +1,4 @@
-/** The dashboard of an edge in a real browser, on a node with workers and two edges. Pictures are left in test-output/dashboard. */
+/** Tests the dashboard that an edge serves. Screenshots go to test-output/dashboard. */
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
@@ -55,7 +55,7 @@ it("lists the edges and the workers, counts the clients of all, and disconnects 
   expect(said).toEqual([]);
 });
 
-it("an edge's first screen charts the field that changes", async () => {
+it("an edge's home page suggests a chart of the field whose value changes", async () => {
   const edge = await edgeOf([await started({})]);
   const sensor = await clientAt(edge, { clientId: "sensor" });
   for (const co2 of [400, 410])

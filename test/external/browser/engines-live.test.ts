@@ -1,4 +1,4 @@
-/** A plain EventSource in all three engines: twenty tabs over HTTPS, and a page of another site that follows by a ticket while its node dies. */
+/** Tests a plain EventSource in Chromium, WebKit and Firefox: many tabs over HTTPS, and tickets across sites. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
@@ -30,7 +30,7 @@ function followScript(newUrl: string): string {
 
 const directory = temporaryDirectory("engines-live");
 let pages: Awaited<ReturnType<typeof servePage>>;
-/** `localhost` is another site than the nodes' 127.0.0.1. No node names it in `--cors-origins`. */
+/** Browsers treat `localhost` and the nodes' 127.0.0.1 as different sites. It is not in `--cors-origins`. */
 let otherSite: string;
 let cluster: Cluster;
 let front: Front;
@@ -104,7 +104,9 @@ describe.each(ENGINES)("in %s", (engine) => {
     return tab;
   }
 
-  it("twenty tabs over HTTPS each get a message, and a POST goes through", { timeout: 300_000 }, async () => {
+  it("twenty tabs over HTTPS each hold a stream, a POST still succeeds, and all tabs get the message", {
+    timeout: 300_000,
+  }, async () => {
     const { https, close } = await startTlsNode({ tlsClientCa: null });
     onTestFinished(close);
     const tabs: Tab[] = [];
@@ -119,7 +121,7 @@ describe.each(ENGINES)("in %s", (engine) => {
       await expect.poll(() => tab.run("[texts, errors]"), BACK).toEqual([["to all"], 0]);
   });
 
-  it("a page of another site follows a private topic by a ticket, through a proxy, across its node's death", async () => {
+  it("a cross-site page with a ticket misses no message when its node behind a proxy is killed", async () => {
     const topic = `private/proxy/${engine}`;
     const tab = await open(otherSite);
     await listen(tab, await ticketAt(`http://${front.address}`, topic));
@@ -134,7 +136,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => tab.run("texts"), BACK).toEqual(["before", "meanwhile", "after"]);
   });
 
-  it("at one node's own address a plain EventSource waits for it, except in Firefox; the manual's lines always go on", async () => {
+  it("when a directly addressed node restarts, the manual's script resumes, and so does an EventSource except in Firefox", async () => {
     const topic = `private/direct/${engine}`;
     const node = cluster.node(3);
     const url = await ticketAt(urlOf(node), topic);
@@ -155,7 +157,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => tab.run("[texts, source.readyState]"), BACK).toEqual(plain);
   });
 
-  it("the manual's lines take a new ticket when one has expired, and miss nothing", async () => {
+  it("when a ticket expires, the manual's script fetches a new one and misses no message", async () => {
     const topic = `private/expiry/${engine}`;
     const tab = await open(otherSite);
     const home = `http://${front.address}`;
@@ -168,7 +170,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => tab.run("followed"), BACK).toEqual(["between"]);
   });
 
-  it("/login tells a page of another site that its cookie will not be sent, which is true", async () => {
+  it("a cross-site POST /login warns that the cookie will not be sent, and the next request is anonymous", async () => {
     const { node, close } = await startTlsNode({ corsOrigins: [otherSite] });
     onTestFinished(close);
     const { url, account } = await Admin.close(`http://${node.http}`);

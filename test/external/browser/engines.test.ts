@@ -1,6 +1,6 @@
 /**
- * Pages in browsers of all three engines, at three nodes that die under them: each message comes once, whatever the page follows by. Pages of another origin,
- * the client, MQTT.js, the chat and the dashboard.
+ * Tests EventSource, the JavaScript client, MQTT.js, the chat and the dashboard in Chromium, WebKit and Firefox. Each
+ * message must arrive exactly once, even when a node of the cluster is killed.
  */
 import type { Server } from "node:http";
 import mqtt from "mqtt";
@@ -21,13 +21,13 @@ import { serveClientPage } from "./client-page.js";
 import type { Browser, Tab } from "./engines/browser.js";
 import { ENGINES, startBrowser } from "./engines/engines.js";
 
-/** A node that starts again, and a browser that waits a little longer each time. */
+/** This timeout allows for a node's restart and for the browser's reconnection backoff. */
 const BACK = { timeout: 45_000 } as const;
 
 const directory = temporaryDirectory("engines");
 let pages: { readonly server: Server; readonly origin: string };
 let cluster: Cluster;
-/** A node of its own, with users. */
+/** A separate node that has users, and so requires authentication. */
 let closed: TestNode;
 let admin: Admin;
 beforeAll(async () => {
@@ -45,13 +45,13 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-/** A node that does not lead, so that publishing goes on without it, and a client of the others. */
+/** Returns a follower, which can be killed without an election, and a client of the other nodes. */
 async function oneAndOthers(): Promise<{ readonly node: ClusterNode; readonly others: Jangada }> {
   const node = await cluster.follower();
   return { node, others: new Jangada(cluster.nodes.filter((other) => other !== node).map(urlOf)) };
 }
 
-/** A node that starts and is asked twice meanwhile. */
+/** Imitates a node that is still starting: refuses two requests on the port, and then stops listening. */
 async function refuseTwice(port: number): Promise<void> {
   const listener = new HttpListener({
     host: "127.0.0.1",
@@ -74,7 +74,7 @@ async function refuseTwice(port: number): Promise<void> {
   listener.abandon();
 }
 
-/** Ends the connections of streams of a topic; gives how many there were. */
+/** Disconnects the SSE streams of a topic, and returns their number. */
 async function cutOff(node: ClusterNode, topic: string): Promise<number> {
   const answer = await fetch(`${urlOf(node)}/clients`);
   const { clients } = (await answer.json()) as {
@@ -87,7 +87,7 @@ async function cutOff(node: ClusterNode, topic: string): Promise<number> {
   return streams.length;
 }
 
-/** Follows streams in a page; resolves when they are open. Their payloads are kept by name. */
+/** Opens named streams in a tab, and resolves once all are open. `payloads` collects their messages by name. */
 async function follow(tab: Tab, streams: Readonly<Record<string, string>>): Promise<void> {
   await tab.add(`
     window.payloads = {};
@@ -101,8 +101,8 @@ async function follow(tab: Tab, streams: Readonly<Record<string, string>>): Prom
 }
 
 /**
- * As a page of another origin has to: where nothing listens at its address, Firefox closes such an EventSource for good. A new one goes on behind the last
- * event of any name.
+ * A script that follows a cross-origin stream. Firefox closes a cross-origin EventSource permanently when its
+ * connection is refused, so the script opens a new one that resumes from the last event id.
  */
 const FOLLOW_ANYWHERE = `function follow(url, onText, lastEventId = "") {
   const source = new EventSource(url + "?lastEventId=" + lastEventId);
@@ -122,10 +122,10 @@ describe.each(ENGINES)("in %s", (engine) => {
   });
   afterAll(() => browser?.close());
 
-  it("a page on quiet topics gets what is published while its node is dead, once", async () => {
+  it("streams of idle topics receive a message published during their node's downtime exactly once", async () => {
     const { node, others } = await oneAndOthers();
     const quiet = `/topics/quiet%2F${engine}`;
-    // Of the node's own origin: Firefox closes an EventSource of another one for good when nothing listens there.
+    // The page is same-origin, because Firefox never retries a refused cross-origin EventSource.
     const tab = await browser.open(`${urlOf(node)}/metrics`);
     const streams = {
       topic: `${quiet}/stream`,
@@ -147,7 +147,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await tab.close();
   });
 
-  it("a page of another origin talks with MQTT clients, and misses nothing when its connection or its node ends", async () => {
+  it("a cross-origin page exchanges messages with an MQTT client, and misses none after a disconnect or a restart", async () => {
     const { node, others } = await oneAndOthers();
     const topic = `praça/${engine}`;
     const path = `${urlOf(node)}/topics/${encodeURIComponent(topic)}`;
@@ -175,7 +175,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await tab.close();
   });
 
-  it("tabs with the client share a connection, and go on at other nodes when tabs and nodes go", async () => {
+  it("two tabs with the JavaScript client miss no message when their node is killed and one tab closes", async () => {
     const { node, others } = await oneAndOthers();
     const topic = `client/${engine}`;
     const urls = [node, ...cluster.nodes.filter((other) => other !== node)].map(urlOf);
@@ -202,7 +202,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await node.start();
   });
 
-  it("MQTT.js in a page gets over WebSocket what it and others publish", async () => {
+  it("MQTT.js over WebSocket receives its own messages and those published over HTTP", async () => {
     const node = await cluster.leader();
     const topic = `socket/${engine}`;
     const tab = await browser.open(pages.origin);
@@ -220,7 +220,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await tab.close();
   });
 
-  it("the chat and the dashboard show each other what is said", async () => {
+  it("a message sent from the chat page appears in the chat and in the dashboard", async () => {
     const home = urlOf(cluster.nodes[0]!);
     const chat = await browser.open(`${home}/chat#${engine}`);
     await chat.type("Who are you?", "bia");
@@ -238,7 +238,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await chat.close();
   });
 
-  it("the dashboard, the chat and an EventSource work logged in, and not after the logout", async () => {
+  it("a login cookie authenticates the dashboard, the chat and an EventSource until the logout", async () => {
     const topic = `chat/${engine}/said`;
     const { user, password } = await admin.addUser(engine, `chat/${engine}/#`);
     const dashboard = await browser.open(`${closed.url}/#/messages?topic=${topic}`);
@@ -262,7 +262,7 @@ describe.each(ENGINES)("in %s", (engine) => {
 
     await chat.click("Log out");
     for (const tab of [chat, dashboard]) await expect.poll(() => tab.text("h2"), BACK).toBe("Log in");
-    // In another tab's process the cookie may go a little later.
+    // Another tab's process may see the cookie's removal slightly later.
     await expect.poll(() => plain.run(listen), BACK).toBe("error");
     const login = {
       method: "POST",

@@ -57,7 +57,7 @@ async function expectUsable(page: Page): Promise<void> {
   expect(await brokenRules(page)).toEqual([]);
 }
 
-it("notifications reach one user on another site, whose tabs are one presence", async () => {
+it("the notifications example delivers only to the addressed user, and counts a user's tabs as one presence", async () => {
   const { site, node } = await start("notifications");
   expect(new URL(site).hostname).not.toBe(new URL(node).hostname);
   const logIn = async (name: string): Promise<Page> => {
@@ -89,7 +89,7 @@ it("notifications reach one user on another site, whose tabs are one presence", 
   }
   await expectUsable(ana);
 
-  // A stream is in order, so Ana's notifications would have come before this one.
+  // Streams are ordered, so if Ana's notifications had leaked to Bia, they would arrive before this one.
   await ana.close();
   await notify(second, "bia", "thanks");
   await items(bia, "inbox").toEqual(["Ana: thanks"]);
@@ -103,7 +103,7 @@ it("notifications reach one user on another site, whose tabs are one presence", 
   await items(bia, "online").toEqual(["Bia"]);
   expect(await bia.evaluate("lists")).toEqual(["Ana,Bia", "Bia"]);
 
-  // The node refuses this ticket as it does an expired one, and the page asks for the next.
+  // The node rejects this ticket like an expired one, so the page must fetch a new ticket.
   const json = { name: "Bia", url: `${node}/stream?ticket=old` };
   await bia.route("**/ticket", (route) => route.fulfill({ json }), { times: 1 });
   await bia.reload();
@@ -111,7 +111,7 @@ it("notifications reach one user on another site, whose tabs are one presence", 
   await items(bia, "inbox").toEqual(["Ana: thanks"]);
 });
 
-it("htmx brings two topics of one stream to two lists, as text", async () => {
+it("the htmx example fills two lists from two topics of one stream, and shows markup as text", async () => {
   const { site, node } = await start("htmx");
   const browser = await browserForTest();
   const { page: reader, said } = await newPage(browser);
@@ -143,7 +143,7 @@ it("htmx brings two topics of one stream to two lists, as text", async () => {
   expect(forged.status).toBe(401);
 });
 
-it("a node stops an EventSource that stays open after the end of its stream", async () => {
+it("an EventSource that reconnects after the end of its stream gets a 204, and closes", async () => {
   const { server, origin } = await servePage();
   onTestFinished(() => void server.close());
   const node = await autoClose(startTestNode({ corsOrigins: [origin] }));

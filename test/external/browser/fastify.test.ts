@@ -15,7 +15,7 @@ const PAGE = `<script>
 </script>`;
 
 it.each(ENGINES)(
-  "%s resumes before its first message, reads text as text, and stops at the end",
+  "in %s, an EventSource resumes before its first message, gets no injected event, and closes at the end",
   async (engine) => {
     const broker = await autoClose(startBroker());
     let logout = new AbortController();

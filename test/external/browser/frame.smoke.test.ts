@@ -1,6 +1,6 @@
 /**
- * The dashboard's frame and its Cluster tab in a real browser. Every tab is judged by axe on a desk and on a phone, and
- * none may write to the console.
+ * Tests the dashboard's navigation and its Cluster tab in Chromium. Every tab must pass axe's accessibility checks in
+ * a desktop and a phone window, and must not write to the console.
  */
 import { join } from "node:path";
 import mqtt from "mqtt";
@@ -61,7 +61,7 @@ async function open(view: string, at = home()): Promise<void> {
 
 const currentTab = (): Promise<string | null> => page.locator("header [aria-current]").textContent();
 
-/** What each tab shows once its answers have come. */
+/** Text that each tab shows once its data has loaded. */
 const LOADED = {
   topics: "room",
   clients: "thermometer",
@@ -70,7 +70,7 @@ const LOADED = {
   access: "This node is open",
 };
 
-it.each(VIEWS)("%s can be read by everybody, on a desk and on a phone", async (view) => {
+it.each(VIEWS)("the %s tab passes axe, and fits a desktop and a phone window", async (view) => {
   await open(view);
   await expect.poll(() => page.locator("main").textContent(), PATIENCE).toContain(LOADED[view]);
   for (const [size, colorScheme] of [
@@ -86,7 +86,7 @@ it.each(VIEWS)("%s can be read by everybody, on a desk and on a phone", async (v
   expect(said).toEqual([]);
 });
 
-it("opens on the topics, and leads the addresses of the former views to their successors", async () => {
+it("the dashboard opens on Topics, and URLs of older releases lead to the matching tabs", async () => {
   for (const [address, tab, text] of [
     ["", "Topics", "room"],
     ["overview", "Cluster", "Busiest publishers"],
@@ -102,7 +102,7 @@ it("opens on the topics, and leads the addresses of the former views to their su
   expect(said).toEqual([]);
 });
 
-it("has one row above the content on a phone, and the rest in a menu", async () => {
+it("on a phone, the header is one row and the other links are in a menu", async () => {
   await page.setViewportSize(PHONE);
   await open("work");
   expect((await page.locator("main").boundingBox())?.y).toBeLessThan(50);
@@ -115,7 +115,7 @@ it("has one row above the content on a phone, and the rest in a menu", async () 
   expect(await pixelsTooWide(page)).toBe(0);
 });
 
-it("counts a problem on another tab, and leads from the problem to its consumer", async () => {
+it("a paused consumer is counted as a problem in the navigation, and the problem links to the consumer", async () => {
   const change = (method: string, body: object): Promise<Response> =>
     fetch(`${home()}consumers/printer`, {
       method,
@@ -133,10 +133,10 @@ it("counts a problem on another tab, and leads from the problem to its consumer"
 });
 
 it.each(["topics?topic=room%2F1", "clients", "work", "cluster"])(
-  "%s asks nothing while its tab is hidden",
+  "the view %s sends no requests while its browser tab is hidden",
   async (view) => {
     await page.clock.install();
-    // A headless browser hides no tab. A request counts from its call to its answer.
+    // Headless tabs are never hidden, so fake `document.hidden`. `waiting` counts the requests in flight.
     await page.addInitScript(`{
     const original = fetch;
     Object.assign(globalThis, { isHidden: false, asked: 0, waiting: 0 });
@@ -153,7 +153,7 @@ it.each(["topics?topic=room%2F1", "clients", "work", "cluster"])(
     };
     await open(view);
     await setHidden(true);
-    // A round of several requests that had begun may still end.
+    // A refresh that had already started may still send its remaining requests.
     await expect.poll(askedDuringAMinute, PATIENCE).toBe(0);
     expect(await askedDuringAMinute()).toBe(0);
     await setHidden(false);
@@ -161,7 +161,7 @@ it.each(["topics?topic=room%2F1", "clients", "work", "cluster"])(
   },
 );
 
-it("ranks a busy client first and keeps the end of its name in sight", async () => {
+it("a busy client is ranked first, and the end of its long id stays visible on a phone", async () => {
   const clientId = `${LONG}42`;
   const busy = await mqtt.connectAsync(`mqtt://${server.mqtt.host}:${server.mqtt.port}`, { clientId });
   const publishing = setInterval(() => busy.publish("work", "x"), 10);
@@ -181,7 +181,7 @@ it("ranks a busy client first and keeps the end of its name in sight", async () 
   expect(said).toEqual([]);
 });
 
-it("shows problems, trends and a member's progress as text, and works below a proxy's path", async () => {
+it("behind a proxy's path prefix, the Cluster tab shows problems, lag trends and catch-up progress", async () => {
   const topics = [`${LONG}17`];
   const problem = {
     kind: "member_returning",
@@ -220,7 +220,7 @@ it("shows problems, trends and a member's progress as text, and works below a pr
   await page.unrouteAll({ behavior: "wait" });
 });
 
-it("tells no figures of others that nobody knows: without a leader, how far each node is; and says so on every tab", async () => {
+it("without a leader, the members' log and lag columns are blank, and other tabs show a warning", async () => {
   const directory = temporaryDirectory("dashboard-cluster");
   const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory) });
   try {

@@ -5,7 +5,7 @@ import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { browserForTest, newPage, PATIENCE, servePage } from "./support.js";
 
-it("the scripts of the guide do what it says", async () => {
+it("the guides' scripts for presence, named events, streamed responses and history work as described", async () => {
   const { server, origin } = await servePage();
   onTestFinished(() => void server.close());
   const node = await autoClose(startTestNode({ corsOrigins: [origin] }));
@@ -15,7 +15,7 @@ it("the scripts of the guide do what it says", async () => {
     fetch(`${url}/topic/messages?${query}`, { method: "POST", body });
   const seen = (expression: string) =>
     expect.poll(() => page.evaluate(`look(${JSON.stringify(expression)})`), PATIENCE);
-  /** Afterwards `seen` can read the script's variables, and `heard` has the data of its stream. */
+  /** Runs the script under a heading. `seen` can then read its variables, and `heard` holds its stream's data. */
   const run = async (heading: string): Promise<void> => {
     const [, code] = new RegExp(`^#+ ${heading}$.*?^\`\`\`js$(.*?)^\`\`\`$`, "ms").exec(
       readText("docs/live-pages.md") + readText("docs/presence.md"),

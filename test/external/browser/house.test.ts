@@ -38,7 +38,7 @@ beforeEach(async () => {
   await page.setViewportSize(DESK);
 });
 
-/** What a view has once its answers have come, if that is not a row of a table. */
+/** For each view without a table, a selector that matches once its data has loaded. */
 const LOADED: Readonly<Record<string, string>> = {
   topics: ".tile:nth-child(4) canvas",
   pins: ".tile:nth-child(4) canvas",
@@ -71,7 +71,7 @@ async function open(view: string, names = HOUSE): Promise<void> {
 const textOf = async (selector: string): Promise<string> =>
   (await page.locator(selector).allInnerTexts()).join(" ").replace(/\s+/g, " ");
 
-it("opens on values and charts, with the discovery topics in one row", async () => {
+it("the home page shows values and charts, and collapses the discovery topics into one row", async () => {
   await open("topics");
   expect(await textOf('[data-name^="homeassistant"]')).toBe("homeassistant 121 topics");
   expect(await textOf('[data-name="zigbee2mqtt/Bedroom climate"]')).toMatch(
@@ -84,7 +84,7 @@ it("opens on values and charts, with the discovery topics in one row", async () 
   expect([await brokenRules(page), said]).toEqual([[], []]);
 });
 
-it("charts three weeks of a changing field on the first screen, with a break where the sensor was silent", async () => {
+it("a sensor's page charts three weeks above the fold, with a gap where the sensor sent nothing", async () => {
   await open("sensor");
   await expect.poll(() => page.getByLabel("Field").inputValue()).toBe("temperature");
   const days = "Math.round((plot.data[0].at(-2) - plot.data[0][1]) / 86400)";
@@ -97,7 +97,7 @@ it("charts three weeks of a changing field on the first screen, with a break whe
   expect(said).toEqual([]);
 });
 
-it("draws a door from the beginning of the range, where it has not changed yet", async () => {
+it("a door's chart starts at the beginning of the range, before the door's first change", async () => {
   await open("doors");
   await expect.poll(() => page.evaluate("plot.data[0][1] - plot.data[0][0]")).toBeLessThan(1);
 });
@@ -109,7 +109,7 @@ it("charts the node's last day in a browser whose clock is a year ahead", async 
   expect(await page.evaluate("plot.data[0].length")).toBeGreaterThan(40);
 });
 
-it("shows a topic's retention with its rule, and each rule with its use and reach", async () => {
+it("a topic's page names its retention rule, and the Cluster tab shows each rule's usage and oldest data", async () => {
   await open("sensor");
   await expect
     .poll(() => textOf(".retention"))
@@ -121,7 +121,7 @@ it("shows a topic's retention with its rule, and each rule with its use and reac
   expect([await brokenRules(page), said]).toEqual([[], []]);
 });
 
-it("adds, edits and removes a retention rule, and asks before messages go", async () => {
+it("retention rules can be added, edited and removed, and a change that deletes messages needs confirmation", async () => {
   await open("cluster");
   const press = (name: string) => page.getByRole("button", { name, exact: true }).last().click();
   const row = () => textOf('[aria-label="Retention rules"] tr:has-text("Office lamp")');
@@ -152,7 +152,7 @@ it("adds, edits and removes a retention rule, and asks before messages go", asyn
   await expect.poll(row).toBe("");
 });
 
-it("the check for clipping finds a box that scrolls, one that cuts, and one that sticks out", async () => {
+it("clippedParts finds an element that scrolls, one that cuts off its content, and one that overflows", async () => {
   const wide = "x".repeat(40);
   await page.setContent(`<section style="width: 99px"><p style="overflow: auto">${wide}</p>
     <p style="overflow: hidden">${wide}</p><b>${wide}</b><p>fits</p></section>`);

@@ -1,4 +1,4 @@
-/** The app and the commands of docs/live-pages.md, saved and typed as a reader would. guide-scripts.test.ts runs the page's shorter scripts. */
+/** Runs the app and the commands of docs/live-pages.md. guide-scripts.test.ts runs the page's shorter scripts. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
@@ -18,7 +18,7 @@ const online = (page: Page) =>
   expect.poll(async () => (await page.textContent("#online"))?.split(", ").sort(), PATIENCE);
 const inbox = (page: Page) => expect.poll(() => page.locator("#inbox li").allTextContents(), PATIENCE);
 
-it("the app shows who is online and each user's own notifications, at an open and at a closed node", async () => {
+it("the app shows who is online and each user's own notifications, with and without authentication", async () => {
   const shell = await Shell.open();
   writeFileSync(join(shell.folder, "server.mjs"), shell.localised(firstBlock("js")));
   writeFileSync(join(shell.folder, "index.html"), shell.localised(firstBlock("html")));
@@ -45,7 +45,7 @@ it("the app shows who is online and each user's own notifications, at an open an
   await online(ana).toEqual(["ana"]);
 });
 
-it("the other commands hold a presence and make a ticket", async () => {
+it("the guides' other commands announce a presence and create a ticket", async () => {
   const pages = GUIDE + readText("docs/presence.md") + readText("docs/tickets.md");
   const others = commandsIn(pages).filter(({ section }) => section !== APP && section !== PRIVATE);
   expect(others.map(({ section }) => section)).toEqual(["Announcing presence", "Creating a ticket"]);

@@ -1,7 +1,4 @@
-/**
- * MQTT in a real browser, over WebSocket: MQTT.js as a page loads it, from an origin that is let in; and a page that is not let in, which gets
- * no connection at all.
- */
+/** Tests MQTT.js over WebSocket in Chromium, from an allowed origin and from one that is not allowed. */
 import type { Server as HttpServer } from "node:http";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
@@ -17,7 +14,7 @@ const TOPIC = "praça/mqtt";
 const BUNDLE = join(dirname(createRequire(import.meta.url).resolve("mqtt/package.json")), "dist/mqtt.min.js");
 const RECONNECT_TIMEOUT_MS = 30_000;
 
-/** A message as the page got it. */
+/** A message that the page has received. */
 interface Received {
   readonly payload: string;
   readonly qos: number;
@@ -25,10 +22,10 @@ interface Received {
 }
 
 declare global {
-  /** What the bundle makes. */
+  /** The global that the MQTT.js bundle defines. */
   var mqtt: { connect(url: string, options: object): MqttClient };
   var mqttReceived: Received[];
-  /** Session Present of each CONNACK. */
+  /** The Session Present flag of each CONNACK. */
   var mqttConnected: boolean[];
   var mqttClient: MqttClient;
 }
@@ -43,7 +40,7 @@ async function publishOverHttp(server: Server, payload: string): Promise<void> {
   expect(answer.status).toBe(201);
 }
 
-/** Connects MQTT.js in the page, with a session that outlives its connections, and subscribes. */
+/** Connects MQTT.js in the page with a persistent session, and subscribes. */
 async function connectInPage(page: Page, server: Server): Promise<void> {
   await page.addScriptTag({ path: BUNDLE });
   await page.evaluate(
@@ -114,7 +111,7 @@ describe("MQTT.js in a browser", () => {
     removeDirectory(dataDir);
   });
 
-  it("gets what HTTP publishes, with its properties, and its own of every QoS", async () => {
+  it("receives an HTTP publish with its user properties, and its own messages at every QoS", async () => {
     await publishOverHttp(server, "olá");
     await waitForCount(page, 1);
     expect(await page.evaluate(() => globalThis.mqttReceived)).toEqual([
@@ -128,7 +125,7 @@ describe("MQTT.js in a browser", () => {
     expect((await payloadsIn(page)).sort()).toEqual(["olá", "own 0", "own 1", "own 2"]);
   });
 
-  it("a burst goes through, in order", async () => {
+  it("receives a burst of 500 QoS 2 messages in order", async () => {
     const count = 500;
     await page.evaluate(
       async ([topic, messages]) => {
@@ -143,7 +140,7 @@ describe("MQTT.js in a browser", () => {
     expect(await payloadsIn(page)).toEqual(Array.from({ length: count }, (_, i) => `burst ${i}`));
   });
 
-  it("finds its session again after kill -9, with everything once", async () => {
+  it("resumes its session after kill -9 of the node, and receives each message once", async () => {
     await page.evaluate(() => {
       globalThis.mqttReceived = [];
     });
@@ -160,7 +157,7 @@ describe("MQTT.js in a browser", () => {
     expect((await page.evaluate(() => globalThis.mqttConnected)).slice(1)).toEqual([true]);
   });
 
-  it("of another origin gets no connection", async () => {
+  it("cannot open a WebSocket from an origin that is not in --cors-origins", async () => {
     const stranger = await context().newPage();
     await stranger.goto(await originOfPage());
     const opened = await stranger.evaluate(

@@ -39,7 +39,7 @@ it.each(PRESET_NAMES)("tests, adds and edits a notification for %s, and hides it
   expect(await ui.page.content()).not.toContain(service.token);
 });
 
-it("leads from a new rule to a test and a real notification by keyboard, and warns of a paused one", async () => {
+it("saving a rule offers to set up a notification, which then delivers the alarm, and warns if it is paused", async () => {
   const service = await notificationService("ntfy");
   const ui = await start();
   const { page } = ui;

@@ -70,25 +70,28 @@ it.each<[string, (topic: string) => string]>([
   ["followStream", (topic) => withFollowStream(`${node.url}/topics/${topic}/stream`)],
   ["unshared", (topic) => withClient(topic, { isShared: false })],
   ["shared", (topic) => withClient(topic, {})],
-])("%s: cached pages hold no connection, and a restored page misses nothing", async (topic, script) => {
-  const page = await autoClose(browser.newPage());
-  for (let click = 0; click < 7; click += 1) {
-    await visit(page, script(topic));
-    await expect.poll(() => streamCount(topic)).toBe(1);
-  }
-  await visit(page);
-  await expect.poll(() => streamCount(topic)).toBe(0);
-  await client.publish(topic, "first");
-  await evaluate(page, "history.back()");
-  await textsIn(page).toEqual(["first"]);
+])(
+  "%s: pages in the back/forward cache hold no connection, and a restored page misses no message",
+  async (topic, script) => {
+    const page = await autoClose(browser.newPage());
+    for (let click = 0; click < 7; click += 1) {
+      await visit(page, script(topic));
+      await expect.poll(() => streamCount(topic)).toBe(1);
+    }
+    await visit(page);
+    await expect.poll(() => streamCount(topic)).toBe(0);
+    await client.publish(topic, "first");
+    await evaluate(page, "history.back()");
+    await textsIn(page).toEqual(["first"]);
 
-  await evaluate(page, "history.forward()");
-  await expect.poll(() => streamCount(topic)).toBe(0);
-  await client.publish(topic, "second");
-  await textsIn(page).toEqual([]);
-  await evaluate(page, "history.back()");
-  await textsIn(page).toEqual(["first", "second"]);
-});
+    await evaluate(page, "history.forward()");
+    await expect.poll(() => streamCount(topic)).toBe(0);
+    await client.publish(topic, "second");
+    await textsIn(page).toEqual([]);
+    await evaluate(page, "history.back()");
+    await textsIn(page).toEqual(["first", "second"]);
+  },
+);
 
 it("another tab takes over the connection of a cached page, even if that page was not reading", async () => {
   const context = await autoClose(browser.newContext());
@@ -123,7 +126,7 @@ it("a ticket on another site resumes after being offline, without repeating reta
   await textsIn(page).toEqual(["open", "retained", "before", "open", "after"]);
 });
 
-it("an app on another origin gets cookies and no preflight, through a 502 and until a 401", async () => {
+it("a cross-origin followStream sends cookies without a preflight, retries after a 502 and stops at a 401", async () => {
   const withCors =
     (respond: Deed): Deed =>
     (request, response) => {

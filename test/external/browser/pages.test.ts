@@ -1,6 +1,6 @@
 /**
- * The pages beside the dashboard, on a desk and on a phone: the room to talk in, judged by axe, and the reference, which is Swagger UI's and tries
- * things out on the node. Pictures are left in test-output/pages.
+ * Tests the chat page and the API reference (Swagger UI) in a desktop and a phone window. Screenshots go to
+ * test-output/pages.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -42,9 +42,9 @@ describe.each([
     await page.emulateMedia({ colorScheme });
   });
 
-  it("the chat can be read by everybody", async () => {
+  it("the chat page passes axe and fits the window, before and after joining", async () => {
     await page.goto(addressOf("/chat#sala"));
-    // Who has been here before is let in at once.
+    // Clear the stored name, because a returning user skips the form.
     await page.evaluate("localStorage.clear()");
     await page.reload();
     await page.getByLabel("Who are you?").waitFor();
@@ -60,7 +60,7 @@ describe.each([
     expect(said).toEqual([]);
   });
 
-  it("the reference shows the routes and tries them out", async () => {
+  it("the API reference lists /healthz, and Try it out gets a 200", async () => {
     await page.goto(addressOf("/docs"));
     const health = page.locator(".opblock", { hasText: "/healthz" });
     await health.getByRole("button").first().click();

@@ -61,7 +61,7 @@ async function download(chart: string): Promise<{ name: string; rows: string[] }
   };
 }
 
-/** Returns the position in the window at which a chart of March has the start of a day. */
+/** Returns the window coordinates of the start of a day in a chart of March. */
 async function positionOf(day: number): Promise<{ x: number; y: number }> {
   const { x, y, width, height } = (await page.locator(".u-over").first().boundingBox())!;
   return { x: x + (width * (day - 1)) / 31, y: y + height / 2 };
@@ -91,7 +91,7 @@ it("picks March by keyboard, and downloads its consumption by local days", async
   expect(said).toEqual([]);
 });
 
-it("takes dates and times, steps through the calendar, and goes back", async () => {
+it("the period picker accepts dates and times, steps by day, month and year, and supports the Back button", async () => {
   await open(METER);
   await picker().click();
   await page.getByLabel("First day").fill("2024-04-01");
@@ -124,7 +124,7 @@ it("takes dates and times, steps through the calendar, and goes back", async () 
   expect(said).toEqual([]);
 });
 
-it("totals imported readings on the board, where a drag zooms every chart", async () => {
+it("pinned charts total imported readings, and dragging across one zooms all of them", async () => {
   const pins = ["meter#kWh#?kind=counter", "meter#used#?kind=sum", "gas/+#?kind=counter"];
   await open(pins.map((pin) => `pin=${encodeURIComponent(pin)}`).join("&"));
   await hasValues("5959 kWh", "960", "9140");

@@ -1,4 +1,4 @@
-/** The dashboard's pinned charts, and their address, in a real browser. */
+/** Tests the dashboard's pinned charts, and the URLs that share them, in Chromium. */
 import type { Page } from "playwright-core";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -32,7 +32,7 @@ const openShared = (...pins: string[]): Promise<unknown> =>
   page.goto(`${node.url}/#/topics?${pins.map((pin) => `pin=${encodeURIComponent(pin)}`).join("&")}`);
 const PINNED = ".board > .tiles h3";
 
-it("pins a suggestion and a topic's chart, which stay live, outlast Back and reach another tab", async () => {
+it("pinned charts update live, survive the Back button and appear in another browser tab", async () => {
   await page.goto(node.url);
   await lists(".suggested h3", ["air co2"]);
   await click("Pin air co2");
@@ -56,7 +56,7 @@ it("pins a suggestion and a topic's chart, which stay live, outlast Back and rea
   expect(said).toEqual([]);
 });
 
-it("a shared address leaves the user's pins alone until they are added", async () => {
+it("opening a shared URL does not change the user's pins until they choose to add its charts", async () => {
   await page.goto(node.url);
   await click("Pin air co2");
   await openShared("door", "gone");
@@ -70,7 +70,7 @@ it("a shared address leaves the user's pins alone until they are added", async (
   expect(said).toEqual([]);
 });
 
-it("the names in a shared address stay text, and its charts stand above the tree on a phone", async () => {
+it("markup in a shared URL's names is shown as text, and on a phone its charts appear above the tree", async () => {
   const [topic, key] = ["<img src=x>/a b&field=%2F?", "<img src=x>#1-0:1.8.0&step=1"];
   for (const value of [1, 5]) await client.publish(topic, { [key]: value });
   await page.setViewportSize(PHONE);
@@ -89,7 +89,7 @@ it("the names in a shared address stay text, and its charts stand above the tree
   expect(said).toEqual([]);
 });
 
-it("a shared address outlasts the login, and shows only what the grants allow", async () => {
+it("a shared URL still opens after the login form, and shows only the topics that the grants allow", async () => {
   const admin = await Admin.close(node.url);
   const ana = await admin.addUser("ana", "own/#");
   await admin.grant("ana", "air");
@@ -102,7 +102,7 @@ it("a shared address outlasts the login, and shows only what the grants allow", 
   await lists(".tile :is(strong, .no-plot)", Array(2).fill("You may not read this topic."));
 });
 
-it("pins follow their user to another browser, also those of an older release, and reach no other user", async () => {
+it("pins are stored per user on the node, including those that an older release kept in localStorage", async () => {
   const admin = await Admin.close(node.url);
   const [ana, rui] = [await admin.addUser("ana", "air"), await admin.addUser("rui", "air")];
   const logIn = async ({ user, password }: typeof ana): Promise<void> => {
@@ -125,7 +125,7 @@ it("pins follow their user to another browser, also those of an older release, a
   await lists(PINNED, ["air battery", "air co2"]);
 });
 
-it("draws all rooms by name, a meter's bars and a plug's energy on one axis, where a dead sensor looks dead", async () => {
+it("pinned charts of a filter, a meter and a plug share one time axis, and a silent sensor is marked as overdue", async () => {
   const report = (topic: string, hoursAgo: number, value: number) =>
     fetch(`${node.url}/topic/messages?topic=${topic}`, {
       ...{ method: "POST", body: String(value) },
@@ -157,7 +157,7 @@ it("draws all rooms by name, a meter's bars and a plug's energy on one axis, whe
   expect([await brokenRules(page), await clippedParts(page), said]).toEqual([[], [], []]);
 });
 
-it("says why a visitor's browser without storage cannot pin, and why a field cannot be charted", async () => {
+it("a chart of a missing field, and pinning anonymously without localStorage, each show an explanation", async () => {
   await (await Admin.close(node.url)).grant("@everyone", "air");
   await page.addInitScript(
     'Object.defineProperty(globalThis, "localStorage", { get() { throw new Error("denied"); } })',

@@ -1,7 +1,6 @@
 /**
- * Chromium in the hands of Playwright, and pages for it that each have an origin of their own: for tests that hear the console, play a phone, choose colours,
- * type key by key or change a page before it begins. Playwright does that with no Firefox and no WebKit that Debian has. The tests for every engine
- * are in `engines.test.ts`.
+ * Helpers for the tests that drive Chromium with Playwright, which can read the console, emulate a phone and inject
+ * scripts. Playwright cannot drive Debian's Firefox or WebKit, so `engines/` uses WebDriver for those.
  */
 import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
@@ -14,7 +13,7 @@ import { PATIENCE_MS } from "../../support/until.js";
 
 export { DESK, launchBrowser, PHONE } from "../../../load/lib/browser.js";
 
-/** For `expect.poll` on a busy machine. */
+/** Options for `expect.poll`, with a timeout that allows for a busy machine. */
 export const PATIENCE = { timeout: PATIENCE_MS } as const;
 
 /** Given an empty path, Playwright creates a temporary profile, and removes it when the browser closes. */
@@ -35,7 +34,7 @@ export function browserForSuite(env = process.env): () => BrowserContext {
   return () => browser;
 }
 
-/** A new page that is closed when the test is over, and what it has said to the console, or thrown, since. */
+/** Opens a page that closes when the test ends. `said` collects its console messages and uncaught errors. */
 export async function newPage(
   browser: BrowserContext,
 ): Promise<{ readonly page: Page; readonly said: readonly string[] }> {
@@ -47,7 +46,7 @@ export async function newPage(
   return { page, said };
 }
 
-/** Keeps the page's last uPlot where a test can see it. */
+/** An init script that exposes the page's uPlot charts as `plots`, and the newest one as `plot`. */
 export const PLOT_SPY = `{
   let wrapped;
   globalThis.plots = [];
@@ -61,7 +60,7 @@ export const PLOT_SPY = `{
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
-/** The names of rules that axe finds broken, with the first place of each. */
+/** Returns the accessibility rules that axe finds violated, each with the first offending element. */
 export async function brokenRules(page: Page): Promise<readonly string[]> {
   if (await page.evaluate("globalThis.axe === undefined")) await page.evaluate(AXE);
   return page.evaluate(
@@ -84,9 +83,9 @@ export function clippedParts(page: Page, isWhole = false): Promise<readonly stri
     const [box, style] = [element.getBoundingClientRect(), getComputedStyle(element)];
     if (box.width <= 1 || !element.checkVisibility() || style.clipPath !== "none") return false;
     if (element.closest("${shortened}") !== null) return false;
-    // A row of the tree leaves out the fields that do not fit.
+    // A row of the topic tree deliberately hides the fields that do not fit.
     if (box.top >= element.closest(".tree-fields")?.getBoundingClientRect().bottom - 1) return false;
-    // A dialog lies in the window, whichever card has opened it.
+    // A dialog only has to fit the window, not the card that opened it.
     const card = element.matches("dialog") ? null : element.parentElement.closest(".tile, dialog, section");
     const frame = (card ?? document.body).getBoundingClientRect();
     const isCut = style.overflowX !== "visible" && element.scrollWidth > element.clientWidth + 1;
@@ -94,7 +93,7 @@ export function clippedParts(page: Page, isWhole = false): Promise<readonly stri
   }).map((element) => element.outerHTML.slice(0, 160))`);
 }
 
-/** A page on a port, so an origin, of its own. */
+/** Serves an empty page on a free port, which gives it its own origin. */
 export async function servePage(): Promise<{ readonly server: Server; readonly origin: string }> {
   const server = createServer((_, response) => {
     response.writeHead(200, { "content-type": "text/html; charset=utf-8" });

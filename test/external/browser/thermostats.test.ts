@@ -13,7 +13,7 @@ import { startBrowser } from "./engines/engines.js";
 import { brokenRules, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
 
 const MARKUP = `<img src=x onerror="document.title='run'"> & açaí`;
-/** An alarm takes ten seconds. */
+/** The example raises an alarm after ten seconds, so waiting for one needs a longer timeout. */
 const ALARM = { timeout: 60_000 } as const;
 
 const directory = temporaryDirectory("thermostats");
@@ -50,7 +50,7 @@ async function logIn(page: Page, user: string, password: string): Promise<void> 
   await page.getByRole("button", { name: "Log in" }).click();
 }
 
-/** A new tab in the user's own browser, which logs in once. */
+/** Opens a tab in the user's own browser, and logs in if it is the first. */
 async function tabOf(user: string): Promise<Page> {
   const isNew = !browsers.has(user);
   if (isNew) browsers.set(user, await launchBrowser(join(directory, user)));
@@ -98,7 +98,7 @@ it("shows live state, a month's chart and the nightly report", async () => {
   expect(await pixelsTooWide(page)).toBe(0);
 });
 
-it("two tabs edit one target, and neither undoes the other", async () => {
+it("concurrent changes of a target in two tabs both apply, and a stale edit is rejected", async () => {
   const [one, other] = [cardOf(await tabOf("ana"), "shop"), cardOf(await tabOf("ana"), "shop")];
   for (const card of [one, other]) await text(card, ".target").toBe("20.0 °C");
   const clickFourTimes = (button: { click(): void }) => [1, 2, 3, 4].map(() => button.click());
@@ -117,7 +117,7 @@ it("two tabs edit one target, and neither undoes the other", async () => {
   await text(other, ".heating").toBe("");
 });
 
-it("a reboot is answered and raises no alarm, but a pulled plug does", async () => {
+it("a thermostat that reboots raises no alarm, but one that stays offline does", async () => {
   const page = await tabOf("rui");
   const [lobby, spa] = [cardOf(page, "lobby"), cardOf(page, "spa")];
   const history = (filter: string, part: string) => () =>
@@ -141,7 +141,7 @@ it("a reboot is answered and raises no alarm, but a pulled plug does", async () 
   await text(spa, ".status").toBe("online");
 });
 
-it("one customer sees nothing of the other, even by asking the broker", async () => {
+it("a customer cannot access another customer's topics, in the app or directly at the broker", async () => {
   const [ana, rui] = [await tabOf("ana"), await tabOf("rui")];
   await rooms(rui).toEqual(["lobby", "spa"]);
   await rooms(ana).toEqual(["shop", "store"]);
@@ -175,14 +175,14 @@ it("one customer sees nothing of the other, even by asking the broker", async ()
   await text(cardOf(rui, "spa"), ".target").toBe("20.0 °C");
 });
 
-it("runs in Firefox", async () => {
+it("in Firefox, a customer can log in, see a chart and change a target", async () => {
   const browser = await autoClose(startBrowser("firefox"));
   const tab = await browser.open(site);
   await expect.poll(() => tab.run(`document.querySelector("#login").hidden`), PATIENCE).toBe(false);
   await tab.type("User", "rui");
   await tab.type("Password", passwords["rui"]!);
   await tab.click("Log in");
-  // The page loads anew after the login, which ends a script that is reading it.
+  // The page reloads after the login, which aborts any script that is reading it.
   const read = (selector: string) => expect.poll(() => tab.text(selector).catch(String), PATIENCE);
   await read("h2").toBe("lobby");
   await read(".month").toMatch(/^Last 30 days/);
@@ -190,7 +190,7 @@ it("runs in Firefox", async () => {
   await read(".target").toBe("20.5 °C");
 });
 
-it("what a customer writes stays text, and nonsense stops neither the page nor a thermostat", async () => {
+it("a customer's markup is shown as text, and an invalid target stops neither the page nor the thermostat", async () => {
   const page = await tabOf("ana");
   const put = (room: string, payload: string) =>
     asPage(
@@ -208,7 +208,7 @@ it("what a customer writes stays text, and nonsense stops neither the page nor a
   await text(store, ".celsius").not.toBe(await store.locator(".celsius").textContent());
 });
 
-it("a logout ends both tabs, and a wrong password lets no one in", async () => {
+it("logging out in one tab logs out the other, and a wrong password is rejected", async () => {
   const [one, other] = [await tabOf("rui"), await tabOf("rui")];
   await one.getByRole("button", { name: "Log out" }).click();
   for (const page of [one, other]) await page.getByLabel("Password").waitFor();
@@ -218,7 +218,7 @@ it("a logout ends both tabs, and a wrong password lets no one in", async () => {
   await rooms(other).toEqual([]);
 });
 
-it("Ctrl-C ends it, and removes its data", async () => {
+it("SIGINT stops the example and removes its data directory", async () => {
   await app.stop("SIGINT");
   expect(existsSync(dataDir)).toBe(false);
 });

@@ -1,4 +1,4 @@
-/** docs/tls.md in its order, with the real clients. Only the ports differ. Each test builds on those before it. */
+/** Runs the commands of docs/tls.md with real clients, changing only the ports. Each test builds on the previous. */
 import { execFile } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -61,7 +61,7 @@ async function follow(section: string): Promise<string> {
   return output;
 }
 
-it("takes a message across three nodes in under ten commands", async () => {
+it("fewer than ten commands start a three-node cluster with TLS and deliver a message", async () => {
   expect(commandsOf(manual, "A three-node cluster with TLS").length).toBeLessThan(10);
   expect(await follow("A three-node cluster with TLS")).toMatch(/\nhello\nhello\n$/);
   expect(nodes).toHaveLength(3);
@@ -74,7 +74,7 @@ it("lets jangada, mosquitto_pub, curl, paho and MQTT.js log in by certificate", 
   writeFileSync(join(cwd, "device.py"), code("python"));
   writeFileSync(join(cwd, "device.mjs"), code("js"));
   writeFileSync(join(cwd, "wss.mjs"), code("js").replace(/mqtts:[^"]+/, /wss:[^`]+/.exec(manual)?.[0] ?? ""));
-  // Python may have paho in the user's own home.
+  // Use the real home directory, because paho may be installed there.
   await shell("python3 device.py; node device.mjs; node wss.mjs", process.env["HOME"]);
   const curl = `curl --cacert certs/ca.pem '${origin}/topic/messages?topic=devices/dev-17/by'`;
   expect(JSON.parse(await shell(curl)).code).toBe("login_required");
@@ -84,7 +84,7 @@ it("lets jangada, mosquitto_pub, curl, paho and MQTT.js log in by certificate", 
   );
 });
 
-it("is refused by Chromium until the CA is in its NSS store", async () => {
+it("Chromium rejects the node's certificate until the CA is in its NSS store, and then HTTPS, SSE and WSS work", async () => {
   const stranger = await browserForTest({ PATH: process.env["PATH"], HOME: cwd });
   await expect((await stranger.newPage()).goto(origin)).rejects.toThrow("ERR_CERT_AUTHORITY_INVALID");
   await stranger.close();

@@ -53,7 +53,7 @@ const lists = (selector: string, all: readonly unknown[]): Promise<void> =>
   expect.poll(() => texts(selector), PATIENCE).toEqual(all);
 const click = (name: string | RegExp): Promise<void> =>
   page.locator(".topic-page").getByRole("button", { name, exact: true }).last().click();
-/** Values that are published in quick succession may share a step, which keeps their count and their extremes. */
+/** Waits until the chart shows these values. Close values may share a bucket, so it checks count, min and max. */
 async function draws(values: readonly number[], tab = page): Promise<void> {
   const [min, max] = [Math.min(...values), Math.max(...values)];
   await shows(
@@ -71,7 +71,7 @@ const VALUE = ".value > .payload pre";
 const LINES = ".tail .brief";
 
 describe("the chart", () => {
-  it("shows a sensor's stored history, and goes on live", async () => {
+  it("shows a sensor's stored history, and then adds live values", async () => {
     for (const reading of ["20.5", "21", "unavailable", '"19.25"'])
       await client.publish("hall/temp", reading);
     await open("hall/temp");
@@ -84,7 +84,7 @@ describe("the chart", () => {
       points.map(({ time }) => time / 1_000),
       points.map(({ mean }) => mean),
     ]);
-    // The grid and the labels are grey, so a pixel with colour is of the line.
+    // The grid and the labels are grey, so a coloured pixel belongs to the line.
     const isPainted = `(() => {
       const [x, y] = [plot.valToPos(plot.data[0][1], "x", true), plot.valToPos(plot.data[1][1], "y", true)];
       const { data } = plot.ctx.getImageData(x - 3, y - 3, 7, 7);
@@ -95,7 +95,7 @@ describe("the chart", () => {
     expect(said).toEqual([]);
   });
 
-  it("shows any field of JSON, which a shared address keeps", async () => {
+  it("can show any JSON field, and keeps the chosen field and range in the URL", async () => {
     for (const [watts, state] of [
       [5, "ON"],
       [0, "OFF"],
@@ -120,7 +120,7 @@ describe("the chart", () => {
   });
 });
 
-it("shows a raster image by its bytes, and never an SVG", async () => {
+it("a raster image is detected from its bytes and displayed, but an SVG is shown as text", async () => {
   await open("camera");
   const drawn = (type: string, width: number): Promise<string> =>
     page.evaluate(
@@ -152,7 +152,7 @@ it("shows a raster image by its bytes, and never an SVG", async () => {
   expect(said).toEqual([]);
 });
 
-it("shows the value with every digit, and what changed since the one before", async () => {
+it("a JSON value is shown without rounding, with its differences from the previous message", async () => {
   await client.publish("meter", '{"n":9007199254740992,"t":21.4,"same":1,"gone":true}');
   await client.publish("meter", '{"n":9007199254740993,"t":21.70,"same":1,"new":{"a":[]}}', {
     userProperties: [["unit", "°C"]],
@@ -201,7 +201,7 @@ it("creates a topic by publishing, clears its retained message, sets its retenti
   await click("Cancel");
   await click("Retention of lamp");
   await page.getByLabel("MiB").fill("9000");
-  // The page renders again at each look, which must not undo what is typed.
+  // The page re-renders on each update, which must not reset the text in the form.
   await client.publish("lamp", "meanwhile");
   await lists(VALUE, ["meanwhile"]);
   await page.keyboard.press("Enter");
@@ -228,7 +228,7 @@ it("creates a topic by publishing, clears its retained message, sets its retenti
   expect(said).toEqual([]);
 });
 
-it("creates, keeps and deletes a topic by keyboard alone", async () => {
+it("a topic can be created, given a retention and deleted with the keyboard alone", async () => {
   await page.goto(home());
   await page.locator("main section").first().waitFor();
   const focus = async (name: string): Promise<void> => {
@@ -265,7 +265,7 @@ it("creates, keeps and deletes a topic by keyboard alone", async () => {
 it("shows the retained value of a topic whose history is gone", async () => {
   await client.topics.create("door", { ageMs: 1 });
   await client.publish("door", "closed", { retain: true });
-  // Retention runs every ten seconds, which the other tests need not wait for.
+  // Fake an empty history, to avoid waiting up to ten seconds for retention to run.
   await page.route(/\/messages\?topic=door/, (route) =>
     route.fulfill({ json: { messages: [], next: null }, headers: { "jangada-position": "0-0-none" } }),
   );
@@ -274,7 +274,7 @@ it("shows the retained value of a topic whose history is gone", async () => {
   await lists(".value .badge", ["retained"]);
 });
 
-it("pages to older messages and from the earliest, and shows the newest of a flood", async () => {
+it("the message list pages backwards and forwards, and shows only the newest 100 of a burst", async () => {
   for (const start of [0, 40, 80]) {
     await client.publishBatch("log", countdown(start + 39, start).reverse());
     await client.publishBatch("noise", countdown(500, 1));
@@ -300,7 +300,7 @@ it("pages to older messages and from the earliest, and shows the newest of a flo
   expect(said).toEqual([]);
 });
 
-it("follows a filter from its retained messages or an event id, pauses, and has the commands for it", async () => {
+it("a filter's page starts from retained messages or an event id, can pause, and shows equivalent commands", async () => {
   const { id } = await client.publish("forms/a", '{"n":9007199254740993}', { retain: true });
   await client.publish("forms/a", "not retained");
   await page.goto(`${home()}#/messages?topic=forms/%2B&from=retained`);
@@ -344,7 +344,7 @@ describe.each([
   ["on a desk", DESK, "light"],
   ["on a phone", PHONE, "dark"],
 ] as const)("%s", (_, size, colorScheme) => {
-  it("names and payloads stay text, fit the window and pass the accessibility rules", async () => {
+  it("markup in topic names and payloads is shown as text, fits the window and passes axe", async () => {
     const tag = "<img src=x onerror=alert(1)>";
     const topic = `${colorScheme}/${tag}/../a b%2F?&=/`.padEnd(90, "x");
     for (const n of [1, 2]) {
@@ -371,7 +371,7 @@ describe.each([
   });
 });
 
-it("draws only the beginning of a large payload, and saves the whole", async () => {
+it("a large payload is rendered only in part, and Save downloads all of it", async () => {
   const payload = JSON.stringify(Array.from({ length: 140_000 }, (_, at) => at));
   for (let count = 0; count < 12; count += 1)
     await client.publish("large", payload.replace("0", String(count)));
@@ -389,7 +389,7 @@ it("draws only the beginning of a large payload, and saves the whole", async () 
   expect(said).toEqual([]);
 });
 
-it("offers a user only what the grants allow, and forgets what is revoked", async () => {
+it("a user sees only the values and buttons that their grants allow, and a revocation hides the value", async () => {
   const node = await startTestNode();
   onTestFinished(() => node.stop());
   const admin = await Admin.close(node.url);
@@ -421,7 +421,7 @@ it("offers a user only what the grants allow, and forgets what is revoked", asyn
   expect((await texts("section")).join()).not.toContain("of seen/a");
 });
 
-it("works in ten visible tabs over plain HTTP, where a browser has six connections", async () => {
+it("ten visible tabs all get messages over HTTP/1.1, despite the browser's limit of six connections", async () => {
   const tabs = [page];
   while (tabs.length < 10) tabs.push((await newPage(browser())).page);
   await client.publish("tabs/a", "first");
@@ -434,7 +434,7 @@ it("works in ten visible tabs over plain HTTP, where a browser has six connectio
   }
 }, 120_000);
 
-it("goes on by itself when its node has died and is started again", async () => {
+it("when the node is killed and restarted, the page reconnects and shows new messages", async () => {
   await open("survivor");
   await client.publish("survivor", "before");
   await lists(LINES, ["before"]);

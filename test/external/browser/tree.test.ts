@@ -1,4 +1,4 @@
-/** The dashboard's tree of topics in a real browser, and the list that it switches to. */
+/** Tests the dashboard's topic tree and its list view in Chromium. */
 import mqtt from "mqtt";
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
@@ -58,7 +58,7 @@ const names = (): Promise<string[]> =>
 const open = (query = ""): Promise<unknown> => page.goto(`${urlOf(server)}#/topics?${query}`);
 const status = (): Promise<string | null> => page.locator(".notice").textContent();
 
-/** Presses keys, and waits until the keyboard is on a row. */
+/** Presses keys, and waits until the named row has the keyboard focus. */
 async function pressTo(name: string, ...keys: string[]): Promise<void> {
   for (const key of keys) await page.keyboard.press(key);
   const active =
@@ -90,7 +90,7 @@ it.each([
   expect(said).toEqual([]);
 });
 
-it("shows a change and a new topic, and lights up only the rows that changed", async () => {
+it("a new value and a new topic appear live, and only the changed rows are highlighted", async () => {
   await open();
   await row("fleet").waitFor();
   await client.publish("home/kitchen/temperature", "22");
@@ -102,7 +102,7 @@ it("shows a change and a new topic, and lights up only the rows that changed", a
   expect(lit).toEqual(["fleet", "temperature"]);
 });
 
-it("searches for any part of a name, and keeps the search in the address", async () => {
+it("search matches any part of a topic name, and is kept in the URL", async () => {
   await open();
   await page.getByLabel("Search topics").pressSequentially("KITCH amp");
   await expect.poll(names, PATIENCE).toEqual(["home/kitchen/lamp"]);
@@ -121,7 +121,7 @@ it("searches for any part of a name, and keeps the search in the address", async
   expect(said).toEqual([]);
 });
 
-it("a shared address unfolds to its topic, and only the rows in sight are drawn", async () => {
+it("a URL with a topic expands the tree to that topic, and only the visible rows are rendered", async () => {
   await open("topic=fleet/2500");
   await page.getByRole("treeitem", { name: "2500 unit 2500", selected: true }).waitFor();
   await page.getByRole("tree").focus();
@@ -138,7 +138,7 @@ it("a shared address unfolds to its topic, and only the rows in sight are drawn"
   await row("fleet/1500").waitFor();
 });
 
-it("is walked by keyboard", async () => {
+it("the tree can be navigated with the keyboard", async () => {
   await open();
   await row("fleet").waitFor();
   await page.getByRole("tree").focus();
@@ -154,7 +154,7 @@ it("is walked by keyboard", async () => {
   await page.getByRole("heading", { name: "camera" }).waitFor();
 });
 
-it("on a phone the topic takes the place of the tree, which comes back where it was", async () => {
+it("on a phone, a topic's page replaces the tree, and going back restores the tree's position", async () => {
   await page.setViewportSize(PHONE);
   await open();
   await row("fleet").click();

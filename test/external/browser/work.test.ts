@@ -1,4 +1,4 @@
-/** The dashboard's Work tab, at an open node and at one with users. */
+/** Tests the dashboard's Work tab, on a node without authentication and on one with users. */
 import { join } from "node:path";
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
@@ -24,7 +24,7 @@ const LONG = "reports".padEnd(60, "assembly");
 const directory = temporaryDirectory("work");
 
 let open: Server;
-/** The other end of the bridge, until it gets users in the last test. */
+/** The bridge's remote broker. The last test adds users to it. */
 let other: Server;
 const browser = browserForSuite();
 let client: Jangada;
@@ -90,7 +90,7 @@ async function judge(): Promise<void> {
   }
 }
 
-it("shows the first commands, for this node, while there is no work", async () => {
+it("with no consumers or delayed messages, the tab shows example commands with this node's URL", async () => {
   await visit();
   await shows(main(), `npx jangada consumer add jobs 'jobs/#' --url ${homeOf(open)}`);
   await shows(main(), `npx jangada pub room/1 hello --delay 10m --url ${homeOf(open)}`);
@@ -98,7 +98,7 @@ it("shows the first commands, for this node, while there is no work", async () =
   expect(said).toEqual([]);
 });
 
-it("redrives a dead letter, which then reaches a worker, and shows only the letters since", async () => {
+it("a redriven dead letter reaches a worker, and the list then shows only newer dead letters", async () => {
   await bury("mailer", "jobs/mail", { to: "rui" }, "550 mailbox is full");
   await visit();
   await shows(row("mailer"), "550 mailbox is full");
@@ -121,7 +121,7 @@ it("redrives a dead letter, which then reaches a worker, and shows only the lett
   expect(said).toEqual([]);
 });
 
-it("tries a failing job now, and redrives or discards single dead letters", async () => {
+it("a failing job can be retried at once, and single dead letters can be redriven or discarded", async () => {
   for (const n of [1, 2, 3]) await bury("single", "single", { n }, `reason ${n}`);
   await ask("PATCH", "/consumers/single", { maxAttempts: 2, backoffSeconds: [3_600] });
   await client.publish("single", "late");
@@ -145,7 +145,7 @@ it("tries a failing job now, and redrives or discards single dead letters", asyn
   expect(said).toEqual([]);
 });
 
-it("adds a webhook, shows its secret once, and replaces no consumer", async () => {
+it("adding a webhook rejects a taken name, and shows the signing secret only once", async () => {
   const { url, calls } = await receiver();
   await ask("PUT", "/consumers/taken", { filters: ["taken"] });
   await visit();
@@ -188,7 +188,7 @@ it("pauses a consumer, whose messages wait until it is resumed", async () => {
   expect(await pulled("printer", 10)).toEqual(["page"]);
 });
 
-it("shows the rules of schedules, and cancels them", async () => {
+it("schedules are listed with their interval or cron expression, and can be cancelled", async () => {
   await client.publish("sweep", "go", { every: "1h", key: "k" });
   await client.publish("report", "go", { cron: "0 3 * * *", zone: "Europe/Berlin", delay: "2h", key: "k" });
   await visit();
@@ -217,7 +217,7 @@ it("lists delayed messages by their due time, finds them by a filter, and cancel
   expect(await client.cancelDelayed("report", "daily")).toBe(true);
 });
 
-it("turns the pages of a long list", async () => {
+it("a list of 51 delayed messages has two pages, reached with Next and Previous", async () => {
   const keys = Array.from({ length: 51 }, (_, at) => `key-${at}`);
   await Promise.all(keys.map((key, at) => client.publish("many", "x", { delay: `${at + 1}d`, key })));
   await visit("?search=many");
@@ -229,7 +229,7 @@ it("turns the pages of a long list", async () => {
   await Promise.all(keys.map((key) => client.cancelDelayed("many", key)));
 });
 
-it("shows a bridge's link, and why a webhook is down", async () => {
+it("a bridge shows that it is connected, and a failing webhook shows its HTTP status", async () => {
   const to = `mqtt://${other.mqtt.host}:${other.mqtt.port}`;
   await ask("PUT", "/consumers/cloud", { filters: ["up/#"], to, prefix: "site-7/", in: ["down/#"] });
   await ask("PUT", "/consumers/hook", { filters: ["up/#"], to: `${homeOf(other)}/nowhere` });
@@ -246,7 +246,7 @@ it("shows a bridge's link, and why a webhook is down", async () => {
   expect(said).toEqual([]);
 });
 
-it("keeps markup as text, and long names within the window", async () => {
+it("markup in topics, errors and payloads is shown as text, and long names fit the window", async () => {
   const topic = `${MARKUP}/${LONG}`;
   await bury(LONG, topic, { note: MARKUP + LONG }, MARKUP + LONG);
   await client.publish(topic, "x", { delay: "1h", key: MARKUP });
@@ -267,7 +267,7 @@ it.each([
   ["gone", "there is no consumer"],
   ["..", "begins with a letter or a digit"],
   [MARKUP, "1 to 128 letters"],
-])("says what is wrong with the address of a consumer %j", async (name, text) => {
+])("a URL with the unknown or invalid consumer name %j shows an explanation", async (name, text) => {
   await visit(`?consumer=${encodeURIComponent(name)}`);
   await shows(main(), text);
   expect(await page.locator("main h2").textContent()).toBe(name);
@@ -310,7 +310,7 @@ it("shows a worker and a reader of $SYS what their grants allow, without an admi
   expect(await main().textContent()).not.toMatch(/mailbox|rui|jobs\//);
   await visit("", other);
   await shows(row("mailer"), "active");
-  // The search of delayed messages has a button until their list has come.
+  // The search form for delayed messages has a button until their list has loaded.
   await shows(main(), "No message is waiting");
   expect(await main().getByRole("button").count()).toBe(0);
 });

@@ -10,8 +10,8 @@ import { scratch, shell } from "../snippets/shell.js";
 const LOGIN = { user: "ana", password: "a long password" };
 
 /**
- * Runs the page's example at an open node. Then it closes the node, and runs `tour` with the node's address and a login. The tour is in
- * the folder of that name, and fails on any answer that it does not expect.
+ * Runs the page's example against a node without users. Then it adds a user, and runs the `tour` program with the
+ * node's URL and credentials. That program is in the folder `tour`, and fails on any unexpected response.
  */
 async function generateAndRun(language: string, tour: string, context: TestContext) {
   const node = await startTestNode();
@@ -38,19 +38,19 @@ async function generateAndRun(language: string, tour: string, context: TestConte
   return { node, directory, said };
 }
 
-it.concurrent("openapi-python-client makes a client that works, with every route", async (context) => {
+it.concurrent("openapi-python-client generates a working client that covers every route", async (context) => {
   const { node, directory, said } = await generateAndRun("Python", "venv/bin/python -m tour.tour", context);
   const operations = (await (await fetch(`${node.url}/openapi.json`)).text()).match(/"operationId"/g)!;
   const modules = await readdir(join(directory, "jangada/api"), { recursive: true });
   expect(modules.filter((file) => /(?<!__)\.py$/.test(file))).toHaveLength(operations.length);
-  // It sends only JSON, forms and bytes. Anything else would mean a missing answer, field or model.
+  // The generator supports only JSON, forms and bytes. Any other warning means a missing response, field or model.
   const warnings = [...said.matchAll(/^(?:WARNING|Unable|Cannot).*\n+(.*)/gm)].map(([, detail]) => detail);
   expect(new Set(warnings)).toEqual(
     new Set(["text/plain", "*/*", "application/x-ndjson"].map((type) => `Unsupported content type ${type}`)),
   );
 });
 
-it.concurrent("oapi-codegen makes a client that works, without a warning", async (context) => {
+it.concurrent("oapi-codegen generates a working client without warnings", async (context) => {
   const { said } = await generateAndRun("Go", "go run ./tour", context);
   expect(said).not.toMatch(/warning/i);
 });

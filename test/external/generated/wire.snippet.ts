@@ -1,11 +1,11 @@
-/** Generates the types that the client and the dashboard have of the routes. */
+/** Generates the routes' TypeScript types, which the client and the dashboard use. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
 import { TYPES_START, WIRE_FILE, wireHead, wireSchemas } from "../../support/wire-types.js";
 import { scratch } from "../snippets/shell.js";
 
-/** It needs TypeScript 5 as a peer, which npm cannot install beside this project's TypeScript, not even with an override. */
+/** The generator runs through npx, because it needs TypeScript 5, which npm cannot install beside our version. */
 const GENERATOR = [
   ...[
     "--yes",
@@ -17,7 +17,7 @@ const GENERATOR = [
   ...["--immutable", "--root-types", "--root-types-no-schema-prefix", "--default-non-nullable=false"],
 ];
 
-it(`openapi-typescript makes ${WIRE_FILE} (--update writes it anew)`, async (context) => {
+it(`${WIRE_FILE} matches the output of openapi-typescript (--update regenerates it)`, async (context) => {
   const schemas = await wireSchemas();
   const generating = promisify(execFile)("npx", GENERATOR, { cwd: await scratch(context) });
   generating.child.stdin!.end(schemas);

@@ -1,4 +1,4 @@
-/** The builds of one checkout. Each test goes on from the one before, because a build takes seconds. */
+/** Tests the build in one checkout. Each test continues from the previous one, because a build takes seconds. */
 import {
   appendFileSync,
   copyFileSync,
@@ -28,7 +28,7 @@ const programs = (): string[] => readdirSync(at("dist/program")).filter((name) =
 const stylesOf = (url: string): Promise<string> => textAt(`${url}/assets/dashboard.css`);
 
 it.each(Array.from({ length: ROUNDS }, (_, index) => index + 1))(
-  "three starts at the same moment give three nodes, round %i",
+  "three concurrent npm start commands in an unbuilt checkout each start a working node, round %i",
   async () => {
     rmSync(at("dist"), { recursive: true, force: true });
     const urls = await Promise.all([1, 2, 3].map(() => serve(checkout, "npm start --")));
@@ -54,10 +54,10 @@ it("a failed build names the error and leaves the program as it was", async () =
   expect(readdirSync(checkout).filter((name) => name.startsWith(".build-"))).toEqual([]);
 });
 
-it("a node that runs or is starting keeps the chunks and pages of its own build", async () => {
+it("after a rebuild, a running or starting node still uses the code and pages of its own build", async () => {
   const running = await serve(checkout, "npm start --");
   utimesSync(at(`dist/program/${programs()[0]}`), LONG_AGO, LONG_AGO);
-  // The copy stands for a process that has read the entry file and nothing else.
+  // The copy simulates a process that has loaded only the entry file so far.
   copyFileSync(at("dist/jangada.js"), at("dist/.starting.js"));
   appendFileSync(at("clients/dashboard/dashboard.css"), NEW_RULE);
   appendFileSync(at("src/cli/serve/run-node.ts"), 'process.title = "rebuilt";');
@@ -68,13 +68,13 @@ it("a node that runs or is starting keeps the chunks and pages of its own build"
   }
 });
 
-it("a package has only the present program", async () => {
+it("with two builds in dist/, npm pack includes only one", async () => {
   expect(programs()).toHaveLength(2);
   const listed = await sh(checkout, 'tar -tzf "$(npm pack --silent)"');
   expect(listed.match(/program\/\w+\/dist\/jangada\.js/g)).toHaveLength(1);
 });
 
-it("a build takes over a dead lock, restores a missing file, and removes expired programs under their nodes", async () => {
+it("a build takes over a stale lock, restores a missing file, and removes an expired build without breaking its node", async () => {
   const running = await serve(checkout, "node dist/.starting.js serve");
   writeFileSync(at("dist/.lock"), "");
   for (const path of [".lock", ...programs().map((name) => `program/${name}`)])

@@ -1,4 +1,4 @@
-/** The ways in which a project that has installed Jangada uses `jangada/server`. `OTHER_NODES` names more programs of Node, with spaces. */
+/** Checks each way to use `jangada/server` from a project. `OTHER_NODES` lists more Node binaries, space-separated. */
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
@@ -54,7 +54,7 @@ export async function expectEmbeddable(project: string): Promise<void> {
   borrow("fastify");
   await sh(project, `${tool("tsc")} --strict --skipLibCheck --target es2022 --module nodenext plugin.ts >&2`);
   for (const node of NODES) {
-    // Whatever a broker writes would show here.
+    // An embedded broker must print nothing to stdout or stderr.
     expect(await sh(project, `'${node}' readme.js 2>&1`)).toBe("");
     for (const file of ["typed.js", "plugin.js"]) expect(await sh(project, `'${node}' ${file}`)).toBe("0");
     expect(await sh(project, `'${node}' --test-reporter=tap node-test.js`)).toContain("# pass 1");

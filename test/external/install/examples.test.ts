@@ -1,4 +1,4 @@
-/** The AI answer, the chat and the map of clients/examples, run from the installed package in Chromium. */
+/** Runs the LLM, chat and map examples of clients/examples from the installed package, in Chromium. */
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
@@ -64,9 +64,9 @@ async function expectUsable(page: Page): Promise<void> {
   expect(await brokenRules(page)).toEqual([]);
 }
 
-describe("the AI answer", () => {
+describe("the streamed LLM response example", () => {
   const words = (count: number): string => Array.from({ length: count }, (_, nth) => `w${nth}`).join(" ");
-  /** The mock model repeats the question, which takes it longer than any wait of a test. */
+  /** The mock model echoes the question. This one is long enough to keep it streaming for a whole test. */
   const LONG_QUESTION = words(5_000);
   const answerTo = (question: string): string =>
     `You asked: ${question}\n\nEach word of this answer is a message in a topic. Reload the page now: it reads ` +
@@ -95,7 +95,7 @@ describe("the AI answer", () => {
     return sh(project, `node read.js '${page.url().replace("/?", "/events?")}'`);
   }
 
-  it("continues after a reload, a deploy and a killed node, until it is stopped", async () => {
+  it("keeps streaming after a reload, a deploy and a killed node, until the user stops it", async () => {
     const { site, client, run, redeploy, killEachNode } = await deploy(project, "answer");
     await client.consumers.set("questions", { filters: ["questions"] });
     await client.consumers.set("unanswered", { filters: ["$dead/questions"] });
@@ -122,7 +122,7 @@ describe("the AI answer", () => {
     expect(await shown(page)).toBe(text);
     expect(await readWithSdk(page)).toBe(text);
 
-    // A worker that a deploy stops finishes its answer first.
+    // A worker that is stopped by a deploy finishes its current response first.
     await ask(page, MARKUP);
     expect(await worker.stop("SIGTERM", PATIENCE_MS)).toBe(0);
     await status(page).toBe("Done.");
@@ -131,32 +131,35 @@ describe("the AI answer", () => {
     await expectUsable(page);
   });
 
-  it.each(["SIGKILL", "SIGSTOP"])("is shown whole and once after %s to its worker", async (signal) => {
-    const { site, printed } = await start("answer");
-    const page = await open(site);
-    const question = words(40);
-    const [worker] = await Promise.all([printed(/^Worker (\d+) begins/), ask(page, question)]);
-    await page.evaluate(`globalThis.texts = [answer.textContent];
+  it.each(["SIGKILL", "SIGSTOP"])(
+    "shows the complete response exactly once after %s to its worker",
+    async (signal) => {
+      const { site, printed } = await start("answer");
+      const page = await open(site);
+      const question = words(40);
+      const [worker] = await Promise.all([printed(/^Worker (\d+) begins/), ask(page, question)]);
+      await page.evaluate(`globalThis.texts = [answer.textContent];
       new MutationObserver(() => texts.push(answer.textContent)).observe(answer, { childList: true })`);
-    process.kill(Number(worker), signal);
-    await poll(() => page.evaluate("texts.some((text, nth) => text.length < texts[nth - 1]?.length)")).toBe(
-      true,
-    );
-    if (signal === "SIGSTOP") {
-      process.kill(Number(worker), "SIGCONT");
-      expect(await printed(/^Worker (\d+) has lost its lease/)).toBe(worker);
-    }
-    await status(page).toBe("Done.");
-    const texts: string[] = await page.evaluate("texts");
-    expect(texts.filter((text) => !answerTo(question).startsWith(text))).toEqual([]);
-    expect(texts.at(-1)).toBe(answerTo(question));
-    await page.reload();
-    await status(page).toBe("Done.");
-    expect(await shown(page)).toBe(answerTo(question));
-    expect(await readWithSdk(page)).toBe(answerTo(question));
-  });
+      process.kill(Number(worker), signal);
+      await poll(() => page.evaluate("texts.some((text, nth) => text.length < texts[nth - 1]?.length)")).toBe(
+        true,
+      );
+      if (signal === "SIGSTOP") {
+        process.kill(Number(worker), "SIGCONT");
+        expect(await printed(/^Worker (\d+) has lost its lease/)).toBe(worker);
+      }
+      await status(page).toBe("Done.");
+      const texts: string[] = await page.evaluate("texts");
+      expect(texts.filter((text) => !answerTo(question).startsWith(text))).toEqual([]);
+      expect(texts.at(-1)).toBe(answerTo(question));
+      await page.reload();
+      await status(page).toBe("Done.");
+      expect(await shown(page)).toBe(answerTo(question));
+      expect(await readWithSdk(page)).toBe(answerTo(question));
+    },
+  );
 
-  it("reports a failed last attempt, an expired answer and an unknown id", async () => {
+  it("reports a failed last attempt, an expired response and an unknown id", async () => {
     const { site, printed, manage } = await start("answer");
     const page = await open(site);
     await manage("consumer set questions --max-attempts 1");
@@ -182,7 +185,7 @@ describe("the AI answer", () => {
   });
 });
 
-describe("the chat", () => {
+describe("the chat example", () => {
   const messages = (page: Page, room: string) => poll(() => page.locator(`#${room} li`).allTextContents());
 
   async function logIn(site: string): Promise<Page> {
@@ -280,7 +283,7 @@ describe("the chat", () => {
   });
 });
 
-describe("the map", () => {
+describe("the map example", () => {
   const positions = (page: Page): Promise<Record<string, string>> =>
     page.evaluate(
       `Object.fromEntries([...map.querySelectorAll("circle")].map((car) => [car.id, car.style.transform]))`,
@@ -292,7 +295,7 @@ describe("the map", () => {
       await poll(async () => (await positions(page))[car]).not.toBe(position);
   }
 
-  it("skips old positions and ends on the true ones, across a deploy and a killed node", async () => {
+  it("skips outdated positions and ends on the latest ones, across a deploy and a killed node", async () => {
     const { site, client, run, redeploy, killEachNode } = await deploy(project, "map");
     const cars = await run("cars.js");
     const page = await open(site);
@@ -323,7 +326,7 @@ describe("the map", () => {
     await poll(() => positions(page)).toEqual(parked);
   });
 
-  it("starts with its own cars", async () => {
+  it("shows moving cars when it is started with the README's command", async () => {
     const page = await open((await start("map")).site);
     await expectMoving(page);
     await expectUsable(page);

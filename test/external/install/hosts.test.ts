@@ -43,7 +43,7 @@ function write(folder: string, file: string, text: string): void {
   writeFileSync(join(folder, file), text);
 }
 
-/** Each block of the section goes into the first file that the paragraph before it names. */
+/** Writes each code block of a manual's section to the first file that the preceding paragraph names. */
 function writeApp(title: string, folder: string): void {
   const section = SECTIONS.find((text) => text.startsWith(`${title}\n`)) ?? "";
   for (const [, file, code] of section.matchAll(
@@ -115,7 +115,7 @@ async function expectSafeStreams(cwd: string, script: string, env = {}): Promise
   for (const signal of ["SIGTERM", "SIGKILL"] as const) {
     await send();
     expect((await app.stop(signal, PATIENCE_MS)) === null, app.tail).toBe(signal === "SIGKILL");
-    // The browser is held back, so that some notes can reach it only from the past.
+    // Delay the browser's reconnection, so that it can get some notes only by replaying history.
     let admit = (): void => undefined;
     mayConnect = new Promise((resolve) => (admit = resolve));
     app = await start();
@@ -155,7 +155,7 @@ it.each(["Express", "Hono"])(
   },
 );
 
-it("a standalone build of Next.js does so too, away from its project", async () => {
+it("a standalone Next.js build, copied out of its project, streams across restarts and to no other user", async () => {
   writeApp("Next.js", project);
   expect(await sh(project, `'${bin("next")}' build 2>&1`)).not.toMatch(/warning/i);
   const [elsewhere, DATA_DIR] = [emptyFolder(), emptyFolder()];
@@ -164,7 +164,7 @@ it("a standalone build of Next.js does so too, away from its project", async () 
   await expectWorking(`http://${JSON.parse(readFileSync(join(DATA_DIR, "admin.json"), "utf8")).http}`);
 });
 
-it("the tracer of Next.js's builds with webpack finds a broker's threads and binary", async () => {
+it("the file tracer of Next.js's webpack builds finds the broker's worker scripts and native binary", async () => {
   const { nodeFileTrace } = createRequire(bin("next"))("next/dist/compiled/@vercel/nft");
   const entry = join(project, "node_modules/jangada/dist/embed/server.js");
   // Reading the pages' scripts would take most of the time.
@@ -189,7 +189,7 @@ it("the page of the Express app shows only its user's note", async () => {
   await expect.poll(() => page.locator("p").allTextContents()).toEqual(["For Ana"]);
 });
 
-it("with Yarn's Plug'n'Play a broker runs in a program, and the command names its remedy", async () => {
+it("with Yarn Plug'n'Play, an embedded broker runs, and the CLI fails with advice to set nodeLinker", async () => {
   const folder = emptyFolder();
   const registry = await sh(project, "npm config get registry");
   const settings = {
@@ -207,7 +207,7 @@ it("with Yarn's Plug'n'Play a broker runs in a program, and the command names it
   await expect(serve(folder, `${yarn} jangada`)).rejects.toThrow("set nodeLinker: node-modules");
 });
 
-it("under nodemon a folder that it watches gets a warning, whose remedy ends the restarts", async () => {
+it("a data directory that nodemon watches causes a warning, and following its advice stops the restarts", async () => {
   const folder = join(project, "watched");
   const app = (dataDir: string, text: string): void =>
     write(

@@ -1,4 +1,4 @@
-/** The Dockerfile's build steps and health check, run without an engine. test/external/deploy runs the image itself. */
+/** Runs the Dockerfile's build steps and health check without Docker. test/external/deploy runs the real image. */
 import { cpSync, renameSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -11,12 +11,12 @@ const dockerfile = readText("Dockerfile").replaceAll("\\\n", "");
 const argumentsOf = (pattern: RegExp): string[] =>
   [...dockerfile.matchAll(pattern)].map(([, text = ""]) => text);
 
-it("the image's files make a node, a node with workers and an edge that pass the health check", async () => {
+it("a node, a node with workers and an edge all run from the image's files, and pass the health check", async () => {
   const [stage, app] = [emptyFolder(), join(emptyFolder(), "app")];
   for (const file of argumentsOf(/^COPY (?!--from)(.+) \S+$/gm).flatMap((files) => files.split(" "))) {
     cpSync(join(repositoryRoot(), file), join(stage, file), { recursive: true });
   }
-  // In place of `npm ci`.
+  // This link replaces `npm ci`.
   symlinkSync(join(repositoryRoot(), "node_modules"), join(stage, "node_modules"));
   await sh(stage, argumentsOf(/^RUN (node .+)$/gm).join(" && "));
   renameSync(join(stage, ...argumentsOf(/^COPY --from=build \/app\/(\S+)/gm)), app);

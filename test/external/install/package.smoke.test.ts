@@ -1,11 +1,11 @@
-/** The one installation that every change is tested with. packages.test.ts has all the other ways to install. */
+/** The only install test that runs on every change. packages.test.ts covers the other ways to install. */
 import { join } from "node:path";
 import { it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { expectEmbeddable } from "./embedded.js";
 import { emptyFolder, expectWorking, projectWith, serve, sh } from "./support.js";
 
-it("the package installs, and runs alone and in a program", async () => {
+it("the package installs, and runs both standalone and embedded", async () => {
   const folder = emptyFolder();
   const name = await sh(repositoryRoot(), `npm pack --silent --pack-destination '${folder}'`);
   const project = await projectWith(join(folder, name));

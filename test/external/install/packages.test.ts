@@ -31,7 +31,7 @@ beforeAll(async () => {
 
 describe("the server", () => {
   it.each(["its package", "a git address"])(
-    "runs from %s, alone and in a program, with the licences of the bundled code",
+    "installed from %s, runs standalone and embedded, and includes the licences of the bundled code",
     async (source) => {
       const project = await projectWith(source === "its package" ? server : `git+file://${checkout}`);
       await expectWorking(await serve(project, "npx --no -- jangada"));
@@ -50,7 +50,7 @@ describe("the server", () => {
       expect(await sh(checkout, `tar -xzOf '${server}' package/${file}`)).toBe(readText(file).trim());
   });
 
-  it("gives its project the client under its own name", async () => {
+  it("exports the JavaScript client from the package jangada", async () => {
     const project = await projectWith(server);
     const url = await serve(project, "npx --no -- jangada");
     const line = /^import .*$/m.exec(readText("docs/install.md"))?.[0] ?? "";
@@ -60,7 +60,7 @@ describe("the server", () => {
     expect(await sh(project, "node app.js")).toBe("hello");
   });
 
-  it("has exports and types against which publint and attw have nothing", async () => {
+  it("has exports and types that pass publint and attw", async () => {
     await sh(checkout, `${tool("publint")} --strict '${server}' >&2`);
     // The package is ES modules only, which Node loads by `require` from 22.12 on.
     await sh(checkout, `${tool("attw")} --profile esm-only '${server}' >&2`);
@@ -79,7 +79,7 @@ describe("the server", () => {
     ).toBe("function");
   });
 
-  it("names the flag that a global install from a git address needs", async () => {
+  it("fails a global install from a git URL with an error that names --install-links", async () => {
     const prefix = emptyFolder();
     const command = `npm install -g --allow-git=all --prefix '${prefix}' 'git+file://${checkout}'`;
     await expect(sh(prefix, command)).rejects.toThrow("--install-links");
@@ -91,7 +91,7 @@ describe("the server", () => {
     );
   });
 
-  it("asks for the binaries of the lmdb that it bundles", () => {
+  it("declares the same optional native binaries as the bundled lmdb", () => {
     const binariesOf = (file: string): unknown => JSON.parse(readText(file)).optionalDependencies;
     expect(binariesOf("package.json")).toEqual(binariesOf("node_modules/lmdb/package.json"));
   });
@@ -112,12 +112,12 @@ describe("a release", () => {
     ["", "--out is missing"],
     ["--uot there", "--out DIR"],
     ["--out there --only rpm", 'no part "rpm"'],
-  ])("explains the options after: %s", async (options, complaint) => {
+  ])("with the invalid options '%s', fails with an explanation", async (options, complaint) => {
     await expect(sh(checkout, `node build/release.js ${options}`)).rejects.toThrow(complaint);
   });
 });
 
-// From a git address npm installs all development tools first, which the test of the server already does once.
+// An install from a git URL first fetches all development tools, and the server's test already covers that.
 it.each(sample(["its package"], ["its package", "a git address"]))(
   "the client from %s has types, and runs in Node, esbuild and Vite",
   async (source) => {

@@ -7,7 +7,7 @@ import { beforeAll, expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { browserForSuite, newPage, pixelsTooWide } from "../browser/support.js";
 
-/** No server listens there: the browser gets the files as a plain web server would give them. */
+/** No server listens on this origin. Playwright intercepts the requests, and responds with the built files. */
 const SITE = "http://localhost";
 const BUILT = "site/dist";
 const browser = browserForSuite();
@@ -50,7 +50,7 @@ const QUESTIONS = [
   ["SSE", "docs/(live-pages|http).html"],
 ];
 
-it("answers questions with one of the first three hits", async () => {
+it("searching for a common question finds the expected page among the first three hits", async () => {
   const { page } = await newPage(browser());
   await page.goto(`${SITE}/docs/`, { waitUntil: "networkidle" });
   await page.getByRole("button", { name: "Search" }).click();
@@ -68,26 +68,29 @@ it("answers questions with one of the first three hits", async () => {
 it.each([
   [390, "dark"],
   [1_280, "light"],
-] as const)("fits %i pixels, in the system's %s theme", async (width, colorScheme) => {
-  const { page, said } = await newPage(browser());
-  await page.setViewportSize({ width, height: 1_000 });
-  await page.emulateMedia({ colorScheme });
-  for (const path of [
-    "index",
-    "docs/concepts",
-    "docs/home",
-    "docs/reference/errors",
-    "docs/reference/limits",
-  ]) {
-    await page.goto(`${SITE}/${path}.html`, { waitUntil: "networkidle" });
-    await page.screenshot({ path: `test-output/site/${path.split("/").at(-1)}-${width}.png` });
-    expect(await pixelsTooWide(page), path).toBe(0);
-  }
-  expect(await page.locator("html.dark").count()).toBe(Number(colorScheme === "dark"));
-  expect(said).toEqual([]);
-});
+] as const)(
+  "the pages fit a window of %i pixels, and follow the system's %s theme",
+  async (width, colorScheme) => {
+    const { page, said } = await newPage(browser());
+    await page.setViewportSize({ width, height: 1_000 });
+    await page.emulateMedia({ colorScheme });
+    for (const path of [
+      "index",
+      "docs/concepts",
+      "docs/home",
+      "docs/reference/errors",
+      "docs/reference/limits",
+    ]) {
+      await page.goto(`${SITE}/${path}.html`, { waitUntil: "networkidle" });
+      await page.screenshot({ path: `test-output/site/${path.split("/").at(-1)}-${width}.png` });
+      expect(await pixelsTooWide(page), path).toBe(0);
+    }
+    expect(await page.locator("html.dark").count()).toBe(Number(colorScheme === "dark"));
+    expect(said).toEqual([]);
+  },
+);
 
-it("has the pages that llms.txt lists, and those that released programs name", () => {
+it("the site has every page that llms.txt lists or that a released version refers to", () => {
   const listed = readText(`${BUILT}/llms.txt`).match(/(?<=\]\()[^)]+/g) ?? [];
   expect(listed).toContain("/docs/reference/routes.md");
   const named =

@@ -1,4 +1,4 @@
-/** A user's shell, a fresh checkout, and the check that an installed node works. */
+/** Helpers for the install tests: a shell, a fresh checkout, and a check that an installed node works. */
 import { execFile } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ const READY_MS_MAX = 200_000;
 const NPM = {
   npm_config_prefer_offline: "true",
   npm_config_audit: "false",
-  // `npm run --silent` hands its level down, which would hide the errors.
+  // Child processes would inherit the log level of `npm run --silent`, which hides errors.
   npm_config_loglevel: "warn",
   npm_config_update_notifier: "false",
 };
@@ -37,7 +37,7 @@ export async function sh(cwd: string, command: string): Promise<string> {
   return stdout.trim();
 }
 
-/** A repository of the working tree's files, uncommitted changes included. It borrows the installed tools and is not built. */
+/** Copies the working tree, with uncommitted changes, to a new unbuilt repository that links to our node_modules. */
 export async function freshCheckout(): Promise<string> {
   const [root, checkout] = [repositoryRoot(), emptyFolder()];
   const files = await sh(root, "git ls-files --cached --others --exclude-standard");
@@ -74,7 +74,7 @@ export async function textAt(url: string | URL): Promise<string> {
   return await answer.text();
 }
 
-/** The node keeps a message, and serves each page with the files that the page names. */
+/** Checks that the node stores a message, and serves each web page and its assets. */
 export async function expectWorking(url: string): Promise<void> {
   expect((await fetch(`${url}/topics/a/messages`, { method: "POST", body: "hello" })).status).toBe(201);
   expect(await textAt(`${url}/topics/a/messages`)).toContain("hello");

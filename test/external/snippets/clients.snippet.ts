@@ -10,20 +10,20 @@ import { scratch, shell } from "./shell.js";
 const PROGRAMS = ["Python", "Go", "Rust", "Java", "C", "Node-RED"];
 const WEB_PAGE = "A web page";
 const NOT_RUN = "ESP32";
-/** Other examples compile meanwhile. */
+/** This timeout is long because other examples compile at the same time. */
 const PATIENCE = { timeout: 90_000 };
 
 const sections = readText("docs/clients.md").split(/^## /m).slice(1);
 const titleOf = (section: string): string => section.slice(0, section.indexOf("\n"));
 
-/** A section names its file first, then shows the file, then a line that installs and a line that runs. */
+/** Parses a section of the page: a file name, the file's code, an install command and a run command. */
 function exampleOf(title: string): { file: string; code: string; commands: readonly string[] } {
   const section = sections.find((each) => titleOf(each) === title)!;
   const [code = "", shell = ""] = [...section.matchAll(/^```\w+\n(.*?)^```/gms)].map((match) => match[1]);
   return { file: /`(.+?)`/.exec(section)![1]!, code, commands: shell.trim().split("\n") };
 }
 
-/** The example's message is in the node, and the example shows a message of another publisher. */
+/** Checks that the node stored the example's message, and that the example shows another publisher's message. */
 async function expectBothWays(
   { url }: TestNode,
   shown: () => string | Promise<string | null>,

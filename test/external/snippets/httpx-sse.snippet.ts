@@ -1,4 +1,4 @@
-/** One publish is one message to Python's httpx-sse, which is installed into a virtual environment of the test. */
+/** Reads a stream with Python's httpx-sse, which the test installs into a temporary virtual environment. */
 import { execFile, spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -16,7 +16,7 @@ with httpx.Client(timeout=None, trust_env=False) as client, httpx_sse.connect_ss
         print(json.dumps([event.data, event.id]), flush=True)
 `;
 
-it("httpx-sse gets a message for each publish, and no other", async () => {
+it("httpx-sse yields exactly one event for each publish, and none for heartbeats", async () => {
   const folder = await mkdtemp(join(tmpdir(), "jangada-httpx-"));
   onTestFinished(() => rm(folder, { recursive: true }));
   await promisify(execFile)("python3", ["-m", "venv", folder]);

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "vitest";
 
-/** Less to compile and to ask for. */
+/** These variables save compile time and network requests. */
 const QUICKER = { CGO_ENABLED: "0", CARGO_PROFILE_DEV_DEBUG: "0", npm_config_audit: "false" };
 
 export async function scratch({ onTestFinished }: TestContext): Promise<string> {
@@ -21,7 +21,7 @@ export function shell(
   cwd: string,
   context: TestContext,
 ): { said(): string; ended: Promise<unknown> } {
-  // `npm run` hands down this project's npm settings, which a reader's directory does not have.
+  // Drop the npm prefix that `npm run` passes down, because a reader's shell would not have it.
   const inherited = Object.entries(process.env).filter(([name]) => !/^npm_config_.*prefix$/.test(name));
   const child = spawn(line, {
     cwd,

@@ -1,4 +1,4 @@
-/** `jangada cluster`: the status of a lone real node; everything else against a stand-in that shows the requests. */
+/** Tests `jangada cluster`, mostly against a mock server that records the requests. */
 import { describe, expect, it, onTestFinished, test } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 import { run } from "./in-process.js";
@@ -18,7 +18,7 @@ const GROUP = {
 };
 
 describe("status", () => {
-  it("is a table, from whichever node", async () => {
+  it("prints the leader and a table of the members", async () => {
     const { url, seen } = await node((_request, response) => json(response, 200, GROUP));
     const { code, stdout } = await run(["cluster", "status", "--url", url]);
     expect({ code, stdout: stdout.toString().split("\n") }).toEqual({
@@ -35,7 +35,7 @@ describe("status", () => {
     expect(seen.map(({ method, url: path }) => `${method} ${path}`)).toEqual(["GET /cluster"]);
   });
 
-  it("shows what is left for a member that catches up", async () => {
+  it("shows the remaining bytes and time for a member that is catching up", async () => {
     const catchUp = { by: "snapshot", bytesLeft: 2 ** 29, bytesTotal: 2 ** 31, secondsLeft: 170 };
     const members = [{ ...GROUP.members[1], catchUp }];
     const { url } = await node((_request, response) => json(response, 200, { ...GROUP, members }));
@@ -43,7 +43,7 @@ describe("status", () => {
     expect(stdout.toString()).toContain("10   catching up: 512MiB of 2GiB left by snapshot, about 3 min\n");
   });
 
-  it("of one node alone says what that one knows, also without a leader", async () => {
+  it("with --local, prints one node's view even without a leader", async () => {
     const lost = { ...GROUP, leaderId: "" };
     const { url, seen } = await node((_request, response) => json(response, 200, lost));
     const { stdout } = await run(["cluster", "status", "--local", "--url", url]);
@@ -53,13 +53,13 @@ describe("status", () => {
     expect(seen.map(({ url: path }) => path)).toEqual(["/cluster?consistency=local"]);
   });
 
-  it("is JSON on demand", async () => {
+  it("with --json, prints the node's response", async () => {
     const { url } = await node((_request, response) => json(response, 200, GROUP));
     const { stdout } = await run(["cluster", "status", "--json"], { env: { JANGADA_URL: url } });
     expect(stdout.toString()).toBe(`${JSON.stringify(GROUP)}\n`);
   });
 
-  it("of a real node that is alone", async () => {
+  it("on a real single node, lists that node as the leader", async () => {
     const lone = await startTestNode();
     onTestFinished(() => lone.close());
     const { code, stdout } = await run(["cluster", "status", "--url", lone.url]);
@@ -69,7 +69,7 @@ describe("status", () => {
     );
   });
 
-  it("without a leader is a failure with the node's code, in the words of the command line", async () => {
+  it("without a leader, exits with 1 and no_leader, and suggests --local", async () => {
     const { url } = await node((_request, response) =>
       problem(response, 503, "no_leader", "no leader now; retry, or ask for ?consistency=local"),
     );
@@ -81,7 +81,7 @@ describe("status", () => {
   });
 
   test.each(["[]", "{}", '{"members":{}}', '{"members":[1]}', "{"])(
-    "does not trust the answer %s",
+    "given the malformed response %s, exits with bad_answer",
     async (body) => {
       const { url } = await node((_request, response) => response.writeHead(200).end(body));
       const { code, stderr } = await run(["cluster", "status", "--url", url]);
@@ -93,7 +93,7 @@ describe("status", () => {
   );
 });
 
-describe("changes", () => {
+describe("membership commands", () => {
   test.each([
     [
       ["add", "4", "10.0.0.4:7001"],
@@ -111,7 +111,7 @@ describe("changes", () => {
     [["promote", "4"], "POST /cluster/members/4/promote", null, "4 votes, or will when it has caught up\n"],
     [["transfer", "3"], "POST /cluster/leader", { id: "3" }, "node 3 leads\n"],
     [["transfer"], "POST /cluster/leader", {}, "node 3 leads\n"],
-  ])("%j is %s", async (args, request, body, said) => {
+  ])("%j sends %s", async (args, request, body, said) => {
     const { url, seen } = await node(({ method }, response) => {
       if (method === "DELETE") response.writeHead(204).end();
       else json(response, 200, { id: "4", leaderId: "3" });
@@ -124,14 +124,14 @@ describe("changes", () => {
     expect(sent === "" ? null : JSON.parse(sent)).toEqual(body);
   });
 
-  it("print what the node answers on demand", async () => {
+  it("with --json, print the node's response", async () => {
     const ticket = { clusterId: "c", members: [] };
     const { url } = await node((_request, response) => json(response, 201, ticket));
     const { stdout } = await run(["cluster", "add", "4", "a:1", "--json", "--url", url]);
     expect(stdout.toString()).toBe(`${JSON.stringify(ticket)}\n`);
   });
 
-  it("that are refused end with the node's code", async () => {
+  it("exit with 1 and the node's error code when the node refuses", async () => {
     const { url } = await node((_request, response) =>
       problem(response, 409, "quorum_at_risk", "start or replace members first"),
     );
@@ -142,7 +142,7 @@ describe("changes", () => {
     });
   });
 
-  it("are for a group: a node that is alone refuses them", async () => {
+  it("fail with a one-line error on a single node", async () => {
     const lone = await startTestNode();
     onTestFinished(() => lone.close());
     const { code, stderr } = await run(["cluster", "transfer", "2", "--url", lone.url]);
@@ -151,7 +151,7 @@ describe("changes", () => {
   });
 });
 
-describe("asked wrongly", () => {
+describe("invalid arguments", () => {
   test.each([
     [[], "cluster needs one of status, add, remove, promote, transfer"],
     [["stat"], "unknown command cluster stat; did you mean status?"],
@@ -172,7 +172,7 @@ describe("asked wrongly", () => {
     [["remove", "4", "--learner"], "flag --learner: only with cluster add"],
     [["add", "4", "a:1", "--local"], "flag --local: only with cluster status"],
     [["status", "--jsno"], "unknown flag --jsno; did you mean --json?"],
-  ])("%j: exit code 2 and one line", async (args, line) => {
+  ])("%j exits with 2 and a one-line error", async (args, line) => {
     const { code, stdout, stderr } = await run(["cluster", ...args]);
     expect({ code, stdout: stdout.toString() }).toEqual({ code: 2, stdout: "" });
     expect(stderr).toContain(`jangada: ${line}`);
@@ -180,7 +180,7 @@ describe("asked wrongly", () => {
   });
 });
 
-it("is in the help", async () => {
+it("the help lists jangada cluster and its subcommands", async () => {
   expect((await run(["--help"])).stdout.toString()).toMatch(/^ {2}jangada cluster +show /m);
   expect((await run(["help", "cluster"])).stdout.toString()).toContain(
     "cluster add ID HOST:PORT [--learner]",

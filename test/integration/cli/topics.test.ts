@@ -1,4 +1,4 @@
-/** `jangada topics` against a stand-in: requests and output, page after page. */
+/** Tests the requests and the output of `jangada topics` against a mock server. */
 import { describe, expect, it, test } from "vitest";
 import { run } from "./in-process.js";
 import { json, node, problem } from "./support.js";
@@ -13,7 +13,7 @@ const topic = (name: string, more: object = {}): object => ({
 });
 
 describe("ls", () => {
-  it("follows the cursor to the end", async () => {
+  it("follows the cursor until it has listed every page", async () => {
     const { url, seen } = await node((_request, response, number) => {
       if (number === 1) json(response, 200, { topics: [topic("a"), topic("b")], next: "b" });
       else json(response, 200, { topics: [topic("c\td")], next: null });
@@ -29,7 +29,7 @@ describe("ls", () => {
     ]);
   });
 
-  it("asks one node only on demand, as show does", async () => {
+  it("with --local, ls and show request consistency=local", async () => {
     const { url, seen } = await node(({ url: path }, response) =>
       json(response, 200, path.startsWith("/topics?") ? { topics: [], next: null } : topic("a")),
     );
@@ -49,14 +49,14 @@ describe("ls", () => {
     [2, 1024 ** 2, "2 messages\t1MiB"],
     [2, 1024 ** 2 - 1, "2 messages\t1MiB"],
     [2, 5 * 1024 ** 4, "2 messages\t5TiB"],
-  ])("says %i and %i as people do", async (messages, bytes, said) => {
+  ])("prints %i messages and %i bytes in readable units", async (messages, bytes, said) => {
     const { url } = await node((_request, response) =>
       json(response, 200, { topics: [topic("a", { messages, bytes })], next: null }),
     );
     expect((await run(["topics", "ls", "--url", url])).stdout.toString()).toBe(`a\t${said}\n`);
   });
 
-  it("prints JSON lines on demand, and nothing for nothing", async () => {
+  it("prints JSON lines with --json, and nothing when there are no topics", async () => {
     const { url } = await node((_request, response, number) =>
       json(response, 200, { topics: number === 1 ? [topic("a")] : [], next: null }),
     );
@@ -66,18 +66,21 @@ describe("ls", () => {
     expect((await run(["topics", "ls", "--url", url])).stdout.toString()).toBe("");
   });
 
-  test.each(["[]", '{"items":[]}', "{", '{"topics":[1]}'])("does not trust the answer %s", async (body) => {
-    const { url } = await node((_request, response) => response.writeHead(200).end(body));
-    const { code, stderr } = await run(["topics", "ls", "--url", url]);
-    expect({ code, stderr }).toEqual({
-      code: 1,
-      stderr: expect.stringMatching(/^jangada: bad_answer: [^\n]+\n$/),
-    });
-  });
+  test.each(["[]", '{"items":[]}', "{", '{"topics":[1]}'])(
+    "given the malformed response %s, exits with bad_answer",
+    async (body) => {
+      const { url } = await node((_request, response) => response.writeHead(200).end(body));
+      const { code, stderr } = await run(["topics", "ls", "--url", url]);
+      expect({ code, stderr }).toEqual({
+        code: 1,
+        stderr: expect.stringMatching(/^jangada: bad_answer: [^\n]+\n$/),
+      });
+    },
+  );
 });
 
 describe("create", () => {
-  it("sends name and retention", async () => {
+  it("sends the topic's name and retention", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, topic("a/b")));
     const flags = ["--retention-age", "1h", "--retention-bytes", "10MiB"];
     const { stdout } = await run(["topics", "create", "a/b", ...flags, "--url", url]);
@@ -90,7 +93,7 @@ describe("create", () => {
     });
   });
 
-  it("leaves retention out when nothing is said about it", async () => {
+  it("omits the retention when no retention flag is given", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, topic("a")));
     await run(["topics", "create", "a", "--url", url]);
     expect(JSON.parse(String(seen[0]?.body))).toEqual({ name: "a" });
@@ -104,7 +107,7 @@ describe("create", () => {
 });
 
 describe("show and delete", () => {
-  it("shows a field a line, sizes and times with units", async () => {
+  it("show prints one field per line, with units for sizes and durations", async () => {
     const { url, seen } = await node((_request, response) => json(response, 200, topic("a/b")));
     const { stdout } = await run(["topics", "show", "a/b", "--url", url]);
     expect(stdout.toString()).toBe(
@@ -113,7 +116,7 @@ describe("show and delete", () => {
     expect(seen[0]).toMatchObject({ method: "GET", url: "/topics/a%2Fb?topic=a%2Fb" });
   });
 
-  it("deletes", async () => {
+  it("delete sends a DELETE request, and confirms the deletion", async () => {
     const { url, seen } = await node((_request, response) => response.writeHead(204).end());
     const { stdout } = await run(["topics", "delete", "a/b", "--url", url]);
     expect(stdout.toString()).toBe("deleted a/b\n");

@@ -1,9 +1,9 @@
-/** Where the standard leaves a choice to the server two answers are the same, and nowhere else. */
+/** Two MQTT responses count as equivalent only if they differ where the specification lets the server choose. */
 import { describe, expect, it } from "vitest";
 import { type Answer, ChosenIds, isSameAnswer } from "../../../load/conformance/sequences/answer.js";
 import { packetOf } from "../../../load/conformance/sequences/files.js";
 
-/** The length is left out, as it is behind the reader of packets. */
+/** Builds a response from a packet script without the Remaining Length, which the packet reader strips. */
 function answer(script: string): Answer {
   const bytes = packetOf(script);
   return { first: bytes[0]!, body: bytes.subarray(1) };
@@ -40,19 +40,19 @@ const different: readonly (readonly [string, 4 | 5, string, string])[] = [
   ["a refused filter", 4, "90 m1 01", "90 m1 80"],
 ];
 
-describe("answers are the same with", () => {
+describe("two responses are equivalent with", () => {
   it.each(same)("%s", (_, level, wanted, got) => {
     expect(isSameAnswer(level, answer(wanted), answer(got), new ChosenIds())).toBe(true);
   });
 });
 
-describe("answers differ with", () => {
+describe("two responses differ with", () => {
   it.each(different)("%s", (_, level, wanted, got) => {
     expect(isSameAnswer(level, answer(wanted), answer(got), new ChosenIds())).toBe(false);
   });
 });
 
-it("the identifier that a broker chose goes on through the whole exchange", () => {
+it("a packet identifier that the broker chose is substituted throughout the QoS 2 exchange", () => {
   const ids = new ChosenIds();
   isSameAnswer(4, answer("34 s1 'p' m1"), answer("34 s1 'p' m700"), ids);
   expect(ids.applyTo(packetOf("50 r2 m1"))).toEqual(packetOf("50 r2 m700"));

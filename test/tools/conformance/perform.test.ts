@@ -1,4 +1,4 @@
-/** A sequence is performed before a broker that says what the test has in hand: what is as the file has it passes, all else is told. */
+/** Runs packet sequences against a scripted broker. Matching responses pass, and any others are reported. */
 import { createServer, type Server } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { packetOf, sequencesOf } from "../../../load/conformance/sequences/files.js";
@@ -7,7 +7,7 @@ import { perform } from "../../../load/conformance/sequences/perform.js";
 let server: Server | undefined;
 afterEach(() => server?.close());
 
-/** Sends one answer for all that comes at once; `end` closes, and pings are answered when the answers are used up. */
+/** Starts a broker that sends the next response for each read, and then PINGRESP. `end` closes the connection. */
 async function brokerOf(answers: readonly string[]): Promise<number> {
   const left = [...answers];
   const started = createServer((socket) => {
@@ -34,7 +34,7 @@ const CONNACK = "20 r2 00 00";
 const SUBSCRIBE = { type: "send", payload: "82 r6 m1 s1 'p' 01" };
 const open = { expect_disconnect: false };
 
-describe("passes", () => {
+describe("a packet sequence passes with", () => {
   it.each<[string, object[], string[], object]>([
     [
       "what is answered as written",
@@ -64,7 +64,7 @@ describe("passes", () => {
   });
 });
 
-describe("does not pass", () => {
+describe("a packet sequence fails with", () => {
   it.each<[string, object[], string[], object, RegExp]>([
     ["a refusal", [], ["20 r2 00 05"], open, /CONNACK: received 20 0005/],
     [

@@ -1,4 +1,4 @@
-/** What counts as failed: everything that is not failed on purpose, and a suite that did not run counts for nothing. */
+/** Tests the conformance verdict. Any failure that is not a listed deviation fails the run. */
 import { describe, expect, it } from "vitest";
 import { DEVIATIONS, deviationOf, MQTTJS_TESTS, SEQUENCES } from "../../../load/conformance/deviations.js";
 import { Outcomes, testLine } from "../../../load/conformance/mqttjs/lines.js";
@@ -6,8 +6,8 @@ import { notRun, type SuiteReport, verdictOf } from "../../../load/conformance/r
 
 const clean: SuiteReport = { suite: "s", passed: 3, failures: [], skipped: [], notRun: null, notes: [] };
 
-describe("a run is clean", () => {
-  it("when all that failed is failed on purpose, and says by which clause", () => {
+describe("a conformance run", () => {
+  it("passes when every failure is a listed deviation, and names the clause", () => {
     const name = "client.ts connecting > should emit error on invalid clientId";
     const verdict = verdictOf([{ ...clean, suite: MQTTJS_TESTS, failures: [{ name, detail: "no error" }] }]);
     expect(verdict.clean).toBe(true);
@@ -15,11 +15,11 @@ describe("a run is clean", () => {
     expect(verdict.lines.join("\n")).toContain("failed on purpose (MQTT-3.1.3-5)");
   });
 
-  it("when a suite did not run", () => {
+  it("passes when a suite could not run", () => {
     expect(verdictOf([notRun("s", "no python3")]).clean).toBe(true);
   });
 
-  it("and not when anything else fails", () => {
+  it("fails when any other test fails", () => {
     const verdict = verdictOf([{ ...clean, failures: [{ name: "t", detail: "wrong" }] }]);
     expect(verdict.clean).toBe(false);
     expect(verdict.lines).toEqual(["s: FAILED t: wrong"]);
@@ -34,13 +34,13 @@ it("every deviation names a clause and says why", () => {
   expect(deviationOf("another suite", "should emit error on invalid clientId", "")).toBeUndefined();
 });
 
-it("a deviation that says how a test may fail excuses no other failure", () => {
+it("a deviation that specifies its failure message does not cover a different failure", () => {
   const name = "PUBACK.json v5.0   PUBACK DISALLOWED PROPERTIES 40 with maximum-qos (byte)";
   expect(deviationOf(SEQUENCES, name, "received e0 8100, not e0 82")?.clause).toBe("MQTT-2.2.2.2");
   expect(deviationOf(SEQUENCES, name, "received nothing, not e0 82")).toBeUndefined();
 });
 
-describe("of what the gateway writes down", () => {
+describe("parsing the gateway's log", () => {
   const outcomeOf = (...events: readonly ("began" | "relayed" | "threw" | "passed" | "failed")[]) => {
     const outcomes = new Outcomes();
     for (const event of events) outcomes.add({ test: "t", event });
@@ -48,14 +48,14 @@ describe("of what the gateway writes down", () => {
     return { passed, relayed };
   };
 
-  it("the first failure counts", () => {
+  it("a test with any failure event counts as failed, even if it also passed", () => {
     expect(outcomeOf("began", "relayed", "passed")).toEqual({ passed: true, relayed: true });
     expect(outcomeOf("began", "relayed", "threw", "passed")).toEqual({ passed: false, relayed: true });
     expect(outcomeOf("began", "passed", "failed")).toEqual({ passed: false, relayed: false });
     expect(outcomeOf("began")).toEqual({ passed: null, relayed: false });
   });
 
-  it("other lines are left alone", () => {
+  it("lines without the @ prefix are ignored", () => {
     expect(testLine("ok 1 - a test")).toBeUndefined();
     expect(testLine('@{"test":"a","event":"began"}')).toEqual({ test: "a", event: "began" });
   });

@@ -1,8 +1,8 @@
-/** The language of the packet sequences. */
+/** Tests the notation in which the conformance sequences describe packets. */
 import { describe, expect, it } from "vitest";
 import { packetOf } from "../../../load/conformance/sequences/files.js";
 
-describe("a packet is written as", () => {
+describe("the packet notation", () => {
   it.each([
     ["hex", "82 0B01", "820b01"],
     ["numbers of a width", "i255 H258 k10 m1 s3 L65536", "ff 0102 000a 0001 0003 00010000"],
@@ -11,11 +11,11 @@ describe("a packet is written as", () => {
     ["text, with spaces in it", "s5 'to pa' 01", "0005 746f207061 01"],
     ["text that is hex or a number elsewhere", "'r10' '00'", "723130 3030"],
     ["more than one space between", "E0  r1   82", "e0 01 82"],
-  ])("%s", (_, script, hex) => {
+  ])("encodes %s", (_, script, hex) => {
     expect(packetOf(script).toString("hex")).toBe(hex.replaceAll(" ", ""));
   });
 
-  it.each(["zz", "12 3", "rx", "s-1"])("and never as %s", (script) => {
+  it.each(["zz", "12 3", "rx", "s-1"])("rejects the invalid script %s", (script) => {
     expect(() => packetOf(script)).toThrow(/neither|not a number/);
   });
 });

@@ -1,4 +1,4 @@
-/** A client of the campaign that goes away: whenever it is told to, also while a node lets it in. */
+/** Tests the disconnect of the campaigns' client with a persistent session. */
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { KeptSession } from "../../../load/campaigns/harness/kept-session.js";
@@ -21,7 +21,7 @@ function nodeAt(port: number): ClusterNode {
   );
 }
 
-test("one who is told to leave while it is let in leaves", async () => {
+test("a client that is asked to leave while it waits for CONNACK completes the disconnect", async () => {
   const asking: Socket[] = [];
   server = createServer((socket) => {
     socket.once("data", () => {

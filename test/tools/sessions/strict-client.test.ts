@@ -1,4 +1,4 @@
-/** The strict client before a server that the test plays: what it keeps, what it sends again, and what it complains of. */
+/** Tests the strict MQTT client against a scripted server: session state, resends and protocol violations. */
 import { createServer, type Server, type Socket } from "node:net";
 import { generate, type Packet, parser } from "mqtt-packet";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -10,7 +10,7 @@ import {
 import { waitUntil } from "../../../load/lib/support.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
-/** Accepts every connection, and leaves the rest to the test. */
+/** A server that accepts every CONNECT. The test sends all other packets. */
 class Played {
   readonly heard: Packet[] = [];
   sessionPresent = false;
@@ -40,7 +40,7 @@ class Played {
     this.#socket!.write(generate(packet));
   }
 
-  /** Names of what it heard since it was asked last, without CONNECT. */
+  /** Waits for `count` packets other than CONNECT, and returns those received since the previous call. */
   async hears(count: number): Promise<string[]> {
     const rest = (): Packet[] => this.heard.filter(({ cmd }) => cmd !== "connect");
     await waitUntil(() => rest().length >= count, PATIENCE_MS);
@@ -102,8 +102,8 @@ const message = (qos: 1 | 2, messageId: number, dup = false): Packet => ({
   ...{ cmd: "publish", topic: "t", payload: `m${messageId}`, qos, messageId, dup, retain: false },
 });
 
-describe("a client with a store", () => {
-  it("sends again what is not acknowledged, in its order, and nothing that is", async () => {
+describe("a client with a persistent session", () => {
+  it("after a reconnect, resends only the unacknowledged packets, in their original order", async () => {
     const client = await open();
     for (const [at, qos] of ([1, 2, 2, 1] as const).entries()) client.publish("t", `p${at + 1}`, qos);
     expect(await server.hears(4)).toEqual(["publish 1", "publish 2", "publish 3", "publish 4"]);
@@ -120,7 +120,7 @@ describe("a client with a store", () => {
     expect(store.outbound.map(({ packetId }) => packetId)).toEqual([3]);
   });
 
-  it("gets a QoS 2 message once, however often it comes before its release", async () => {
+  it("delivers a QoS 2 message once, even if it is resent before PUBREL", async () => {
     await open();
     server.say(message(2, 7));
     expect(await server.hears(1)).toEqual(["pubrec 7"]);
@@ -137,7 +137,7 @@ describe("a client with a store", () => {
     expect(complaints).toEqual([]);
   });
 
-  it("forgets what it received when the server has forgotten the session", async () => {
+  it("discards its received packet identifiers when CONNACK has no Session Present", async () => {
     await open();
     server.say(message(2, 7));
     await server.hears(1);
@@ -150,7 +150,7 @@ describe("a client with a store", () => {
   });
 });
 
-describe("a client complains of", () => {
+describe("a client reports a protocol violation for", () => {
   it.each<[string, Packet[], RegExp]>([
     ["an identifier used again", [message(2, 7), message(2, 7)], /used identifier 7 again/],
     ["an answer that was not due", [{ cmd: "puback", messageId: 9 }], /puback for identifier 9/],

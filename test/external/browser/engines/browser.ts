@@ -1,8 +1,8 @@
-/** A browser of any engine and its tabs, as a test uses them: buttons and fields have the names that readers of the page see. */
+/** Drives a browser of any engine through WebDriver. Tests find buttons and fields by their visible labels. */
 import { waitUntil } from "../../../../load/lib/support.js";
 import type { Session } from "./webdriver.js";
 
-/** The control or link of a name; runs in the page. */
+/** A function that runs in the page, and finds the control or link with the given label. */
 const FIND = `(name) => {
   const isNamed = (element) => (element.getAttribute("aria-label") ?? element.textContent).trim().startsWith(name);
   const named = (selector) => [...document.querySelectorAll(selector)].find(isNamed);
@@ -17,19 +17,19 @@ export class Browser {
   readonly #session: Session;
   readonly #stop: () => Promise<void>;
   #first: unknown;
-  /** Commands go to one tab at a time: each waits for those before it. */
+  /** The last queued command. WebDriver addresses one tab at a time, so commands run in sequence. */
   #last: Promise<unknown> = Promise.resolve();
 
-  /** `stop` ends what is left when the session is over. */
+  /** `stop` cleans up the browser's processes and files after the session has ended. */
   constructor(session: Session, stop: () => Promise<void>) {
     this.#session = session;
     this.#stop = stop;
   }
 
-  /** Opens a page in a window of its own by default, since pages do less in a tab behind another; resolves when it is loaded. */
+  /** Opens a page and waits for it to load. The default is a new window, because background tabs are throttled. */
   async open(url: string, type: "window" | "tab" = "window"): Promise<Tab> {
     const window = await this.#inTurn(async () => {
-      // The one that was used last may be closed: then only the first one can open another.
+      // The current window may have been closed, so switch to the first one before opening another.
       this.#first ??= await this.#session.send("GetWindowHandle");
       await this.#session.send("SwitchToWindow", { handle: this.#first });
       return this.#session.send("NewWindow", { type });
@@ -68,13 +68,13 @@ export class Tab {
     await this.#send("Navigate", { url });
   }
 
-  /** Adds a module to the page: what it does goes on. */
+  /** Adds a module script to the page, without waiting for it to finish. */
   async add(module: string): Promise<void> {
     const script = `Object.assign(document.createElement("script"), { type: "module", text: ${JSON.stringify(module)} })`;
     await this.run(`document.head.append(${script})`);
   }
 
-  /** The value of an expression in the page, awaited; JSON has to be able to say it. */
+  /** Evaluates an expression in the page and awaits its value, which must be serializable as JSON. */
   async run<Value = unknown>(expression: string): Promise<Value> {
     const script = `const done = arguments[arguments.length - 1];
       (async () => (${expression}))().then((value) => done({ value }), (error) => done({ error: String(error) }));`;
@@ -83,7 +83,7 @@ export class Tab {
     return outcome.value as Value;
   }
 
-  /** The text of the first element that a selector finds; empty without one. */
+  /** Returns the text of the first element that matches a selector, or an empty string if there is none. */
   text(selector: string): Promise<string> {
     return this.run(`document.querySelector(${JSON.stringify(selector)})?.textContent ?? ""`);
   }
@@ -101,7 +101,7 @@ export class Tab {
     await this.#send("CloseWindow");
   }
 
-  /** The reference of an element (W3C WebDriver 2, 12), as soon as it is there. */
+  /** Waits for the element with this label, and returns its reference (W3C WebDriver 2, section 12). */
   async #find(name: string): Promise<string> {
     let reference: object | null = null;
     const isThere = async (): Promise<boolean> => {

@@ -1,4 +1,4 @@
-/** The browsers that the tests run in: one of each engine, as Debian has them, without a visible window. */
+/** Starts Debian's Chromium, Firefox and WebKit without a visible window. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Child } from "../../../../load/lib/children.js";
@@ -13,18 +13,18 @@ import {
 import { Browser } from "./browser.js";
 import { overHttp, overMarionette, type Session } from "./webdriver.js";
 
-/** A first start on a busy machine. */
+/** The startup timeout, which allows for a first start on a busy machine. */
 const START_MS_MAX = 60_000;
 
-/** A proxy that is not there, for all that is not on this machine: Firefox asks its maker for news at every start. */
+/** A dead proxy that blocks external requests, because Firefox contacts Mozilla at every start. */
 const NOWHERE = { host: "127.0.0.1", port: 9 } as const;
 
-/** For the certificates that the tests make (W3C WebDriver 2, 7). */
+/** The tests use self-signed certificates (W3C WebDriver 2, section 7). */
 const CAPABILITIES = { acceptInsecureCerts: true } as const;
 
 interface Started {
   readonly session: Session;
-  /** In the order in which they have to end. */
+  /** The child processes, in the order in which they must be stopped. */
   readonly children: readonly Child[];
 }
 
@@ -42,7 +42,7 @@ async function chromium(profile: string): Promise<Started> {
   const args = [
     ...["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
     ...["--disable-component-update", "--disable-sync", `--user-data-dir=${profile}`],
-    // It does not start as root otherwise.
+    // Chromium refuses to run as root with its sandbox enabled.
     ...(process.getuid?.() === 0 ? ["--no-sandbox"] : []),
   ];
   return {
@@ -74,7 +74,7 @@ async function firefox(profile: string): Promise<Started> {
 }
 
 async function webkit(profile: string): Promise<Started> {
-  // It has no way of its own to do without a screen. Xvfb takes the first number that is free and prints it.
+  // WebKit has no headless mode, so it needs Xvfb, which picks a free display number and prints it.
   const screen = await Child.start(program("Xvfb", "xvfb"), ["-displayfd", "1", "-nolisten", "tcp"]);
   const match = (line: string): string | undefined => /^(\d+)$/.exec(line)?.[1];
   const display = await screen.waitForLine(match, START_MS_MAX, "the number of its screen");
@@ -89,10 +89,10 @@ async function webkit(profile: string): Promise<Started> {
 
 const STARTS = { chromium, firefox, webkit } as const;
 
-/** In the order of their use in the world. */
+/** The browser engines, ordered by market share. */
 export const ENGINES = ["chromium", "webkit", "firefox"] as const satisfies readonly (keyof typeof STARTS)[];
 
-/** Starts a browser with a profile of its own. Throws when there is none on this machine. */
+/** Starts a browser with a new profile. Throws if that browser is not installed. */
 export async function startBrowser(engine: (typeof ENGINES)[number]): Promise<Browser> {
   const profile = temporaryDirectory(engine);
   const { session, children } = await STARTS[engine](profile);

@@ -1,10 +1,10 @@
 /**
- * Browsers are told what to do by the commands of WebDriver (W3C WebDriver 2, 6): over HTTP, or by Marionette, Firefox's own protocol, which has the same
- * commands with the same parameters in other frames.
+ * Sends WebDriver commands (W3C WebDriver 2, section 6) over HTTP or over Marionette. Marionette is Firefox's own
+ * protocol, and has the same commands and parameters with different framing.
  */
 import { connect, type Socket } from "node:net";
 
-/** The commands that are used, and their places below a session (6.3). */
+/** The commands in use, with their HTTP method and their path within a session (section 6.3). */
 const ENDPOINTS = {
   GetWindowHandle: "GET /window",
   NewWindow: "POST /window/new",
@@ -16,15 +16,15 @@ const ENDPOINTS = {
   ElementSendKeys: "POST /element/{id}/value",
 } as const;
 
-/** One browser that listens. */
+/** A WebDriver session with one browser. */
 export interface Session {
-  /** Gives what the command gives. Rejects with the browser's own words when it fails. */
+  /** Resolves with the command's result, or rejects with the browser's error message. */
   send(command: keyof typeof ENDPOINTS, parameters?: Readonly<Record<string, unknown>>): Promise<unknown>;
   /** Ends the session, and the browser with it. */
   end(): Promise<void>;
 }
 
-/** Begins a session at a driver on a port of this machine. */
+/** Starts a session with the WebDriver server on a local port. */
 export async function overHttp(port: number, capabilities: object): Promise<Session> {
   const ask = async (method: string, path: string, body?: object): Promise<unknown> => {
     const answer = await fetch(`http://127.0.0.1:${port}${path}`, {
@@ -49,11 +49,11 @@ export async function overHttp(port: number, capabilities: object): Promise<Sess
   };
 }
 
-/** Marionette sends a greeting, then an answer to each command. */
+/** Marionette sends a greeting, then one response for each command. */
 type Frame = { readonly marionetteProtocol: number } | Answer;
 type Answer = readonly [kind: 1, id: number, error: { readonly message: string } | null, result: unknown];
 
-/** Frames of Marionette: the length of the JSON behind it in bytes, a colon, the JSON. */
+/** Parses Marionette frames. Each is the payload's length in bytes, a colon, and a JSON payload. */
 function onFrames(socket: Socket, take: (frame: Frame) => void): void {
   let received = Buffer.alloc(0);
   socket.on("data", (part) => {
@@ -68,7 +68,7 @@ function onFrames(socket: Socket, take: (frame: Frame) => void): void {
   });
 }
 
-/** Begins a session at a Firefox that listens on a port of this machine. */
+/** Starts a session with the Firefox whose Marionette server listens on a local port. */
 export async function overMarionette(port: number, capabilities: object): Promise<Session> {
   const socket = connect(port, "127.0.0.1");
   const waiting = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();

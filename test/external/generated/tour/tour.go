@@ -57,15 +57,15 @@ func main() {
 	lost := publish("hall/a", conditional, 22).ApplicationproblemJSON412
 	same([]string{string(lost.Code), *lost.Version}, []string{"precondition_failed", won.Id})
 
-	// A call of a device.
+	// A request to a device, and its reply.
 	reply := must(client.RequestWithResponse(ctx, "devices/7/echo", &api.RequestParams{Timeout: ptr(90.0)}, object{"celsius": 5}))
 	same(string(reply.Body), `{"got":{"celsius":5}}`)
 
-	// Jobs. A change leaves the other settings alone.
+	// Jobs. Updating one consumer setting must leave the others unchanged.
 	must(client.PutConsumerWithResponse(ctx, "work", nil, api.ConsumerSettings{Filters: &[]string{"jobs/#"}, MaxAttempts: ptr(9)}))
 	same(must(client.ChangeConsumerWithResponse(ctx, "work", api.ConsumerChange{Paused: ptr(false)})).JSON200.MaxAttempts, 9)
 	publish("jobs/a", nil, 1)
-	// It does not fit into a float32.
+	// This value does not fit into a float32.
 	publish("jobs/a", nil, 16777217.5)
 	jobs := must(client.PullWithResponse(ctx, "work", &api.PullParams{Max: ptr(2), Wait: ptr(30.0)}, api.PullJSONRequestBody{})).JSON200.Messages
 	var failure api.Acknowledgement_Retry_Item

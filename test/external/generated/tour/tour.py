@@ -45,11 +45,11 @@ won = typed(models.Published, publish.sync("hall/a", client=client, body=reading
 lost = typed(models.Problem, publish.sync("hall/a", client=client, body=reading(22), retain=True, if_match=version))
 assert (lost.status, lost.code, lost.version) == (412, models.ProblemCode.PRECONDITION_FAILED, won.id)
 
-# A call of a device.
+# A request to a device, and its reply.
 reply = typed(File, request.sync("devices/7/echo", client=client, body=reading(5), timeout=90))
 assert json.load(reply.payload) == {"got": {"celsius": 5}}
 
-# Jobs. A change leaves the other settings alone.
+# Jobs. Updating one consumer setting must leave the others unchanged.
 put_consumer.sync("work", client=client, body=models.ConsumerSettings(filters=["jobs/#"], max_attempts=9))
 assert change_consumer.sync("work", client=client, body=models.ConsumerChange(paused=False)).max_attempts == 9
 for celsius in (1, 16777217.5):
@@ -60,7 +60,7 @@ assert ack.sync("work", client=client, body=models.Acknowledgement(done=[good.re
 consumer = show_consumer.sync("work", client=client)
 assert (consumer.done, consumer.last_error.message) == (1, "too hot")
 
-# A series. Its two readings may fall into two steps.
+# A time series. Its two readings may fall into different buckets.
 points = typed(models.Series, series.sync("jobs/a", client=client, field="celsius", step="1h")).points
 assert (sum(point.count for point in points), points[-1].last) == (2, 16777217.5)
 
